@@ -34,7 +34,7 @@ impl Address {
         WebSocketUri::parse(&uri).map_err(invalid)?;
         let (path, query) = uri.split_once('?').unwrap_or((&uri, ""));
         let path = path.trim_end_matches('/');
-        // In `ws://websocket`, it is the host.
+        // Do not strip the suffix from `ws://websocket`, where `websocket` is the host.
         let base = path.strip_suffix("/websocket").filter(|base| !base.ends_with(":/")).unwrap_or(path).to_owned();
         let query = if query.is_empty() { String::new() } else { format!("{query}&") };
         Ok(Self { base, query })

@@ -193,8 +193,8 @@ impl Channel {
     /// Leaves the topic and closes the channel permanently. Callbacks and [`Events`](crate::Events) receive no further
     /// events. Await the result to wait until the server has confirmed or the timeout is over.
     ///
-    /// Earlier pushes are sent first, even if the join is still running. If the channel has no connection and waits
-    /// for its next attempt, or if that join fails, they fail.
+    /// Earlier pushes are sent first, even if the join is still running. These pushes fail if the running join fails,
+    /// or if the channel has no connection and waits for its next attempt to join.
     pub fn leave(&self) -> Push {
         let (answer, push) = Push::new();
         self.send(Command::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });

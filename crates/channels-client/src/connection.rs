@@ -52,7 +52,8 @@ impl Connection {
         matches!(self, Self::WebSocket(_))
     }
 
-    /// Whether the server slows down if the client takes no messages for a while. Otherwise they would pile up.
+    /// Whether the client can stop reading from this connection, which slows the server down. A browser's WebSocket
+    /// cannot: its messages would pile up in memory.
     pub(crate) const fn can_pause(&self) -> bool {
         WebSocket::CAN_PAUSE || matches!(self, Self::LongPoll(_))
     }
@@ -90,7 +91,7 @@ impl Connection {
         }
     }
 
-    /// Appends a message to the output. The driver limits its size.
+    /// Appends a message to the output. This method has no limit; the driver limits the size of the output.
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         match self {
             Self::WebSocket(socket) => socket.feed(message),

@@ -16,7 +16,7 @@ pub(crate) struct Credentials {
     pub(crate) token: Option<String>,
 }
 
-/// Returns the payload of a `reauth`.
+/// A future that gets fresh credentials from the application, and returns them as the payload of a `reauth` message.
 pub(crate) type Renewing = BoxFuture<'static, Result<Payload, SocketError>>;
 
 impl Credentials {

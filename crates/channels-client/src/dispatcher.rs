@@ -1,7 +1,8 @@
-//! Decodes received messages, passes them to the session, and calls the listeners of the channel that each is for. An
-//! event that begins like the one before it skips the serializer and the session ([`RecentEvent`]). This is correct
-//! only while the channels stay the same, so the driver must call [`Dispatcher::forget_recent`] before it handles a
-//! command.
+//! Decodes received messages, passes them to the session, and calls the listeners of each message's channel.
+//!
+//! An event whose text before the payload equals that of the previous event skips the serializer and the session
+//! ([`RecentEvent`]). This shortcut is correct only while the channels stay the same, so the driver must call
+//! [`Dispatcher::forget_recent`] before it handles a command.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -44,8 +45,8 @@ pub(crate) struct Dispatcher {
 /// looked up.
 #[derive(Default)]
 struct RecentEvent {
-    /// The channel that received it. `None` if there was no event yet, or if a command or another message was handled
-    /// after it.
+    /// The channel that received the recent event. `None` if there was no event yet, or if a command or another message
+    /// was handled after the event.
     channel: Option<ChannelId>,
     /// The frame's text before the payload.
     head: String,
@@ -68,7 +69,7 @@ impl RecentEvent {
 pub(crate) struct ChannelEntry {
     pub(crate) listeners: ChannelListeners,
     pub(crate) payload: ParamSource<Payload>,
-    /// Dropping this cancels the latest call to the function for the payload.
+    /// Dropping this sender cancels the running call to the application's function that makes the join payload.
     pub(crate) payload_call: Option<oneshot::Sender<()>>,
     pub(crate) state: StateCell,
 }
@@ -88,8 +89,8 @@ impl Dispatcher {
         }
     }
 
-    /// Must be called before a command is handled, because it can change which channel receives an event. The driver
-    /// calls this after each batch of received messages.
+    /// Clears the cached `RecentEvent`. Call this before handling a command, because a command can change which channel
+    /// receives an event. The driver calls it after each batch of received messages.
     pub(crate) fn forget_recent(&mut self) {
         self.recent.channel = None;
     }
@@ -114,7 +115,8 @@ impl Dispatcher {
     /// Decodes and dispatches a message whose text before the payload differs from that of the recent event.
     fn handle_other(&mut self, received: &Received<'_>, now: Instant) {
         self.recent.channel = None;
-        // Taken out of `self`, because the decoded message may borrow from it.
+        // Take the scratch buffer out of `self`, because the decoded message may borrow from the buffer while `self`
+        // changes.
         let mut scratch = mem::take(&mut self.scratch);
         let read = match received {
             Received::Text(text) => self.serializer.read_text(text, &mut scratch),
@@ -178,8 +180,9 @@ impl Dispatcher {
         channel
     }
 
-    /// Passes a question to its handler, and returns whether there is one. Otherwise the question is an event like any
-    /// other. It gets an error, unless a callback for `phx_ask` shows that the application answers by itself.
+    /// Passes a question to its handler, and returns whether there is a handler. Without a handler, the listeners get
+    /// the question as an ordinary event. The server then gets an error as the answer, unless the application has a
+    /// callback for `phx_ask` and so answers by itself.
     #[cold]
     fn take_question(&mut self, channel: ChannelId, incoming: &Incoming<'_>) -> bool {
         let (Some(question), Some(join_ref), Some(entry)) =
@@ -202,7 +205,8 @@ impl Dispatcher {
         self.session.answer(answer.channel, answer.join_ref, answer.into_payload());
     }
 
-    /// Carries out an action that only the application notices. The driver carries out the others.
+    /// Carries out an action that needs no IO, such as calling a callback or handing over a reply. The driver carries
+    /// out the actions with IO.
     pub(crate) fn notify(&mut self, action: Action<Responder>) {
         match action {
             Action::Answer(to, answer) => to.respond(answer, now()),

@@ -33,12 +33,15 @@ use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
-/// How many renewals may wait for the application's functions. The client ignores further requests of the server.
+/// How many renewals of the login may wait for the application's params and token at the same time. At the limit, the
+/// client ignores the server's further requests for a renewal.
 const MAX_RENEWING: usize = 4;
-/// How many bytes of joins, leaves, renewals, heartbeats and refusals of questions may be added to an output that is
-/// full. A server that makes the client send more, and reads none of it, loses the connection.
+/// How many bytes may be added to the output after it is full. Only messages other than pushes are added then: joins,
+/// leaves, renewals, heartbeats and refusals of questions. Above this limit the client drops the connection, because
+/// the server causes messages and does not read them.
 const MAX_EXCESS_BYTES: usize = 16 << 20;
-/// How often the driver looks whether the output has space for answers again. A browser has no event for that.
+/// How often the driver checks whether the output has space again for answers to questions. The driver must poll for
+/// this, because a browser has no event for it.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) struct Driver {
@@ -49,15 +52,16 @@ pub(crate) struct Driver {
     connection: ConnectionState,
     /// The wait for the readers of full event queues. The driver does not poll the connection meanwhile.
     pause: Option<BoxFuture<'static, ()>>,
-    /// How many bytes were ever added to the output that waited, to tell how many have left it.
+    /// The total number of bytes that ever had to wait in the output. Subtracting the bytes that still wait gives the
+    /// number that were sent.
     queued_bytes: u64,
-    /// How many bytes were added since the output last had space.
+    /// How many bytes were added to the output since it became full; see `MAX_EXCESS_BYTES`.
     excess_bytes: usize,
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
-    /// Calls to the application's functions for a renewal of the current connection. They run side by side, because a
-    /// call that hangs cannot be told from one that is slow.
+    /// The running calls that get fresh credentials from the application, to renew the current connection. They run
+    /// concurrently, because the driver cannot tell a call that hangs from a call that is slow.
     renewing: FuturesUnordered<Renewing>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
@@ -244,10 +248,12 @@ impl Driver {
         }
     }
 
-    /// Tells the session the signs of life that no event reports.
+    /// Passes to the session the signs of a live server that cause no event: output that the server has read, and parts
+    /// of a long-poll response.
     fn report_connection(&mut self) {
         let session = &mut self.dispatcher.session;
-        // The server cannot be heard while the client does not read.
+        // While the client has paused reading, it cannot receive anything. Count the pause as input, so that the server
+        // is not taken for dead.
         if self.pause.is_some() {
             session.note_heard(now());
         }
@@ -269,11 +275,13 @@ impl Driver {
     fn handle_answer(&mut self, answer: Answer) {
         self.dispatcher.send_answer(answer);
         self.run_actions();
-        // The answer has waited for space, so it is no excess, however large it is.
+        // An answer has already waited for space in the output, so it does not count against `MAX_EXCESS_BYTES`,
+        // however large it is.
         self.excess_bytes = 0;
     }
 
-    /// After an error the connection stays, and the server asks again.
+    /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
+    /// connection stays open, and the server asks for a renewal again.
     fn handle_renewal(&mut self, payload: Result<Payload, SocketError>) {
         match payload {
             Ok(payload) => self.dispatcher.session.reauth(payload),
@@ -392,7 +400,8 @@ impl Driver {
                 self.dispatcher.session.handle_join_payload(channel, join, Ok(payload), now());
             }
             payload => {
-                // Cancels the call for the previous join, or calls that never return would pile up.
+                // Replacing `payload_call` cancels the call for the previous join. Otherwise calls that never return
+                // would pile up.
                 let (call, cancelled) = oneshot::channel();
                 entry.payload_call = Some(call);
                 self.join_payloads.push(Box::pin(async move {
@@ -460,8 +469,9 @@ impl Driver {
     }
 }
 
-/// The task can also end because the runtime does, or because a function of the application panics where the panic
-/// cannot become an error, such as one for delays. Then all waiting and later calls must get an answer.
+/// Ends all waiting calls of the application, and makes later calls fail. This matters if the task ends early: because
+/// the runtime ends, or because a function of the application panics and the panic is not caught, as in
+/// `Delays::from_fn`.
 impl Drop for Driver {
     fn drop(&mut self) {
         self.inbox.close();

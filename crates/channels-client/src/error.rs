@@ -1,5 +1,5 @@
-//! The errors of sockets, channels and pushes. Their `Debug` form is the message, too, because a `main` that returns an
-//! error prints it.
+//! The errors of sockets, channels and pushes. `Debug` prints the same readable message as `Display`, because a `main`
+//! that returns an error prints it with `Debug`.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -49,7 +49,8 @@ pub enum PushError {
     /// The payload cannot be encoded.
     #[error("the message cannot be sent: {0}")]
     Encode(#[source] Arc<EncodeError>),
-    /// The function that [`Socket::channel_with`](crate::Socket::channel_with) got for the payload failed.
+    /// The function for the join payload, which you passed to [`Socket::channel_with`](crate::Socket::channel_with),
+    /// failed.
     #[error("cannot get the params for the join: {0}")]
     Params(Arc<dyn Error + Send + Sync>),
     /// The reply is malformed JSON or does not fit the requested type.
@@ -117,7 +118,8 @@ pub enum SocketError {
     /// The application's function for the params or the auth token failed. The socket tries again.
     #[error("cannot get the params or the token for the connection: {0}")]
     Params(#[source] BoxError),
-    /// The server refused to renew the socket, or the credentials could not be sent. The old expiry holds.
+    /// The server refused to renew the socket, or the credentials could not be sent. The socket still expires at the
+    /// same time as before.
     #[error("cannot renew the socket: {0}")]
     Reauth(#[source] PushError),
     /// The server sent a malformed message, which the client skipped.

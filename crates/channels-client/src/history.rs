@@ -56,7 +56,8 @@ pub enum HistoryState {
         /// The number of [latest messages](HistoryOptions::last), 0 if you requested none.
         missed: u64,
     },
-    /// The server keeps no history of this topic. This follows `New` after the first join, and `Gap` after each later one.
+    /// The server keeps no history of this topic. The channel reports this state right after `New` for its first join,
+    /// and right after `Gap` for each later join.
     NotKept,
 }
 

@@ -79,7 +79,7 @@ impl Command {
 /// Where to send the reply to a push, a join or a ping.
 pub(crate) enum Responder {
     Push(oneshot::Sender<Result<Payload, PushError>>),
-    /// With the time at which the ping was sent.
+    /// The sender for the round-trip time of a ping, and the time at which the ping was sent.
     Ping(oneshot::Sender<Result<Duration, PushError>>, Instant),
 }
 
@@ -123,7 +123,8 @@ impl Inbox {
             if let Command::Push { channel, message, .. } = &command {
                 let bytes = message.payload.borrow().len() + message.event.len() + OVERHEAD_BYTES;
                 if waiting.bytes > 0 && waiting.bytes + bytes > self.max_bytes {
-                    // The commands that wait have woken the task already.
+                    // Queue an `Overflow` for the channel, unless one is already at the end of the queue. The task
+                    // needs no wake-up for it: the waiting commands have already woken the task.
                     let mut latest = waiting.commands.iter().rev().map_while(Command::overflowed);
                     if !latest.any(|other| other == *channel) {
                         waiting.commands.push(Command::Overflow(*channel));

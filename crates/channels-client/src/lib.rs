@@ -23,8 +23,8 @@
 //! # In a browser
 //!
 //! For `wasm32-unknown-unknown` the crate uses the browser's `WebSocket`, `fetch` and timers, and needs no runtime. The
-//! options for headers, TLS and proxies are absent there. The bounds `MaybeSend` and `MaybeSync` of callbacks mean
-//! nothing in a browser, and `Send` and `Sync` elsewhere. The handles are `Send` and `Sync` everywhere.
+//! options for headers, TLS and proxies are absent there. The bounds `MaybeSend` and `MaybeSync` of callbacks allow
+//! every type in a browser, and mean `Send` and `Sync` elsewhere. The handles are `Send` and `Sync` everywhere.
 //!
 //! # Inside
 //!
@@ -33,7 +33,7 @@
 //! the `session`, a state machine without IO, and carries out the actions that the session returns. The `dispatcher`
 //! decodes messages and calls the `listeners`. All that differs in a browser is in `system`.
 
-/// The examples of the README compile.
+/// Makes the examples of the README doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -97,7 +97,8 @@ impl ChannelListeners {
         changed
     }
 
-    /// Adds to `full` the queues that the socket's task should wait for.
+    /// Passes an event to its callbacks and to the event queues. Adds to `full` each queue that is now full, and whose
+    /// reader the socket's task should wait for.
     pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>, full: &mut Vec<Arc<Queue>>) {
         let mut is_abandoned = false;
         for listener in &mut self.listeners {

@@ -1,4 +1,5 @@
-//! Locks a mutex of the standard library. The other crates use `parking_lot`, which would add to a browser's download.
+//! Locks a mutex of the standard library. The other crates use `parking_lot`, which would make the WebAssembly download
+//! larger.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -36,7 +36,8 @@ pub struct ClientSocketOptions {
     pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
     ///
-    /// Your functions for the params, the auth token and the stream may each take 20 s, or this time if it is longer.
+    /// Your functions that provide the params, the auth token or the byte stream (`with_dialer`) may each take 20 s, or
+    /// this timeout if it is longer.
     pub timeout: Duration,
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
     pub heartbeat_interval: Duration,

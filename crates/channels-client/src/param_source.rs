@@ -1,5 +1,5 @@
-//! A parameter of a connect or a join: a fixed value, or a function that is called each time for a new one. The `Debug`
-//! form must not show the value: it may be a token, and the options of a socket print it.
+//! A parameter of a connect or a join: a fixed value, or a function that is called each time for a new value. `Debug`
+//! must not show the value, because it may be a token, and the `Debug` output of a socket's options includes this type.
 
 use std::fmt;
 use std::sync::Arc;

@@ -42,7 +42,7 @@ impl Future for Push {
     type Output = Result<Payload, PushError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        // The sender was dropped: the socket's task or the runtime has ended.
+        // If the sender was dropped, the socket's task or the runtime has ended, and the push fails with `Closed`.
         Poll::Ready(ready!(Pin::new(&mut self.0).poll(cx)).unwrap_or(Err(PushError::Closed)))
     }
 }

@@ -15,8 +15,9 @@ use crate::error::BoxError;
 use crate::session::ChannelId;
 use crate::system::BoxFuture;
 
-/// How many handlers may run at once, and the size of their questions in bytes. A further question gets an error, but a
-/// single one may have any size. A server has at most 64 open questions, but a handler can outlast its question.
+/// The limits for running handlers: their number, and (in `MAX_RUNNING_BYTES`) the total size of their questions. At a
+/// limit, a further question gets the error `busy`; a question may have any size if no other handler runs. A server has
+/// at most 64 open questions, but a handler can keep running after the server has given up its question.
 const MAX_RUNNING: usize = 256;
 const MAX_RUNNING_BYTES: usize = 16 << 20;
 
@@ -33,7 +34,8 @@ pub(crate) struct Question<'a> {
 }
 
 impl<'a> Question<'a> {
-    /// `None` if the server uses the event for something else.
+    /// Parses the payload of `phx_ask`. `None` if the payload is no question, because the server uses this event name
+    /// for something else.
     pub(crate) fn read(payload: RawPayload<'a>) -> Option<Self> {
         payload.parse().ok()
     }
@@ -95,7 +97,8 @@ pub(crate) struct RunningHandlers {
 }
 
 impl RunningHandlers {
-    /// Starts `handler` for a question of the join `join_ref`. Returns the answer if that is not possible.
+    /// Starts `handler` for a question of the join `join_ref`. If there is no handler, a limit is reached or the
+    /// handler panics, returns the error to send as the answer.
     pub(crate) fn start(
         &mut self,
         channel: ChannelId,
@@ -125,7 +128,7 @@ impl RunningHandlers {
         }
         for running in mem::take(&mut self.handlers) {
             if running.channel == channel {
-                // The application's destructors may panic.
+                // Drop the handler's future within `call`, because the application's destructors may panic.
                 call(|| drop(running));
             } else {
                 self.handlers.push(running);

@@ -22,9 +22,10 @@ use crate::system::timeout;
 const MAX_EVENTS: usize = 16_384;
 /// With this many bytes of event names and payloads the queue is full. The last event may exceed the limit.
 const MAX_BYTES: usize = 20 << 20;
-/// A reader keeps up if it frees this part of a full queue within `PATIENCE`: 256 events, or 320 KiB.
+/// A reader counts as fast enough if it frees 1/64 of a full queue within `PATIENCE`: 256 events, or 320 KiB.
 const FREED_PART: usize = 64;
-/// Short compared with the timeout of a push, whose reply may wait behind the events.
+/// How long the socket's task waits for the reader of a full queue. It is short compared with the timeout of a push,
+/// because the reply to a push may wait behind the events.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 wingbeat_base::debug_as_sentence!(EventError);
@@ -56,7 +57,7 @@ pub(crate) struct ReceivedEvent<'a> {
     pub(crate) payload: RawPayload<'a>,
     /// The ref of the channel's current join.
     pub(crate) join_ref: Option<u64>,
-    /// Whether the reply to that join is still to come.
+    /// Whether the event has arrived before the reply to the channel's current join.
     pub(crate) is_early: bool,
     /// The event's position in the history of the topic, if the server keeps one.
     pub(crate) position: Option<&'a str>,
@@ -110,7 +111,7 @@ struct Event {
 }
 
 impl Queue {
-    /// Returns whether the task should [wait for space](Self::space) before it adds more.
+    /// Adds an event. Returns whether the socket's task should [wait for space](Self::space) before it adds more.
     pub(crate) fn push(&self, received: &ReceivedEvent<'_>) -> bool {
         let event = received.event.to_owned();
         let event = match received.payload.to_payload() {
@@ -121,8 +122,8 @@ impl Queue {
         self.with(|contents| contents.push(event))
     }
 
-    /// Call this when the channel has reached this position without an event, or after a gap. Returns the same as
-    /// [`push`](Self::push).
+    /// Records that the channel has reached `position` in the history without an event. After a gap, queues an
+    /// `EventError::Gap`. Returns whether the socket's task should wait for space, like [`push`](Self::push).
     pub(crate) fn move_to(&self, position: &str, state: Option<HistoryState>) -> bool {
         let position = (position != NO_POSITION).then(|| position.into());
         self.with(|contents| {
@@ -134,7 +135,8 @@ impl Queue {
         })
     }
 
-    /// Waits until the reader has made space, or has shown that it does not keep up.
+    /// Waits until the reader has made space. After `PATIENCE` it stops waiting, and records that the reader is
+    /// lagging.
     pub(crate) async fn space(&self) {
         let space = poll_fn(|cx| {
             let mut contents = self.lock();

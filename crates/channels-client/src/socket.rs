@@ -125,8 +125,8 @@ impl Socket {
     /// Disconnects until you call [`reconnect`](Self::reconnect). Earlier messages are still sent. The channels stay
     /// and rejoin after the next connect.
     ///
-    /// If pushes wait for a join, the socket first lets the running attempts to connect and to join end. It starts no
-    /// further attempt to connect, and waits no longer than these pushes do.
+    /// If pushes wait for a join, the socket first finishes its running attempts to connect and to join. It starts no
+    /// further attempt to connect, and stops waiting when these pushes time out.
     ///
     /// Waits until the connection is closed. Once you have polled the future, the socket disconnects even if you drop
     /// it.

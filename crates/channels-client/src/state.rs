@@ -45,7 +45,7 @@ pub enum ChannelState {
 }
 
 impl ChannelState {
-    /// All states in the order of the declaration. [`StateCell`] finds a state by its number here.
+    /// All states in the order of the declaration. [`StateCell`] stores a state as its index in this array.
     const ALL: [Self; 5] = [Self::Closed, Self::Joining, Self::Joined, Self::Errored, Self::Leaving];
 }
 

@@ -11,7 +11,7 @@ use wingbeat_channels_client::{Channel, ConnectOptions, EventError, Events, Push
 use crate::support::{Client, NEW_SESSION, Server, connect, read_request, respond};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// How many events wait for a reader.
+/// The capacity of the queue of an `Events` stream.
 const QUEUE: u64 = 16_384;
 
 async fn joined() -> (Client, Socket, Channel, Events) {
@@ -151,7 +151,8 @@ async fn a_full_buffer_is_sent_in_order_with_the_largest_push_in_it() {
     }
 }
 
-/// The seconds until the client gives up a server that `serves` so each five seconds, with 9 MB of backlog.
+/// Pushes 9 MB, and calls `serve` as the server every five seconds. Returns the seconds until the push is lost or times
+/// out.
 async fn patience_with(mut serve: impl AsyncFnMut(&mut Client)) -> u64 {
     let (mut server, options) = Server::start();
     let socket = connect(options.with_connect(ConnectOptions::default()));

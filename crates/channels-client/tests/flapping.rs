@@ -39,9 +39,9 @@ impl Dice {
 /// What the clients and the server have recorded.
 #[derive(Default)]
 struct Records {
-    /// Numbers that the server has received.
+    /// The numbers of the pushes that the server has received.
     heard: HashSet<u64>,
-    /// When each topic was joined on a connection that replied.
+    /// For each topic, the periods in which it was joined on a connection whose server replied.
     served: HashMap<String, Vec<(Instant, Instant)>>,
     /// The number of closed connections since the last one that lasted 5 s, and the time of the latest.
     closes: u32,
@@ -115,7 +115,7 @@ async fn serve_connection(stream: DuplexStream, records: &SharedRecords, dice: &
             other => panic!("{other}"),
         }
     }
-    // After a join in the connection's last instant, no push can be answered.
+    // Skip a join at the very end of the connection: no push could be answered after it.
     for (topic, since) in joined.into_iter().filter(|(_, since)| *since < Instant::now()) {
         lock(records).served.entry(topic).or_default().push((since, Instant::now()));
     }
@@ -133,7 +133,8 @@ async fn push_at_random(room: Channel, topic: &'static str, number: u64, records
     let mut n = number << 32;
     loop {
         sleep(dice.millis(60_000)).await;
-        // Only bursts without a join fill the buffer. They must be likely enough for every seed to have one.
+        // Only a burst on a channel that is not joined fills the buffer. Such bursts must be likely enough to occur
+        // with every seed.
         let burst = if dice.roll(if room.state() == ChannelState::Joined { 100 } else { 10 }) == 0 { 150 } else { 1 };
         for _ in 0..burst {
             n += 1;

@@ -11,7 +11,7 @@ use crate::support::{Server, connect};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Joins with a payload that takes `delay`, and pushes.
+/// Joins with a payload function that takes `delay` to return, and sends one push.
 fn notify(socket: &Socket, delay: Duration) -> (Channel, Push) {
     let room = socket.channel_with("room:1", move || async move {
         sleep(delay).await;

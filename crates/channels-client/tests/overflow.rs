@@ -22,7 +22,8 @@ async fn joined(max_bytes: usize) -> (Client, Socket, Channel) {
 
 #[tokio::test(start_paused = true)]
 async fn earlier_pushes_get_their_replies_and_later_ones_are_refused_until_the_channel_joins_again() {
-    // Without a pause the socket's inbox is full first, otherwise the output of the connection.
+    // Without a pause between the pushes, the socket's inbox fills first. With a pause, the output of the connection
+    // does.
     for (max_bytes, pause) in [(16 << 20, None), (16 << 20, Some(SECOND / 100)), (13 << 20, None)] {
         let (mut client, _socket, room) = joined(max_bytes).await;
         let (tell, mut errors) = mpsc::unbounded_channel();

@@ -1,5 +1,5 @@
-//! When the client stops waiting, and when it comes back: pauses of the process, slow links, attempts that hang, and
-//! `Retry-After`.
+//! Tests the client's timeouts and its delays before reconnecting: with pauses of the process, slow links, attempts
+//! that hang, and `Retry-After`.
 
 use std::future::pending;
 use std::io;
@@ -16,7 +16,8 @@ use crate::support::{NEW_SESSION, Server, connect, read_request, respond};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Stands still for ten minutes. Then the timers fire, before anything that the server sends next is known.
+/// Simulates a pause of the process for ten minutes. The timers then fire before the client reads anything that the
+/// server sends next.
 async fn pause() {
     advance(600 * SECOND).await;
     sleep(Duration::from_millis(2)).await;
@@ -242,7 +243,8 @@ async fn a_post_has_a_number_and_the_time_that_its_body_needs_on_a_slow_link() {
     }
     let poll = accepted.iter().position(|accept| accept == "application/json").unwrap();
     assert_eq!(accepted[1 - poll], "application/json; post=1");
-    // The server never answers the POST, but it is not silent.
+    // The server never answers the POST. It sends a byte of its response to the poll, so that the poll does not time
+    // out first.
     sleep(15 * SECOND).await;
     streams[poll].write_all(b" ").await.unwrap();
     assert_eq!(ends.recv().await.unwrap(), "a message was not taken");

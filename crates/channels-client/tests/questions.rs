@@ -83,7 +83,8 @@ async fn each_question_gets_the_result_of_its_handler_or_an_error() {
 
     channel.off(halve);
     expect_silence(&channel, &mut client).await;
-    // These arrive together, and begin with the same bytes.
+    // These questions arrive together, and their frames begin with the same bytes. The dispatcher's shortcut for such
+    // events must not skip their answers.
     for id in 3..6 {
         ask(&mut client, &join_ref, id, "halve", json!(4)).await;
     }
@@ -191,7 +192,7 @@ async fn answers_wait_for_space_in_the_output() {
 #[tokio::test(start_paused = true)]
 async fn a_single_answer_may_be_larger_than_the_output() {
     let (_server, mut client, socket) = Server::with_client().await;
-    // The stream takes 1 MiB, so a part of the first answer waits.
+    // The in-memory stream buffers 1 MiB, so a part of the first answer waits in the client's output.
     let (channel, finished) = ask_for_texts(&socket, &mut client, &[2 << 20, 17 << 20]).await;
     assert_eq!((finished, channel.state()), (2, ChannelState::Joined));
 }

@@ -1,4 +1,4 @@
-//! The delays before reconnects and rejoins follow the rule of all clients.
+//! The delays before reconnects and rejoins follow the backoff rule that all Wingbeat clients share.
 
 use std::time::Duration;
 

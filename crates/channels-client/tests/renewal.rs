@@ -93,7 +93,8 @@ async fn up_to_four_calls_run_side_by_side() {
         ask(&mut client, "phoenix").await;
         sleep(Duration::from_secs(1)).await;
     }
-    // The call that hangs delays no later one, and no later one cancels a slow one.
+    // The call for `t1` hangs, and must not delay the later calls. The later calls are slow, and must not cancel each
+    // other.
     for token in ["t2", "t3", "t4"] {
         assert_eq!(client.expect("reauth").await[4]["auth_token"], token);
     }

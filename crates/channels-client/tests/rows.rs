@@ -1,5 +1,6 @@
 //! Tests the client through its public API, against a server that the test plays. Each row of
-//! `conformance/rows/clients.tsv` needs a test with its id in the name, such as `cl_j9`; some are next to the session.
+//! `conformance/rows/clients.tsv` needs a test with its id in the name, such as `cl_j9`. Some of these tests are in
+//! `src/session/tests.rs`.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -74,7 +75,7 @@ async fn a_panic_in_a_function_for_params_a_token_or_a_payload_is_an_error() {
     assert_eq!(client.accept_join().await.1, json!({ "n": 2 }));
 }
 
-/// Here the panic has nowhere to go but through the socket's task.
+/// A panic in the function for delays cannot become an error, so it ends the socket's task.
 #[tokio::test(start_paused = true)]
 async fn no_call_waits_forever_after_the_end_of_the_task() {
     let (mut server, options) = Server::start();
@@ -141,8 +142,8 @@ async fn cl_j13_callbacks_are_removed_by_their_ref() {
     assert_eq!(hearing.recv().await, Some("other"));
 }
 
-/// The client does not parse an event again that begins like the last one (see `dispatcher.rs`). Events between them
-/// must not be confused.
+/// The client skips parsing an event whose frame begins like that of the previous event (see `dispatcher.rs`). This
+/// shortcut must not confuse events of other channels, names or joins.
 #[tokio::test(start_paused = true)]
 async fn many_events_at_once_reach_the_right_callbacks() {
     let (_server, mut client, socket) = Server::with_client().await;
@@ -389,7 +390,7 @@ async fn waiting_bytes_have_a_limit() {
     room.join();
     client.accept_join().await;
     room.join().await.unwrap();
-    // Two megabytes each, to a server that reads nothing. The stream itself takes one.
+    // Each push has 2 MiB, and the server reads nothing. The in-memory stream buffers 1 MiB.
     let pushes: Vec<_> = (0..8).map(|_| room.push("big", json!({ "text": "x".repeat(2 << 20) }))).collect();
     let mut full = 0;
     for push in pushes {

@@ -1,4 +1,5 @@
-//! No error, log line or `Debug` output shows a secret. Each place that can hold one gets the same marker.
+//! No error, log line or `Debug` output shows a secret. The tests put the same password, `hunter2`, into each place
+//! that can hold a secret.
 
 use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
@@ -12,7 +13,7 @@ const URL: &str = "ws://ann:hunter2@test/socket?apikey=hunter2";
 
 #[track_caller]
 fn check(printed: &str) {
-    // The second form is the token in base64.
+    // `aHVudGVy` is the start of the token in base64.
     assert!(!printed.contains("hunter2") && !printed.contains("aHVudGVy"), "{printed}");
 }
 

@@ -76,7 +76,7 @@ async fn each_join_and_push_ends_at_its_own_timeout() {
     for (state, _) in STATES {
         run(state, async |_, room| {
             let begin = Instant::now();
-            // The second join is a further call with a shorter timeout.
+            // The second call of `join_within` waits for the same join, with a shorter timeout.
             let (first, second) = (room.join_within(3 * SECOND), room.join_within(SECOND));
             let push = room.push_within("say", json!({}), 2 * SECOND);
             let late = async { room.join_within(SECOND / 2).await };

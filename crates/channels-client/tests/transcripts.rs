@@ -90,11 +90,12 @@ struct Replay {
     socket: Socket,
     client: Client,
     channels: HashMap<String, (Channel, Events<RawEvent>, Presence)>,
-    /// The refs of our client, by the recorded ones.
+    /// Maps each recorded ref to the ref that our client has used for the same message.
     refs: HashMap<String, String>,
     /// The recorded ref of the current join of each topic.
     joins: HashMap<String, String>,
-    /// Ended joins in order, because version 1 does not send the ref of the join that has ended.
+    /// The recorded refs of joins that a later join has replaced, the oldest first. The test needs this order because
+    /// in version 1 the server does not say which join has ended.
     ended_joins: Vec<String>,
     /// Refs of recorded messages that our client never sends. Their replies are skipped, too.
     skipped: HashSet<String>,
@@ -123,7 +124,8 @@ impl Replay {
         }
     }
 
-    /// The application does what the recorded client did; what is sent must be the same.
+    /// Makes the application send what the recorded client sent in `frame`, and checks that our client's message is the
+    /// same.
     async fn send(&mut self, frame: &Received<'_>) {
         let recorded = ClientMessage::read(self.serializer.0, frame);
         let ClientMessage { join_ref, message_ref, topic, event, payload } = recorded.clone();
@@ -147,7 +149,7 @@ impl Replay {
         let sent = loop {
             let frame = timeout(Duration::from_secs(20), self.client.0.recv()).await.expect("nothing is sent").unwrap();
             let sent = ClientMessage::read(self.serializer.0, &frame);
-            // Our client leaves a topic before it joins again.
+            // Skip a `phx_leave` that the recording lacks: our client leaves a topic before it joins that topic again.
             if sent.event != "phx_leave" || recorded.event == "phx_leave" {
                 assert_eq!(matches!(frame, Received::Text(_)), !recorded.payload.is_binary());
                 break sent;

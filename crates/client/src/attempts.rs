@@ -29,7 +29,7 @@ impl Attempts {
         delay(backoff, self.count, error, random_fraction())
     }
 
-    /// Call this when the client itself has ended the connection, which is no failure.
+    /// Call this when the client itself has ended the connection. Such an end does not count as a failed attempt.
     pub(crate) fn handle_cancel(&mut self) {
         self.count = self.take_next() - 1;
     }

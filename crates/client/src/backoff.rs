@@ -1,4 +1,4 @@
-//! The delays between attempts to connect, as applications choose them.
+//! The public options for the delays between attempts to connect.
 
 use std::time::Duration;
 

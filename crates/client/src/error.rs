@@ -61,7 +61,8 @@ pub enum ConnectError {
     /// The request could not be sent on a [`Connection`](crate::connection::Connection), or got no response.
     #[error(transparent)]
     Stream(#[from] RequestError),
-    /// The function of a [`PersistentWebSocket`](crate::PersistentWebSocket) failed or timed out. Nothing was sent.
+    /// The function that gives a [`PersistentWebSocket`](crate::PersistentWebSocket) its URL failed or timed out.
+    /// Nothing was sent.
     #[error("the function for the target failed: {0}")]
     Target(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
@@ -90,7 +91,7 @@ impl ConnectError {
     ///
     /// These errors are permanent:
     /// - an invalid URL or request
-    /// - a refusal by the server or a proxy with 301, 308, 501, 505 or a 4xx other than 408, 425 and 429
+    /// - a refusal by the server or a proxy with 301, 308, 501, 505, 510, 511 or a 4xx other than 408, 425 and 429
     /// - a certificate that is not trusted
     ///
     /// A response with [`Retry-After`](Self::retry_after) is always transient.
@@ -109,8 +110,8 @@ impl ConnectError {
         }
     }
 
-    /// Whether this is a 404 or a wrong certificate. A load balancer answers so while it has no route to a server that
-    /// is being deployed.
+    /// Whether this error is a 404 or a wrong certificate. A load balancer causes these errors while it has no route to
+    /// a server that is being deployed.
     pub(crate) fn is_common_in_deploys(&self) -> bool {
         match self {
             Self::Io { step: Step::Tls, source } => is_certificate_error(source),
@@ -123,7 +124,7 @@ impl ConnectError {
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         let Self::Refused(response) = self else { return None };
-        // In a redirect, Retry-After is about the new address.
+        // In a redirect, `Retry-After` applies to the request for the new URL, and not to a retry of this request.
         if response.status().is_redirection() {
             return None;
         }
@@ -133,7 +134,8 @@ impl ConnectError {
             Ok(seconds) => Duration::from_secs(seconds),
             Err(error) if *error.kind() == IntErrorKind::PosOverflow => MAX_RETRY_AFTER,
             Err(_) => {
-                // The clock of this machine may differ from the server's.
+                // Measure a date in `Retry-After` from the response's `Date` header, because the clock of this machine
+                // may differ from the server's.
                 let now = response.headers().get(DATE).and_then(|now| date(now.to_str().ok()?));
                 (date(value)? - now.unwrap_or_else(OffsetDateTime::now_utc)).try_into().unwrap_or_default()
             }
@@ -330,7 +332,7 @@ mod tests {
         assert_eq!(error.location(), Some("wss://other.example/chat"));
         assert_eq!(refused(201, &[("location", "/new")]).location(), None);
     }
-    /// `fn main() -> Result<(), ConnectError>` prints `Debug`.
+    /// A `main` that returns a `ConnectError` prints the error with `Debug`, so that text must be readable.
     #[test]
     fn debug_prints_a_sentence_with_the_causes() {
         let source = io::Error::new(ErrorKind::ConnectionRefused, "127.0.0.1:9: connection refused");

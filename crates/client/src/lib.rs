@@ -26,7 +26,7 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-/// The examples of the README compile.
+/// Makes the examples of the README doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -101,7 +101,8 @@ fn at_once() -> Options {
     Options::default().with_backoff(Backoff::new(Duration::ZERO, Duration::ZERO))
 }
 
-/// Keep the listener: a client that reconnects must not reach another test that has got its port.
+/// Starts a client and accepts its connection. The caller must keep the returned listener: otherwise another test could
+/// get the port, and the client could reconnect to that test.
 async fn connected(
     act: Act,
     decide: Decide,
@@ -134,7 +135,8 @@ async fn cl_wx1_wx2_start_waits_for_the_connection_or_returns_the_error() {
     assert!(matches!(callbacks.recv().await, Some(Callback::Terminate(_))), "nobody was asked about coming back");
 }
 
-/// No runtime runs the client while its queue fills, and this thread has none when the `Linked` is dropped.
+/// The runtime is not running while the client's command queue fills up. The `Linked` is then dropped outside of any
+/// runtime, and must still stop the client.
 #[test]
 fn a_client_is_stopped_from_a_thread_without_a_runtime() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -227,7 +229,7 @@ async fn cl_wx4_wx20_infos_wait_for_a_connection_within_their_limit_and_keep_the
     for expected in [Callback::Connect(101), Callback::Info(1), Callback::Info(2), Callback::Info(3)] {
         assert_eq!(callbacks.recv().await, Some(expected));
     }
-    // The client receives this between two connections.
+    // The server closes the connection, so that info 5 arrives between two connections.
     peer.close(1001, "").await;
     drop(peer);
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(1, _))));

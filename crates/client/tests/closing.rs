@@ -1,5 +1,5 @@
 //! Closing handshakes with slow servers: messages before a Close frame are delivered, and so are the answers to them.
-//! Each test runs with both clients.
+//! The tests that call `both` run with `WebSocket` and with the callback client.
 
 use std::future::{pending, ready};
 use std::time::Duration;

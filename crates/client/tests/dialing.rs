@@ -1,4 +1,5 @@
-//! The way to a server: who gets which credentials, handshakes at the same time, TLS sessions and trusted authorities.
+//! Tests of connecting: which credentials each proxy and the server get, parallel handshakes, TLS sessions and trusted
+//! authorities.
 
 use std::sync::Arc;
 
@@ -119,7 +120,8 @@ async fn a_callback_client_outlasts_a_wrong_certificate() {
     }
 }
 
-/// The test starts itself again, because the variables and the loaded authorities belong to the whole process.
+/// The test runs itself in a child process, because environment variables and the loaded authorities belong to the
+/// whole process.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn the_authorities_of_the_system_are_loaded_again_after_a_failure() {

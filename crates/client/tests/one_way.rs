@@ -77,9 +77,9 @@ enum Sender {
     Send,
     Sink,
     Progress,
-    /// It looks for messages, but never waits for one.
+    /// The program takes the messages that have arrived, but never waits for a message.
     Peek,
-    /// It sends so much at once that tokio makes its task yield.
+    /// The program sends so much at once that tokio makes its task yield.
     Burst,
 }
 
@@ -125,7 +125,8 @@ impl Sender {
 
 #[tokio::test(start_paused = true)]
 async fn a_sender_notices_a_dead_server() {
-    // A late sender gives the server 5 s more, as after a pause of the process.
+    // A program that sends only every 100 s notices the Ping's timeout late. The client then gives the server a grace
+    // period of 5 s, as after a pause of the process.
     for (pause, end) in [(SECOND, 50), (100 * SECOND, 205)] {
         for sender in Sender::ALL {
             let ((ours, theirs), options) = (duplex(1 << 20), WebSocketOptions::default());
@@ -164,7 +165,7 @@ async fn a_sender_keeps_a_server_whose_pong_is_behind_too_many_unread_messages()
     let ((ours, theirs), options) = (duplex(32 << 20), WebSocketOptions::default());
     let (mut peer, socket) = tokio::join!(Peer::accept(theirs), WebSocket::open(ours, "ws://test", &options));
     tokio::spawn(async move {
-        // The first Ping has been sent by then.
+        // Wait until the client has sent its first Ping, after 30 s.
         sleep(35 * SECOND).await;
         for _ in 0..20 {
             peer.say(|connection, output| connection.send_binary(&vec![7; 1 << 20], output).unwrap()).await;
@@ -193,7 +194,7 @@ async fn the_largest_messages_of_both_sides_cross_even_if_the_server_writes_firs
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_sends_a_ping_when_it_has_been_silent() {
-    // A slow reader has all messages in its buffer after one read.
+    // For the slow reader, the server sends all messages at once, so the client has them in its buffer after one read.
     for is_slow in [false, true] {
         let (mut peer, mut socket) = connected().await;
         let server = async {

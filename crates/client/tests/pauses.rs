@@ -1,5 +1,5 @@
-//! Timeouts after the process stood still. tokio's `advance` plays the pause: timers fire late, and what the server has
-//! sent becomes known only after them.
+//! Timeouts after a pause of the process. tokio's `advance` simulates the pause: timers fire late, and the client reads
+//! the server's input only after they have fired.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::support::Peer;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Stands still for `time`, then lets the timers fire.
+/// Simulates a pause of the process for `time`, then lets the timers fire.
 pub(crate) async fn pause(time: Duration) {
     advance(time).await;
     sleep(Duration::from_millis(2)).await;

@@ -1,4 +1,5 @@
-//! The WebSocket that reconnects. `tables` has its timeouts and its `close`, and `reconnecting.rs` its delays.
+//! Tests of `PersistentWebSocket`. The folder `tables` tests its timeouts and its `close`, and `reconnecting.rs` tests
+//! its delays.
 
 use std::future::pending;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use wingbeat_client::{
 use crate::connection::dials::{Dials, answer, dials};
 use crate::support::Peer;
 
-/// A client whose token is the number of its attempt. The function fails for attempt 2, and hangs for attempt 3.
+/// A client whose token is the number of its attempt. Its function for the URL and the token fails for attempt 2, and
+/// hangs for attempt 3.
 fn client() -> (PersistentWebSocket, Dials) {
     let ((dial, dials), mut attempts) = (dials(), 0_u32);
     let socket = PersistentWebSocket::new(move || {

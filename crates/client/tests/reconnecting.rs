@@ -1,4 +1,5 @@
-//! The clients that reconnect follow one rule.
+//! The callback client, `PersistentWebSocket` and `ReconnectingWebSocket` all use the same backoff between attempts to
+//! connect.
 
 use std::time::Duration;
 

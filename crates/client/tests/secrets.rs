@@ -1,4 +1,5 @@
-//! No error, log line or `Debug` output shows a secret. Each place that can hold one gets the same marker.
+//! No error, log line or `Debug` output shows a secret. The tests put the same text, `MARKER`, into each place that can
+//! hold a secret.
 
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, Mutex};
@@ -30,7 +31,8 @@ impl Printed {
         writeln!(self.0.lock().unwrap(), "{value:?}").unwrap();
     }
 
-    /// Checks that the marker is missing, also as bytes and in the base64 of `Authorization`, and that `useful` is not.
+    /// Checks that the output does not contain `MARKER`: not as text, as bytes, or in the base64 of `Authorization`.
+    /// Also checks that the output contains each text in `useful`.
     #[track_caller]
     fn check(&self, useful: &[&str]) {
         let text = self.0.lock().unwrap();

@@ -61,7 +61,8 @@ async fn a_silent_server_gets_a_ping_and_is_then_disconnected() {
     let (stream, other) = duplex(1 << 16);
     let server = async {
         let mut peer = Peer::accept(other).await;
-        // The protocol core answers the first Ping.
+        // `Peer::recv` answers the first Ping automatically. The server reads nothing after it, so the second Ping gets
+        // no answer.
         assert!(matches!(peer.recv().await, Some(Received::Ping(_))));
         peer
     };

@@ -24,8 +24,8 @@ use crate::system::{BoxFuture, Instant, sleep, timeout};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;
-/// The maximum size of a request body, in bytes. Phoenix waits 15 s for a body, so this needs a link of 5 kB a second.
-/// A single message may be larger.
+/// The maximum size of a request body, in bytes. Phoenix waits 15 s for a body, so a body of this size needs an upload
+/// speed of 5 kB/s. A single message may be larger.
 const MAX_BATCH_BYTES: usize = 64 << 10;
 /// The largest body that Phoenix and Wingbeat servers accept by default, in bytes. A larger message is still sent,
 /// because a server may have a higher limit.
@@ -63,7 +63,7 @@ pub(crate) struct LongPoll {
     /// The size of the request that is being sent.
     posted_bytes: usize,
     received: VecDeque<Received<'static>>,
-    /// Set when the application closes the session: it ends when all messages are sent.
+    /// The close code, once the application has closed the session. The session ends when all queued messages are sent.
     closing: Option<CloseCode>,
     closed: Option<ConnectionEnd>,
     /// The `Retry-After` of the response that ended the session.
@@ -73,8 +73,8 @@ pub(crate) struct LongPoll {
 /// A message to the server: one line of a request body.
 struct BatchLine {
     text: String,
-    /// Whether the message must be the only one in its request. In a batch, the server takes a line for text only if it
-    /// starts with `[`, and for base64 otherwise.
+    /// Whether the message must be the only one in its request. In a batch, the server reads a line as text only if the
+    /// line starts with `[`, and decodes all other lines as base64.
     is_alone: bool,
 }
 
@@ -86,7 +86,8 @@ impl LongPoll {
         options: &ClientSocketOptions,
     ) -> Result<Self, BoxError> {
         let requester = Arc::new(Requester::new(url, auth_token.as_deref(), options)?);
-        // Unlike a poll, an attempt to connect must end even if the server keeps sending.
+        // Limit the total time of this request. A poll only times out if the server is silent, but an attempt to
+        // connect must end even if the server keeps sending.
         let answer = timeout(options.long_poll_timeout, requester.request(None, None, None)).await??;
         let token = answer.token.filter(|_| answer.status == 410);
         let token = token.ok_or(NoSession { status: answer.status, retry_after: answer.retry_after })?;
@@ -137,7 +138,8 @@ impl LongPoll {
                 match answer.map(|answer| answer.status) {
                     Some(200) => {}
                     Some(410) => self.end(SESSION_GONE, "session_gone"),
-                    // A server that refuses a body may close the connection before the client can read why.
+                    // The body was probably too large. No response counts as a refusal, too, because a server that
+                    // refuses a body may close the connection before the client has read the status.
                     None | Some(400 | 413) if posted_bytes > USUAL_BODY_LIMIT_BYTES => {
                         tracing::warn!(bytes = posted_bytes, "{TOO_BIG}");
                         self.end(CloseCode::TOO_BIG, TOO_BIG);
@@ -146,7 +148,8 @@ impl LongPoll {
                 }
                 continue;
             }
-            // The next poll waits until these are taken, which slows the server down.
+            // Start the next poll only after the driver has taken the received messages. This slows the server down if
+            // the client is slow.
             if !self.received.is_empty() {
                 return Poll::Ready(true);
             }
@@ -185,8 +188,9 @@ impl LongPoll {
                 let marks_bytes = answer.marks_bytes;
                 self.received.extend(answer.messages.into_iter().map(|message| frame(message, marks_bytes)));
             }
-            // A server that does not know the session passes its token to `connect`, so a 403 says nothing about the
-            // login.
+            // A 403 also means that the session is gone, not that the login is invalid. A server that does not know the
+            // session treats the poll as a new connection, and passes the session's token to its `connect` callback,
+            // which may refuse that token.
             403 | 410 => self.end(SESSION_GONE, "session_gone"),
             _ => self.end(CloseCode::INTERNAL_ERROR, "internal server error"),
         }

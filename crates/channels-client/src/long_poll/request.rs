@@ -1,4 +1,4 @@
-//! The HTTP requests of the long-poll transport. Servers read the query params by these names
+//! The HTTP requests of the long-poll transport. The names of the query params must match those that the server reads
 //! (`crates/channels/src/long_poll/mod.rs`).
 
 use std::sync::Mutex;
@@ -20,19 +20,20 @@ const CURSOR: &str = "_wingbeat_cursor";
 /// uses the older format, in which text and base64 look alike.
 const BINARY: &str = "_wingbeat_binary=object";
 
-/// The slowest link on which a POST succeeds, in bytes per second. A client cannot see how much of a body has arrived.
-/// If the server falls silent meanwhile, the poll notices that.
+/// The slowest upload speed at which a POST does not time out, in bytes per second. The timeout must assume a speed,
+/// because a client cannot see how much of a body has arrived. If the server dies during a long POST, the concurrent
+/// poll detects that.
 const MIN_BYTES_PER_SECOND: u64 = 2_000;
 /// Wingbeat servers wait this long for a whole body.
 const MAX_UPLOAD_TIME: Duration = Duration::from_secs(5 * 60);
 
-/// How long this many bytes take on the slowest link.
+/// How long the upload of `bytes` takes at `MIN_BYTES_PER_SECOND`.
 pub(crate) fn upload_time(bytes: usize) -> Duration {
     Duration::from_millis(bytes as u64 * 1000 / MIN_BYTES_PER_SECOND)
 }
 
-/// The POST with this number, counted from 1. By the number, a Wingbeat server recognizes a POST that a browser or a
-/// proxy has sent again.
+/// Builds a POST that carries `number`, counted from 1, in its `Accept` header. A Wingbeat server uses the number to
+/// recognize a POST that a browser or a proxy has sent again.
 pub(super) fn numbered_post(number: u64, content_type: &'static str, body: String) -> HttpPost {
     let upload_time = upload_time(body.len()).min(MAX_UPLOAD_TIME);
     HttpPost { content_type, accept: format!("application/json; post={number}"), body, upload_time }
@@ -42,7 +43,7 @@ pub(super) fn numbered_post(number: u64, content_type: &'static str, body: Strin
 #[derive(Default, Deserialize)]
 pub(super) struct Answer {
     pub(super) status: u16,
-    /// Names the session.
+    /// The token that identifies the session in later requests.
     pub(super) token: Option<String>,
     #[serde(default)]
     pub(super) messages: Vec<PolledMessage>,
@@ -51,7 +52,7 @@ pub(super) struct Answer {
     /// Whether the server marks binary messages, so that each plain string is text.
     #[serde(default, rename = "binary", deserialize_with = "is_present")]
     pub(super) marks_bytes: bool,
-    /// From the header `Retry-After`.
+    /// The delay in the response's `Retry-After` header.
     #[serde(skip)]
     pub(super) retry_after: Option<Duration>,
 }
@@ -114,7 +115,8 @@ impl Requester {
                 query = format!("{query}&{CURSOR}={cursor}&{BINARY}");
             }
         }
-        // A POST may succeed on a new connection while the poll waits on a dead one.
+        // Only the response to a poll counts as progress: a POST may succeed on a new TCP connection while the poll
+        // waits on a dead one.
         let is_poll = post.is_none();
         let note_progress = || {
             if is_poll {
@@ -126,7 +128,7 @@ impl Requester {
         match serde_json::from_slice(&body) {
             Ok(answer) => Ok(Answer { retry_after, ..answer }),
             Err(_) if retry_after.is_some() && status >= 400 => Ok(Answer { status, retry_after, ..Answer::default() }),
-            // The error of the parser may quote the body, which has the session's token.
+            // Do not include the parser's error: it may quote the body, which contains the session's token.
             Err(_) => {
                 Err(format!("expected the JSON of a long poll, but the server answered {status} with another body")
                     .into())

@@ -106,7 +106,8 @@ impl PresenceInner {
     }
 
     fn handle_diff(&self, received: &ReceivedEvent<'_>) {
-        // A diff before the reply to the join was for an earlier channel, which has missed the diffs behind it.
+        // Discard a diff that arrives before the reply to the join. The server sent it to an earlier channel of this
+        // topic, and the diffs that followed it are missing, so applying it could bring back a presence that has left.
         if received.is_early {
             return;
         }

@@ -20,7 +20,7 @@ pub type Presences = BTreeMap<String, Arc<Entry>>;
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// One for each tab or device, the oldest first.
+    /// One meta for each tab or device, the oldest first.
     pub metas: Vec<Meta>,
     /// Other fields that the server adds to the key.
     #[serde(flatten)]
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// `{"u1": "ab"}`: the refs of a key's metas, one letter each.
+    /// Builds presences from a short form. `{"u1": "ab"}` is the key `u1` with two metas, whose refs are `a` and `b`.
     fn presences(keys: &Value) -> Presences {
         let entry = |refs: &str| {
             let metas: Vec<Value> = refs.chars().map(|phx_ref| json!({ "phx_ref": phx_ref, "at": 1 })).collect();

@@ -15,7 +15,8 @@ use crate::system::Instant;
 impl<A> Session<A> {
     /// Connects and stays connected until [`disconnect`](Self::disconnect).
     pub(crate) fn connect(&mut self, now: Instant) {
-        // The application expects a new connection. Pushes that still wait for their join are sent on that one.
+        // If a `disconnect` still waits for pushes, close its connection now, because the application expects a new
+        // connection. Pushes that still wait for their join are sent on the new connection.
         self.close_connection(now);
         if self.is_wanted && matches!(self.connection, ConnectionState::Opening | ConnectionState::Open) {
             return;
@@ -34,8 +35,9 @@ impl<A> Session<A> {
         self.finish_disconnect(now);
     }
 
-    /// Closes the connection after a `disconnect`, unless pushes depend on a join that has no reply yet. A server drops
-    /// such a join when its connection ends. Call this whenever there are no more actions.
+    /// Closes the connection after a `disconnect`, unless pushes wait for a join that has no reply yet. A server drops
+    /// such a join when the connection ends, and the pushes would be lost. Call this whenever there are no more
+    /// actions.
     pub(crate) fn finish_disconnect(&mut self, now: Instant) {
         if self.pending_close.is_none() {
             return;
@@ -69,8 +71,9 @@ impl<A> Session<A> {
         }
     }
 
-    /// Call this when the application has given its params, and the attempt reaches the network. Only what follows says
-    /// something about the transport.
+    /// Call this when the application has provided its params, and the client starts to connect. The time limit for the
+    /// fallback to long poll starts only now, because a slow function of the application says nothing about the
+    /// transport.
     pub(crate) fn handle_dialing(&mut self, now: Instant) {
         if self.fallback.as_mut().is_some_and(super::Fallback::handle_dialing) {
             self.await_trial(now);
@@ -126,7 +129,8 @@ impl<A> Session<A> {
             return self.fail_joiners();
         }
         if let Some(fallback) = &mut self.fallback {
-            // A refusal for some time does not show that the network blocks WebSockets.
+            // A refusal with a delay for retrying comes from a busy server. It does not show that the network blocks
+            // WebSockets, so do not fall back to long poll.
             if retry_after.is_some() {
                 fallback.cancel();
             }
@@ -151,7 +155,7 @@ impl<A> Session<A> {
             // The old connection still sends the messages in its output buffer.
             self.actions.push_back(Action::Release);
             self.handle_closed(CloseCode::ABNORMAL, now);
-            // The application has closed that connection, so it is no failed attempt.
+            // The application has closed the old connection, so its end does not count as a failed attempt.
             self.reconnect.tries = 0;
         }
         self.timers.cancel(&mut self.reconnect.timer);
@@ -179,10 +183,11 @@ impl<A> Session<A> {
         self.pass_probe(now);
     }
 
-    /// Call this before [`handle_due`](Self::handle_due) and [`probe`](Self::probe), with the bytes of output that have
-    /// left so far, and those that wait.
+    /// Records how many bytes of output the connection has sent so far, and how many still wait. Call this before
+    /// [`handle_due`](Self::handle_due) and [`probe`](Self::probe).
     pub(crate) fn note_backlog(&mut self, sent_bytes: u64, waiting_bytes: usize) {
-        // Output that did not have to wait proves nothing: the kernel accepts it also for a dead server.
+        // Sent output shows that the server is alive only if output was already waiting when the heartbeat was sent.
+        // Other output proves nothing, because the kernel accepts it even if the server is dead.
         self.has_heard |= self.sent_before_heartbeat.is_some_and(|before| sent_bytes > before);
         (self.sent_bytes, self.waiting_bytes) = (sent_bytes, waiting_bytes);
     }
@@ -194,8 +199,8 @@ impl<A> Session<A> {
     }
 
     pub(super) fn handle_heartbeat_overdue(&mut self, now: Instant) {
-        // On a slow link the heartbeat or its reply waits behind other messages. A new heartbeat keeps the server from
-        // closing.
+        // The server has sent or read something, so it is alive: on a slow network the heartbeat or its reply waits
+        // behind other messages. Send a new heartbeat, so that the server does not close the connection as idle.
         if self.has_heard {
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Heartbeat));
             return self.handle_heartbeat_due(now);
@@ -218,7 +223,8 @@ impl<A> Session<A> {
         }
     }
 
-    /// Sends fresh credentials. The reply has no timeout: the server asks again until it gets some that expire later.
+    /// Sends fresh credentials in a `reauth` message. The reply needs no timeout: the server keeps asking until it gets
+    /// credentials that expire later.
     pub(crate) fn reauth(&mut self, payload: Payload) {
         if self.is_open() {
             let (message_ref, topic, event) = (self.next_ref(), Topic::from(events::PHOENIX), events::REAUTH.into());
@@ -236,7 +242,7 @@ impl<A> Session<A> {
         }
     }
 
-    /// Without a `purpose`, nothing waits for the reply.
+    /// Sends a heartbeat. If `purpose` is `None`, the session ignores the reply.
     pub(super) fn send_heartbeat(&mut self, purpose: Option<Purpose<A>>) {
         let message_ref = self.next_ref();
         if let Some(purpose) = purpose {
@@ -252,7 +258,8 @@ impl<A> Session<A> {
     }
 
     pub(super) fn handle_trial_overdue(&mut self, now: Instant) {
-        // On a slow link the reply waits behind other messages.
+        // Input has arrived, so the WebSocket works, and the reply to the test heartbeat may only wait behind other
+        // messages. Wait once more before falling back to long poll.
         if self.has_heard_in_trial {
             return self.await_trial(now);
         }
@@ -267,7 +274,8 @@ impl<A> Session<A> {
         }
     }
 
-    /// Call this when the WebSocket has answered. Then no fallback is necessary.
+    /// Call this when the server has replied to the heartbeat that tests a new WebSocket. Then no fallback to long poll
+    /// is necessary.
     pub(super) fn handle_trial_passed(&mut self) {
         self.timers.cancel(&mut self.trial);
         if let Some(fallback) = &mut self.fallback {

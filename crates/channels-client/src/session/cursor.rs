@@ -6,7 +6,7 @@ use wingbeat_phoenix::Payload;
 
 use crate::history::HistoryOptions;
 
-/// A channel's position in the history of its topic. Its serialized form is the `phx_history` member of a join's
+/// A channel's position in the history of its topic. Its serialized form is the field `phx_history` of a join's
 /// payload.
 #[derive(Debug, Serialize)]
 pub(super) struct HistoryCursor {
@@ -18,7 +18,8 @@ pub(super) struct HistoryCursor {
     /// The server's id for this client. With it the server leaves out the client's own messages.
     #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
     pub(super) client: Option<Box<str>>,
-    /// Whether the server has said where the current join starts.
+    /// Whether the server has sent the position at which the current join starts. Until then, the session ignores the
+    /// positions of messages.
     #[serde(skip)]
     pub(super) is_confirmed: bool,
 }
@@ -39,7 +40,7 @@ impl HistoryCursor {
         asked.and_then(RawValue::from_string).map_or(payload, Payload::Json)
     }
 
-    /// Reuses the string's memory, because each message moves the position.
+    /// Sets the newest known position. Reuses the string's memory, because this runs for every message.
     pub(super) fn move_to(&mut self, position: &str) {
         let at = self.at.get_or_insert_default();
         at.clear();

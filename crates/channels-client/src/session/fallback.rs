@@ -23,21 +23,22 @@ impl FallbackMemory {
 
 #[derive(Debug)]
 pub(crate) struct Fallback {
-    /// How long a WebSocket may take to open, and then to answer.
+    /// How long a WebSocket may take to open, and then how long the server may take to reply to a heartbeat on it.
     time_limit: Duration,
     memory: FallbackMemory,
     /// Whether to use long poll for the next connection.
     is_active: bool,
     /// Whether the current attempt has reached the network. Before that, only the application's functions can fail.
     has_dialed: bool,
-    /// Whether the current connection is a WebSocket that has not answered yet.
+    /// Whether the current connection is a WebSocket under test, on which the server has not replied to a heartbeat
+    /// yet.
     is_on_trial: bool,
-    /// Whether a WebSocket has ever answered. Then the network does not block WebSockets, and a later loss has another
-    /// cause.
+    /// Whether the server has ever replied on a WebSocket of this socket. Then the network does not block WebSockets,
+    /// and a later loss has another cause.
     is_proven: bool,
     /// Whether a long-poll session has ever opened.
     has_opened: bool,
-    /// Whether the shared memory was read. It is read once; after that, only the results of this socket count.
+    /// Whether the `FallbackMemory` was read. It is read once; after that, only the results of this socket count.
     has_recalled: bool,
 }
 
@@ -69,7 +70,8 @@ impl Fallback {
         self.is_active
     }
 
-    /// Call this when the attempt reaches the network. Returns whether the time limit begins.
+    /// Call this when the client starts to connect. Returns whether the attempt uses a WebSocket, whose `time_limit`
+    /// then starts.
     pub(super) fn handle_dialing(&mut self) -> bool {
         (self.has_dialed, self.is_on_trial) = (true, !self.is_active);
         self.is_on_trial
@@ -86,14 +88,14 @@ impl Fallback {
         self.is_on_trial
     }
 
-    /// Call this when the WebSocket has answered.
+    /// Call this when the server has replied to the heartbeat that tests the WebSocket.
     pub(super) fn handle_answer(&mut self) {
         self.is_proven = true;
         self.is_on_trial = false;
         self.memory.remember(false);
     }
 
-    /// Ends the test without a result, because the application disconnects or the server is busy.
+    /// Ends the test of the WebSocket without a result, because the application disconnects or the server is busy.
     pub(super) fn cancel(&mut self) {
         self.is_on_trial = false;
     }
@@ -104,8 +106,8 @@ impl Fallback {
             return false;
         }
         let trial_failed = std::mem::take(&mut self.is_on_trial);
-        // If long poll fails too, the transport is not the reason. A WebSocket that has worked once may work again. In
-        // both cases the next attempt uses a WebSocket.
+        // Go back to a WebSocket in two cases. If long poll has never opened either, a blocked WebSocket is not the
+        // cause of the failures. And if a WebSocket has worked before, it may work again.
         let long_poll_failed = self.is_active && !self.has_opened;
         if long_poll_failed {
             self.memory.remember(false);

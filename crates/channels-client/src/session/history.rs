@@ -1,10 +1,10 @@
 //! Tracks a channel's position in the history of its topic, and requests the missed messages when it rejoins
 //! (`docs/guide/protocol-extensions.md`).
 //!
-//! After each join the server says where the channel starts (`phx_history`), then sends the missed messages. Each
-//! message has a position, and so have replies to heartbeats. A position counts only if the channel is joined and the
-//! server has said where it starts. Messages before that belong to an earlier join and arrive again after this one, so
-//! the session drops them.
+//! After each join the server sends the channel's starting position (`phx_history`), and then the missed messages. Each
+//! message has a position, and so have replies to heartbeats. The session accepts a position only if the channel is
+//! joined and has got its starting position. Messages that arrive earlier belong to a previous join. The server sends
+//! them again after the current join, so the session drops them.
 
 use serde::Deserialize;
 use wingbeat_phoenix::{Incoming, Payload};
@@ -59,7 +59,8 @@ impl<A> Session<A> {
             let not_kept = (&*event.at == NO_POSITION).then(|| event.at.clone());
             self.actions.push_back(Action::HistoryMoved { channel, at: event.at, state });
             if let Some(at) = not_kept {
-                // The positions in heartbeats are those of other topics.
+                // This topic has no history, so the channel must ignore the positions in replies to heartbeats, which
+                // belong to other topics.
                 cursor.is_confirmed = false;
                 self.actions.push_back(Action::HistoryMoved { channel, at, state: Some(HistoryState::NotKept) });
             }
@@ -80,7 +81,8 @@ impl<A> Session<A> {
         is_current
     }
 
-    /// Moves the position to the one in a heartbeat's response: the server had no newer messages for this client.
+    /// Moves each joined channel with history to the position in a heartbeat's response. Up to that position, the
+    /// server has no further messages for this client.
     pub(super) fn handle_heartbeat_response(&mut self, response: &Payload) {
         if self.channels.values().all(|record| record.cursor.is_none()) {
             return;

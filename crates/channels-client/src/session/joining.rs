@@ -58,7 +58,8 @@ impl<A> Session<A> {
             record.timeout = timeout;
             self.begin_join(channel, now);
         }
-        // Set after the timeout of the join itself, so that the caller sees the state that follows that timeout.
+        // Set the caller's timer after the timer of the join itself. If both are due at the same time, the join then
+        // times out first, and the caller sees the channel as errored.
         if let Some(record) = self.channels.get_mut(&channel) {
             record.joiners.push((answer, self.timers.set_timeout(now, timeout, Deadline::JoinerOverdue(channel))));
         }
@@ -128,8 +129,9 @@ impl<A> Session<A> {
     }
 
     pub(super) fn handle_join_overdue(&mut self, channel: ChannelId, now: Instant) {
-        // Forgets the ref of the old join. The server will confirm the leave with a close, which must not close the
-        // channel, and may reply to the old join while the next one waits for its reply.
+        // Forget the ref of the join that has timed out, so that later messages with this ref are ignored. The server
+        // confirms the leave below with a `phx_close`, which must not close the channel. The server may also still
+        // reply to the old join while the next join waits for its reply.
         if let Some(join_ref) = self.channels.get_mut(&channel).and_then(|record| record.join_ref.take()) {
             self.messages.remove(&join_ref);
             // The server may still accept this join after its timeout. The leave cancels it.
@@ -142,7 +144,7 @@ impl<A> Session<A> {
         self.handle_join_answer(channel, Err(PushError::Timeout), now);
     }
 
-    /// Ends the wait of one caller. The channel goes on joining.
+    /// Fails one call of `join` whose own timeout has passed. The channel keeps trying to join.
     pub(super) fn handle_joiner_overdue(&mut self, channel: ChannelId) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if let Some(index) = record.joiners.iter().position(|(_, timeout)| self.timers.has_fired(*timeout)) {

@@ -48,7 +48,8 @@ impl<A> Session<A> {
         }
     }
 
-    /// Sends the buffered pushes and the leave, if the channel leaves. Call this once the join is sent.
+    /// If the channel has a leave that is not sent yet, sends the buffered pushes and then the leave. Call this once
+    /// the join is sent.
     pub(super) fn finish_leave(&mut self, channel: ChannelId) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let Some(message_ref) = record.unsent_leave.take() else { return };
@@ -64,7 +65,8 @@ impl<A> Session<A> {
         of_topic.filter_map(|(channel, record)| Some((record.unsent_leave?, *channel))).min().map(|(_, first)| first)
     }
 
-    /// Lets the next channel of a topic join. It had to wait, or the join of the earlier one would have replaced it.
+    /// Lets the next channel of a topic join. That channel had to wait until an earlier channel of the topic had sent
+    /// its join, pushes and leave. Otherwise the earlier channel's join would have replaced it on the server.
     pub(super) fn start_next_join(&mut self, topic: &Topic) {
         let latest = self.topics.get(topic).copied().filter(|channel| self.is_joining(*channel));
         if let Some(next) = self.first_unsent_leave(topic).or(latest) {

@@ -6,7 +6,7 @@
 //!   then.
 //! - **A channel is errored only if the server has ended it, or a leave is on its way.** Otherwise the client would forget
 //!   a channel that the server keeps.
-//! - **Everything that waits has a limit**, and a deadline or a connection that it waits for.
+//! - **Everything that waits has a limit**, and its wait ends at a deadline or when the connection opens or ends.
 //!
 //! Call a command or `handle_*`, then carry out what [`Session::take_action`] returns, in this order, until it returns
 //! `None`.
@@ -59,7 +59,8 @@ pub(crate) struct Policy {
     pub(crate) min_grace: Duration,
 }
 
-/// What the driver must do, in this order. `A` is the receiver of a reply.
+/// Something that the driver must do. The driver carries out actions in the order in which the session returns them.
+/// `A` is the receiver of a reply.
 #[derive(Debug)]
 pub(crate) enum Action<A> {
     /// Get the params from the application, call [`Session::handle_dialing`], and open a connection.
@@ -70,7 +71,7 @@ pub(crate) enum Action<A> {
     Close(CloseCode, String),
     /// Send a Close frame if possible without waiting, and drop the connection.
     HangUp(CloseCode, &'static str),
-    /// Let the closing connection send its remaining output in the background. A new one replaces it.
+    /// Let the closing connection send its remaining output in the background, because a new connection replaces it.
     Release,
     Send(OutgoingMessage),
     /// Get the payload of a join from the application, and pass it to [`Session::handle_join_payload`].
@@ -123,10 +124,11 @@ pub(crate) struct Session<A> {
     /// Whether to connect and reconnect. False after `disconnect`, and after a close with 1000 if the policy says so.
     is_wanted: bool,
     connection: ConnectionState,
-    /// The Close of a `disconnect` that waits for earlier pushes.
+    /// The close code and reason of a `disconnect` that still waits for earlier pushes.
     pending_close: Option<(CloseCode, String)>,
     reconnect: Retry,
-    /// The time that the server has named for the connection that is about to end.
+    /// The delay that the server has asked for before the next attempt to connect. It is set just before
+    /// `handle_closed`, which uses it.
     retry_after: Option<Duration>,
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
@@ -135,13 +137,14 @@ pub(crate) struct Session<A> {
     heartbeat: Option<Timer>,
     /// Whether input has arrived since the last heartbeat was sent, or the server has read output that waited.
     has_heard: bool,
-    /// How many bytes of output have left, and how many wait.
+    /// How many bytes of output the connection has sent so far. `waiting_bytes` is how many still wait.
     sent_bytes: u64,
     waiting_bytes: usize,
-    /// The `sent_bytes` when the last heartbeat was sent, if output waited then.
+    /// The value of `sent_bytes` when the last heartbeat was sent; `None` if no output was waiting then.
     sent_before_heartbeat: Option<u64>,
     probe: Probe,
-    /// When a new WebSocket must have opened, and then answered; see [`Fallback`].
+    /// The deadline for a new WebSocket to open, and then for the server to reply to a heartbeat on it; see
+    /// [`Fallback`].
     trial: Option<Timer>,
     /// Whether anything has arrived since `trial` was set.
     has_heard_in_trial: bool,
@@ -190,16 +193,18 @@ struct ChannelRecord<A> {
     timeout: Duration,
     /// Whether the application has called `join`. Only the first call starts a join.
     has_begun: bool,
-    /// Counts joins, to recognize a payload that arrives late for an earlier one.
+    /// Numbers the attempts to join, so that the session can ignore a join payload that the application provides too
+    /// late, for an earlier attempt.
     joins: u64,
     /// The ref of the latest join that was sent.
     join_ref: Option<u64>,
-    /// The ref of a join that the server keeps until the running one replaces it; see `overflow`.
+    /// The ref of the previous join, while the channel joins again after a full output; see `overflow`. The server
+    /// keeps the previous join until the new join replaces it.
     replaced_ref: Option<u64>,
     /// The response to the current join.
     response: Option<Payload>,
-    /// The receivers of the next reply to a join. Each has its own timeout, because a lost connection cancels a join
-    /// together with `overdue`.
+    /// The callers that wait for the next reply to a join. Each has its own timeout, because a lost connection cancels
+    /// the join's timer `overdue`, and the callers must still time out.
     joiners: Vec<(A, Option<Timer>)>,
     /// The receivers that wait until the channel is closed.
     leavers: Vec<A>,
@@ -207,7 +212,7 @@ struct ChannelRecord<A> {
     rejoin: Retry,
     /// Refs of pushes that wait for the channel to be joined.
     buffer: VecDeque<u64>,
-    /// The ref of a leave that waits behind `buffer`, because the join is not sent yet.
+    /// The ref of a leave that is not sent yet, because the join and the pushes in `buffer` must be sent first.
     unsent_leave: Option<u64>,
     /// Whether the channel refuses pushes, because an earlier one found no space; see `overflow`.
     has_overflowed: bool,

@@ -1,6 +1,6 @@
-//! Handles a push for which the output has no space. The server's channel must not get later pushes without that one.
-//! So the channel refuses them until all earlier pushes have ended, and then joins again. Until then it stays joined,
-//! because the replies to the earlier pushes are on their way.
+//! Handles a push that fails because the output is full. The server's channel must not get later pushes without the
+//! failed push. So the channel refuses new pushes until all earlier pushes have a result, and then joins again. Until
+//! then the channel stays joined, because the replies to the earlier pushes are on their way.
 
 use super::{Action, ChannelId, ConnectionState, Purpose, Session};
 use crate::error::{ChannelError, PushError};
@@ -16,7 +16,8 @@ impl<A> Session<A> {
         }
     }
 
-    /// Refuses a push that the driver could not send, and the later pushes of its channel that wait among the actions.
+    /// Fails a push that the driver could not send. Also fails the later pushes of its channel whose `Action::Send` is
+    /// still queued.
     pub(super) fn refuse_from(&mut self, message_ref: u64, channel: ChannelId, now: Instant) {
         let mut refused = vec![message_ref];
         self.actions.retain(|action| match action {
@@ -32,12 +33,13 @@ impl<A> Session<A> {
         self.handle_overflow(channel, now);
     }
 
-    /// Accepts pushes again if none is left from before the refused one.
+    /// Lets a channel accept pushes again after a full output, once all pushes from before the failed push have a
+    /// result. A joined channel then joins again.
     pub(super) fn end_overflow(&mut self, channel: ChannelId, now: Instant) {
         let is_over = self.channels.get(&channel).is_some_and(|it| it.has_overflowed) && !self.has_pushes(channel);
         let Some(record) = self.channels.get_mut(&channel).filter(|_| is_over) else { return };
         record.has_overflowed = false;
-        // In any other state, the next push is the first one of a new channel on the server.
+        // Only a joined channel needs a new join. In any other state, the next push follows a new join anyway.
         if record.state == ChannelState::Joined && self.connection == ConnectionState::Open {
             record.replaced_ref = record.join_ref;
             self.actions.push_back(Action::Errored(channel, ChannelError::BufferFull));
@@ -45,8 +47,9 @@ impl<A> Session<A> {
         }
     }
 
-    /// Call this when the new join has failed or is given up. It may not have reached the server's old channel, for
-    /// example because of a rate limit.
+    /// Sends a leave for the previous join, if a new join after a full output was meant to replace it. Call this when
+    /// the new join has failed or is given up. The server may then still run the previous channel, for example if a
+    /// rate limit refused the new join.
     pub(super) fn leave_replaced(&mut self, channel: ChannelId) {
         if let Some(join_ref) = self.channels.get_mut(&channel).and_then(|record| record.replaced_ref.take())
             && self.is_open()

@@ -21,7 +21,8 @@ pub(super) struct Probe {
     overdue: Option<Timer>,
     /// When the latest input arrived.
     heard_at: Option<Instant>,
-    /// How much longer than usual a probe waits, if it begins at this time. The time counts down from then on.
+    /// A time, and the extra timeout for a probe that begins at that time. The extra timeout shrinks by the time that
+    /// passes afterwards.
     extra: Option<(Instant, Duration)>,
 }
 
@@ -44,16 +45,16 @@ impl<A> Session<A> {
         self.send_heartbeat(None);
     }
 
-    /// Call this when a message that was sent has timed out. Many pushes get no reply by design, so a server that was
-    /// just heard is not tested.
+    /// Call this when a sent message has timed out. Starts a probe, unless input has arrived recently: many pushes get
+    /// no reply by design, so a timeout alone does not mean that the server is dead.
     pub(super) fn probe_after_timeout(&mut self, now: Instant) {
         if self.probe.heard_at.is_none_or(|at| now.saturating_duration_since(at) >= self.probe_timeout()) {
             self.probe(now);
         }
     }
 
-    /// Call this for each message that is sent. The kernel hides how much of it has arrived, so a probe allows for the
-    /// slowest link.
+    /// Call this for each message that is sent. Extends the timeout of probes by the time that the message needs on the
+    /// slowest supported network, because the kernel does not show how much of it has arrived.
     pub(crate) fn note_output(&mut self, bytes: usize, now: Instant) {
         let extra = self.probe.extra_at(now).saturating_add(upload_time(bytes));
         self.probe.extra = Some((now, extra.min(self.heartbeat_cycle())));
@@ -79,12 +80,14 @@ impl<A> Session<A> {
         if self.probe.heard_at > self.probe.begun_at {
             return self.cancel_probe();
         }
-        // The connection may have been slow and not dead. Then the next one needs the time that heartbeats allow.
+        // The connection may have been slow and not dead. So a probe on the next connection gets as much time as the
+        // regular heartbeats allow.
         self.probe.extra = Some((now, self.heartbeat_cycle()));
         self.give_up_connection(now);
     }
 
-    /// An application that has raised the timeout of heartbeats expects a slow network.
+    /// The basic timeout of a probe. It grows with `heartbeat_timeout`, because an application that has raised that
+    /// option expects a slow network.
     fn probe_timeout(&self) -> Duration {
         MIN_TIMEOUT.max(self.policy.heartbeat_timeout / 10)
     }

@@ -28,7 +28,7 @@ impl TestClient {
         client
     }
 
-    /// Connected, without jitter.
+    /// A client with an open connection, whose delays have no jitter.
     fn open() -> Self {
         let mut client = Self::with(policy(), None);
         client.open_connection();
@@ -205,7 +205,8 @@ fn cl_j3_rejoin_delays_grow_until_a_join_lasts() {
         client.receive(&format!(
             r#"["{join}","{join}","room:1","phx_reply",{{"response":{{"reason":"no"}},"status":"error"}}]"#
         ));
-        // The waiting call already got its result the first time.
+        // Ignore the actions for the refusal. They differ between the rounds, because only the first refusal answers
+        // the call of `join`.
         client.actions.clear();
         client.advance_clock(delay * SECOND - Duration::from_millis(1));
         client.expect(&[]);
@@ -400,7 +401,7 @@ fn the_longest_durations_never_end() {
     client.actions.clear();
     client.advance_clock(3600 * SECOND);
     client.expect(&[]);
-    // The clock of Windows has space for some of these times.
+    // On Windows, an `Instant` can represent some of these times, so a deadline may exist, but only in the far future.
     assert!(client.session.next_deadline().is_none_or(|deadline| deadline - client.now > Duration::MAX / 4));
 }
 
@@ -481,7 +482,7 @@ fn cl_j18_long_poll_replaces_a_blocked_websocket_and_is_remembered() {
     // The next socket uses long poll at once, without trying a WebSocket.
     let mut next = TestClient::with(policy(), fallback());
     next.expect(&["poll"]);
-    // If long poll fails too, the transport is not the reason.
+    // If long poll fails too, a blocked WebSocket was not the cause, so the client tries a WebSocket again.
     next.lose_connection(CloseCode::ABNORMAL);
     next.advance_clock(SECOND);
     next.expect(&["connect"]);

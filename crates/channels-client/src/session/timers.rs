@@ -1,6 +1,7 @@
 //! A queue of deadlines. It has no clock; the caller passes the time.
 //!
-//! A grace period follows each timeout, because the process may have stood still: see [`grace_period`].
+//! A grace period follows each timeout, because the process may have been paused and not yet read the reply: see
+//! [`grace_period`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -122,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_timeout_waits_as_long_as_the_process_was_late_and_a_delay_does_not() {
-        // How late each wake-up is, and the periods that follow.
+        // Each case has how late each wake-up is, and the expected grace periods, in milliseconds.
         for (lates, periods) in [
             (&[0, 0][..], &[10][..]),
             (&[700, 2], &[700]),

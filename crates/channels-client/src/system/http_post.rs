@@ -7,6 +7,6 @@ pub(crate) struct HttpPost {
     /// The value of the header field `Accept`.
     pub(crate) accept: String,
     pub(crate) body: String,
-    /// How much later than usual the response may begin, because the body must arrive first.
+    /// The extra timeout for the head of the response, because the server must first receive the request's body.
     pub(crate) upload_time: Duration,
 }

@@ -1,5 +1,5 @@
-//! All that differs between a program on an operating system (`native`) and a page or worker in a browser (`browser`).
-//! Both offer the same names:
+//! All that differs between a program on an operating system (`native`) and a page or web worker in a browser
+//! (`browser`). Both offer the same names:
 //!
 //! - `task`: how the socket's task starts, and the bounds of the application's functions.
 //! - `time`: the clock and timers.

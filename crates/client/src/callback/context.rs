@@ -1,5 +1,6 @@
-//! The methods that callbacks can call, and the mark that a callback runs on this thread. With this mark, a handle
-//! refuses to wait for its own client, which would never end. That works because these callbacks are synchronous.
+//! The methods that callbacks can call, and a thread-local record of the client whose callback is running. A handle
+//! checks this record, so that a callback cannot wait for its own client, which would be a deadlock. A thread-local is
+//! enough because these callbacks are synchronous.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -62,7 +63,7 @@ impl ClientContext<'_> {
     }
 }
 
-/// Marks this thread as running callbacks of one client, until it is dropped.
+/// A guard. Until it is dropped, `RUNNING` has the ID of the client whose callbacks this thread runs.
 pub(super) struct RunningCallback;
 
 impl RunningCallback {

@@ -23,7 +23,7 @@ use crate::uri::parse_uri;
 use crate::websocket::end::{EndCause, WebSocketEnd};
 use crate::websocket::{ConnectEvent, Progress, WebSocket};
 
-/// The number of commands that may wait. Further callers wait for a free place.
+/// The capacity of the command queue. When the queue is full, callers wait until it has space.
 const MAX_WAITING_COMMANDS: usize = 64;
 /// The number of infos that are delivered before the socket is polled again.
 const MAX_INFOS_AT_ONCE: usize = 64;
@@ -43,7 +43,8 @@ struct Driver<C: Client> {
     is_stopped: bool,
 }
 
-/// Callers that wait until their messages are written, with the position in the output where these end.
+/// The callers that wait until their messages are written. Each has the position in the output at which its last
+/// message ends.
 type PendingSends = VecDeque<(u64, oneshot::Sender<Result<(), ClientSendError>>)>;
 
 pub(super) fn spawn<C: Client>(
@@ -84,8 +85,8 @@ impl<C: Client> Driver<C> {
         if terminated.is_err() {
             tracing::error!(client = std::any::type_name::<C>(), "terminate panicked");
         }
-        // Closes the channels first: callers that wait for an answer get an error, and can then ask how the client
-        // ended.
+        // Drop the receivers of commands and infos before publishing the end. Callers that wait for an answer get an
+        // error, and can then ask how the client ended.
         drop(self);
         ended.send_replace(Some(end));
     }
@@ -186,7 +187,7 @@ impl<C: Client> Driver<C> {
         call(&mut self.client, socket);
     }
 
-    /// Delivers `info`, if there is one, and up to `more` of those that wait.
+    /// Passes `info`, if there is one, to `handle_info`, and then up to `more` infos from the queue.
     fn deliver_infos(&mut self, info: Option<C::Info>, more: usize, socket: &mut WebSocket) {
         let _calling = RunningCallback::begin(self.id);
         let state = &mut socket.state;

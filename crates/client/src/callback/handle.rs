@@ -103,7 +103,7 @@ impl<I> Handle<I> {
 
     fn post_command(&self, command: Command) {
         if let Err(mpsc::error::TrySendError::Full(command)) = self.commands.try_send(command) {
-            // The queue is full, so a task waits for a free place.
+            // The command queue is full and this method must not wait, so a new task waits for space in the queue.
             let commands = self.commands.clone();
             self.runtime.spawn(async move { commands.send(command).await });
         }

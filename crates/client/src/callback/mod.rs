@@ -79,7 +79,7 @@ pub trait Client: Send + 'static {
     /// Called for each complete message. Fragments are already joined.
     fn handle_message(&mut self, message: Message<'_>, cx: &mut ClientContext<'_>);
 
-    /// Called for each Ping. The client has already sent the Pong.
+    /// Called for each Ping. The client has already queued the Pong.
     fn handle_ping(&mut self, payload: &[u8], cx: &mut ClientContext<'_>) {
         let _ = (payload, cx);
     }

@@ -32,7 +32,7 @@ impl Target {
     }
 }
 
-/// Leaves out what may be a secret.
+/// Masks the parts of the URL and the headers that may be secrets.
 impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Target").field("url", &redact::url(&self.url)).field("options", &self.options).finish()

@@ -1,6 +1,6 @@
-//! The background task of a connection: it connects, starts a session on each connection, and reconnects. Only this
-//! task sets the phase of the connection. It must end with `Phase::Over`, even after a panic, because callers wait for
-//! that.
+//! The background task of a `Connection`. It connects, runs an HTTP/1.1 or HTTP/2 session on each new stream, and
+//! reconnects. Only this task sets the `Phase`. The last phase must be `Phase::Over`, even after a panic, because
+//! callers wait for that phase.
 
 use std::io;
 use std::sync::Arc;
@@ -24,23 +24,27 @@ use crate::attempts::Attempts;
 use crate::dial::{H2, HTTP_11, dial, within};
 use crate::error::{ConnectError, Step};
 
-/// A server that closes an unused connection sooner has refused it. Later, it has only found it idle.
+/// If the server closes an unused connection sooner than this, the close counts as a failed attempt. A later close
+/// counts as the server's normal idle timeout.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
-/// The longest wait for the reset of a TCP connection that the server has closed.
+/// The cap on the estimated round-trip time. After the server has closed a TCP connection, the client waits that long
+/// to see whether a reset follows.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 
 pub(super) struct Driver {
     inner: Arc<ConnectionInner>,
     events: broadcast::Sender<Event>,
-    /// Decides the delays.
+    /// Computes the delay before each attempt to connect.
     attempts: Attempts,
-    /// Decides when to give up: the number of the next attempt since the last success.
+    /// The number of failures since the last success. The driver gives up when it exceeds `Retry::max_retries`.
     failures: u32,
-    /// The session of the open connection, and those that still serve streams after GOAWAY.
+    /// The tasks of the HTTP sessions: one for the open connection, and one for each older connection that still serves
+    /// streams after GOAWAY.
     sessions: JoinSet<()>,
 }
 
-/// A new connection. Its session reports when it takes no more requests.
+/// A newly opened connection and the future that runs HTTP on it. `report` receives the reason when the connection
+/// accepts no more requests.
 struct Opened {
     link: Arc<Link>,
     session: BoxFuture<'static, ()>,
@@ -115,8 +119,9 @@ impl Driver {
         tracing::debug!(host = inner.origin.host(), %reason, killed = killed.len(), ?retry_in, "the connection is lost");
         let _ = self.events.send(Event::Down { reason, killed, retry_in });
 
-        // HTTP lets a healthy server close the connection at any time, so a request need not wait for the delay. This
-        // cannot become a flood: each such connection has answered a request of the application, or was idle.
+        // HTTP lets a healthy server close the connection at any time, so after an orderly close a waiting request ends
+        // the delay early. These reconnects cannot flood the server: the delay is only skipped if the closed connection
+        // has answered a request, or was idle for `MIN_IDLE_TIME`.
         let needed = async {
             if !was_idle {
                 link.answered.cancelled().await;
@@ -143,13 +148,14 @@ impl Driver {
     fn next_delay(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
         let retry = &self.inner.options.retry;
         let delay = self.attempts.handle_end(retry.backoff, error);
-        // A connection that lasted restarts this count, too.
+        // `attempts` restarts its count after a connection that lasted 5 s. The `min` then restarts `failures`, too.
         self.failures = self.failures.saturating_add(1).min(self.attempts.count());
         retry.delay(self.failures, error, delay)
     }
 }
 
-/// This also runs if a callback of the application panics or the runtime ends, so that no caller waits forever.
+/// Fails the waiting requests and sets `Phase::Over`, so that no caller waits forever if a callback of the application
+/// panics or the runtime ends.
 impl Drop for Driver {
     fn drop(&mut self) {
         self.inner.queue.close(RequestError::Over(None));
@@ -186,7 +192,7 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<Opened, ConnectError> {
         let opening = opening.map(|opened| opened.map_err(|source| ConnectError::Io { step: Step::Handshake, source }));
         within(Step::Handshake, options.dial.connect_timeout, opening).await?.run(reporter).boxed()
     } else {
-        // Connecting has taken at least one round trip.
+        // Connecting has taken at least one round trip, so twice its duration is an upper bound of the round-trip time.
         let round_trip = dialed.peer_addr.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
         let session =
             Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), receipts, round_trip };

@@ -12,7 +12,8 @@ wingbeat_base::debug_as_sentence!(RequestError);
 #[derive(Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The request is invalid, or a piece or the end of its body does not fit its head. The call has sent nothing.
+    /// The request is invalid, or its body contradicts its headers, for example `Content-Length`. The call has sent
+    /// nothing.
     #[error("the request cannot be sent: {0}")]
     Invalid(String),
     /// The queue of requests has reached [`max_waiting_requests`](super::ConnectionOptions::max_waiting_requests).
@@ -63,7 +64,7 @@ pub enum Lost {
     #[error("the server closed the connection")]
     HungUp,
     /// The server accepts no new requests on this connection (GOAWAY). Running requests and WebSockets continue for as
-    /// long as the server serves them; the next connection takes the others.
+    /// long as the server serves them; waiting requests use the next connection.
     #[error("the server accepts no new requests on this connection")]
     GoAway,
     /// The server did not answer a Ping of HTTP/2.

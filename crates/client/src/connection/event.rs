@@ -73,8 +73,8 @@ impl Events {
     }
 }
 
-/// What an [observer](super::ConnectionOptions::with_observer) learns about a connection and its requests. Headers and
-/// frames are unchanged, including secrets; `Debug` leaves out those in headers and URLs.
+/// An event of a connection or of its requests, for an [observer](super::ConnectionOptions::with_observer). Headers and
+/// frames are unchanged, including secrets; `Debug` leaves out the secrets in headers and URLs.
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub enum ObserverEvent<'a> {
@@ -84,7 +84,8 @@ pub enum ObserverEvent<'a> {
     Up(Protocol),
     /// This request is sent. The event repeats if the server did not process it, and it is sent again.
     Request(StreamId, &'a Request<()>),
-    /// The head of a response or interim response (1xx) arrived. If it accepts a WebSocket or tunnel, that is open now.
+    /// The head of a response or interim response (1xx) arrived. If the response accepts a WebSocket or tunnel, the
+    /// WebSocket or tunnel is open now.
     Response(StreamId, &'a Response<()>),
     /// This many bytes of a body arrived.
     Data(StreamId, usize),

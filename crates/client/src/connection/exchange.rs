@@ -27,7 +27,7 @@ use super::upload::{Piece, PieceSender};
 /// opened again.
 pub struct Exchange {
     ticket: Ticket,
-    /// Takes the rest of the request's body, if there is any.
+    /// Passes further pieces of the request's body to the connection. `None` if no more pieces follow.
     pieces: Option<PieceSender>,
     framing: Framing,
     http2_body: Option<Http2Body>,
@@ -97,7 +97,8 @@ impl Exchange {
         if matches!(self.stage, Stage::Uploading) {
             let is_accepted = self.head.as_ref().is_some_and(|head| head.status().is_success());
             if !is_accepted {
-                // The server may never read the rest, and the next request must not wait for that (RFC 9112 §9.5).
+                // Cancel the upload after a status other than 2xx. The server may never read the rest of the body,
+                // which would block the next request (RFC 9112 §9.5).
                 self.ticket.cancel();
                 self.pieces = None;
             } else if self.has_body_ended() {
@@ -111,7 +112,8 @@ impl Exchange {
         Ok(None)
     }
 
-    /// Whether the connection needs no more from the caller. Over HTTP/1.1, `Content-Length` ends a body by itself.
+    /// Whether the caller has supplied the whole body of the request. Over HTTP/1.1, a body that has reached its
+    /// `Content-Length` is complete without a call of `finish`.
     fn has_body_ended(&self) -> bool {
         self.pieces.is_none() || (self.framing.is_complete() && self.ticket.protocol() == Some(Protocol::Http1))
     }
@@ -153,8 +155,9 @@ impl Exchange {
     /// was cancelled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {
         if self.framing.is_complete() {
-            // The pieces have reached their `Content-Length`. Their end must not be awaited here: the server may refuse
-            // them, or read on only when its response is read. If the end cannot be sent, `recv` says why.
+            // The body has reached its `Content-Length`, so queue its end. Do not wait until the end is sent: the
+            // server may refuse the body, or may read more of it only after the client has read the response. If the
+            // end cannot be sent, `recv` returns the error.
             let end = (Piece::End(None), oneshot::channel().0);
             self.pieces.take_if(|pieces| !matches!(pieces.try_send(end), Err(TrySendError::Full(_))));
         }
@@ -203,7 +206,8 @@ impl Exchange {
         let (pieces, is_end) = (self.pieces.as_ref().ok_or_else(body_finished)?, matches!(piece, Piece::End(_)));
         let (receipt, passed_on) = oneshot::channel();
         let sending = async {
-            // A piece counts only once it is queued, because `recv` may wait until the counted bytes are written.
+            // Add the piece to `framing` only after the queue has space for it. If this future were dropped between
+            // counting and queueing, `recv` could wait for bytes that are never written.
             let permit = pieces.reserve().await;
             if let Piece::Data(data) = &piece {
                 self.framing.add_piece(data.len())?;
@@ -216,14 +220,16 @@ impl Exchange {
         self.pieces.take_if(|_| is_end);
         let sent = match self.ticket.error().map_or(sent, Err) {
             Ok(true) => Ok(()),
-            // hyper drops a body after its `Content-Length`, and when the connection ends.
+            // The connection has dropped the receiver of the pieces. hyper does so when the body has reached its
+            // `Content-Length`, and when the connection ends. `written` tells these two cases apart.
             Ok(false) => self.ticket.written().await,
             Err(error) => Err(error),
         };
         sent.map_err(|error| self.handle_upload_error(error))
     }
 
-    /// The response stays readable, unless the server has stopped reading.
+    /// Cancels the request if the upload has timed out. After any other error of the upload, the caller can still read
+    /// the response.
     fn handle_upload_error(&mut self, error: RequestError) -> RequestError {
         if matches!(error, RequestError::TimedOut(_)) { self.fail(error) } else { error }
     }

@@ -1,5 +1,6 @@
-//! How the server learns where the body of a request ends, and which bodies a head allows. hyper cuts or drops without
-//! an error what does not fit the head, so the client sets the headers itself and refuses such a body.
+//! Sets the headers that tell the server where the body of a request ends, and checks the body against them. If a body
+//! or a trailer contradicts the headers, hyper truncates or drops it without an error. The client therefore refuses
+//! such a request itself.
 
 use http::header::{self, CONTENT_LENGTH, TRAILER, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
@@ -24,7 +25,7 @@ const HEADER_ONLY: [HeaderName; 12] = [
     header::TRANSFER_ENCODING,
 ];
 
-/// The promises of a head about its body, and how much of the body has followed.
+/// The length and the trailer names that the headers of a request declare, and the number of body bytes sent so far.
 #[derive(Clone, Default)]
 pub(super) struct Framing {
     /// The value of `Content-Length`.
@@ -97,7 +98,7 @@ fn content_length(headers: &HeaderMap) -> Result<Option<u64>, RequestError> {
     let values = Vec::from_iter(headers.get_all(CONTENT_LENGTH));
     let error = match values[..] {
         [] => return Ok(None),
-        // RFC 9112 §6.2.
+        // A request must not have both `Content-Length` and `Transfer-Encoding` (RFC 9112 §6.2).
         _ if headers.contains_key(TRANSFER_ENCODING) => {
             "expected `Content-Length` or `Transfer-Encoding`, found both".to_owned()
         }
@@ -110,13 +111,14 @@ fn content_length(headers: &HeaderMap) -> Result<Option<u64>, RequestError> {
 /// Adds `Content-Length` or `Transfer-Encoding`, if the request needs one and has none.
 pub(super) fn add_framing(request: &mut Request<()>, upload: &Upload, protocol: Protocol) -> Result<(), RequestError> {
     let method = request.method();
-    // A method that gives a body a meaning needs a length even if the body is empty (RFC 9110 §8.6).
+    // Methods that normally have a body, such as POST, need a length even if the body is empty (RFC 9110 §8.6).
     let expects_body =
         ![Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS, Method::TRACE, Method::CONNECT].contains(method);
     let is_connect = method == Method::CONNECT;
     let headers = request.headers_mut();
     if upload.is_empty() {
-        // hyper would remove this header, and leave the request without a length.
+        // With an empty body, hyper would remove `Transfer-Encoding` later and leave the request without a length.
+        // Removing the header now lets the code below add `Content-Length`.
         headers.remove(TRANSFER_ENCODING);
     }
     match upload {
@@ -135,7 +137,8 @@ pub(super) fn add_framing(request: &mut Request<()>, upload: &Upload, protocol: 
     Ok(())
 }
 
-/// Replaces `Transfer-Encoding` with a length, for HTTP/1.0. hyper would send the request without its body.
+/// Replaces `Transfer-Encoding` with `Content-Length`, for a server that uses HTTP/1.0. That version has no chunked
+/// encoding, so hyper would otherwise send the request without its body.
 pub(super) fn remove_chunking(headers: &mut HeaderMap, upload: &Upload) -> Result<(), RequestError> {
     if headers.remove(TRANSFER_ENCODING).is_some() {
         let Upload::Whole(body) = upload else {

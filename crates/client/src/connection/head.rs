@@ -22,12 +22,14 @@ pub(super) struct Head {
 pub(super) enum Kind {
     Request,
     Tunnel,
-    /// With the request for HTTP/2 (RFC 8441), if the options allow one.
+    /// A WebSocket handshake. Holds the equivalent extended CONNECT request for HTTP/2 (RFC 8441), if the options allow
+    /// such a request.
     WebSocket(Option<Box<Request<()>>>),
 }
 
 impl Head {
-    /// Adds what the server expects: cookies, default headers, and host, URI and length in the form of the protocol.
+    /// Builds the request that is sent. Adds cookies and default headers, and sets the host, the URI and the body's
+    /// length as `protocol` requires.
     pub(super) fn complete(
         &self,
         inner: &ConnectionInner,
@@ -62,7 +64,8 @@ impl Head {
         Ok(request)
     }
 
-    /// Sets version, URI and Host header. `host` is that of the URI.
+    /// Sets the version, the URI and the Host header of `request`. `host` is the host in the application's URI, if that
+    /// URI has one.
     fn address(
         &self,
         request: &mut Request<()>,
@@ -107,7 +110,8 @@ impl Head {
             && self.request.headers().get_all(HOST).iter().all(|host| host.to_str().is_ok_and(is_origin))
     }
 
-    /// The URL for the cookie store; `None` if the request has nothing to do with it.
+    /// The URL under which the cookies of this request are looked up and stored. `None` if there is no cookie store, or
+    /// the request names another server.
     pub(super) fn cookie_url(&self, inner: &ConnectionInner) -> Option<Uri> {
         inner.options.cookies.as_ref().filter(|_| self.is_own(inner))?;
         let origin = Uri::builder().scheme(scheme(&inner.origin)).authority(inner.origin.host_header());
@@ -119,7 +123,7 @@ const fn scheme(origin: &WebSocketUri) -> Scheme {
     if origin.is_secure() { Scheme::HTTPS } else { Scheme::HTTP }
 }
 
-/// The error for a path that would be taken for a host, or for a part of one.
+/// The error for a path without a leading `/`. Such a path would be parsed as a host name, or as the end of one.
 pub(super) fn relative_path() -> RequestError {
     RequestError::Invalid("expected a path that starts with `/`".to_owned())
 }

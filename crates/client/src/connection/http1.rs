@@ -43,7 +43,8 @@ pub(super) struct Http1Session {
 
 /// Why the connection takes no more requests.
 enum End {
-    /// hyper is done with the connection, and has the reason.
+    /// hyper has finished with the connection, or the queue is closed. The result of `transfer` says whether there was
+    /// an error.
     Closed,
     Lost(Lost),
     /// The server has accepted a WebSocket or tunnel.
@@ -54,7 +55,7 @@ impl Http1Session {
     /// Sends the requests of the queue until the connection ends, and returns why.
     pub(super) async fn run(mut self) -> Lost {
         let mut builder = Builder::new();
-        // hyper panics below 8 KiB.
+        // hyper panics if the buffer size is below 8 KiB.
         builder.max_buf_size((self.inner.options.max_head_bytes as usize).max(8 << 10)).max_headers(MAX_HEADERS);
         // Some old servers and proxies only accept headers such as `Content-Length` in this form.
         builder.title_case_headers(true);
@@ -94,7 +95,8 @@ impl Http1Session {
             tokio::select! {
                 biased;
                 ready = sender.ready() => if ready.is_err() { break },
-                // The server does not read the last bytes of a cancelled request.
+                // hyper is not ready, because the server has not read the last bytes of a cancelled request within the
+                // write timeout.
                 () = self.socket.stalled(limit) => return End::Lost(Lost::Cancelled),
             }
             let job = tokio::select! {
@@ -108,9 +110,11 @@ impl Http1Session {
                 biased;
                 outcome = self.exchange(&mut sender, &mut job) => outcome,
                 () = replies.closed() => match self.socket.is_blocked() {
-                    // hyper would go on to write the body that it has buffered.
+                    // The caller has cancelled the request while output is blocked. End the connection, or hyper would
+                    // go on writing the body that it has buffered.
                     true => Outcome::Failed(RequestError::Over(None), Lost::Cancelled),
-                    // hyper keeps the connection if the rest of the response has already arrived.
+                    // The caller has cancelled the request. hyper keeps the connection if the rest of the response has
+                    // already arrived, and closes it otherwise.
                     false => Outcome::Done,
                 },
                 () = self.socket.stalled(limit) => Outcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
@@ -150,7 +154,8 @@ impl Http1Session {
         outcome
     }
 
-    /// Hands one request to hyper, and passes its response to the caller. `receipt` is answered when the body is written.
+    /// Hands one request to hyper, and passes its response to the caller. `receipt` gets `()` when the request's body
+    /// is written.
     async fn ask(&self, sender: &mut SendRequest<Http1Body>, job: &mut Job, receipt: oneshot::Sender<()>) -> Outcome {
         let (replies, read_bytes) = (job.replies.clone(), self.socket.read_bytes());
         let is_whole = matches!(job.upload, Upload::Whole(_));
@@ -180,9 +185,9 @@ impl Http1Session {
                     job.upload = unsent.into_body().upload;
                     return Outcome::Unprocessed;
                 }
-                // A server may close an idle connection while a request is on its way (RFC 9112 §9.6). A reset is its
-                // only sign, and a server that aborts after it has read the request gives the same. So the request
-                // must be safe to repeat, and is repeated only once (RFC 9110 §9.2.2).
+                // A server may close an idle connection while a request is on its way (RFC 9112 §9.6). The client then
+                // sees only a TCP reset. But a server that aborts after it has read the request also causes a reset. So
+                // the client repeats only requests with a safe method, and only once (RFC 9110 §9.2.2).
                 let may_repeat = is_whole && job.head.request.method().is_safe() && job.refusals == 0;
                 let is_unanswered = self.socket.read_bytes() == read_bytes;
                 if may_repeat && is_unanswered && self.socket.clone().was_reset(self.round_trip).await {
@@ -230,7 +235,8 @@ impl Http1Session {
                 end = &mut ended => break end.ok(),
                 job = next() => job,
             };
-            // A request that was made after the end belongs to the next connection.
+            // If the WebSocket or tunnel has ended meanwhile, do not refuse the request: keep it for the next
+            // connection.
             match ended.try_recv() {
                 Err(oneshot::error::TryRecvError::Empty) => job.fail(RequestError::Taken),
                 end => {
@@ -248,8 +254,9 @@ async fn transfer(mut connection: Connection<TokioIo<Socket>, Http1Body>, socket
     let result = poll_fn(|cx| {
         // `Socket::was_reset` needs a socket that is not shut down.
         ready!(connection.poll_without_shutdown(cx))?;
-        // After a response with `Connection: close`, hyper reports its end although the body of the request is still in
-        // its buffer. It writes more of it at each poll.
+        // After a response with `Connection: close`, hyper reports that it has finished even if its buffer still holds
+        // part of the request's body. hyper writes more of the body at each poll, so keep polling while the socket is
+        // blocked.
         if socket.is_blocked() { Poll::Pending } else { Poll::Ready(Ok(())) }
     })
     .await;
@@ -257,17 +264,18 @@ async fn transfer(mut connection: Connection<TokioIo<Socket>, Http1Body>, socket
     result.map(|()| connection.into_parts().read_buf)
 }
 
-/// How the turn of one request ends.
+/// The result of sending one request on this connection.
 enum Outcome {
     /// The request was answered, or its caller has cancelled it.
     Done,
-    /// The connection has ended, and the request goes to the next one.
+    /// The connection has ended before the server processed the request. The next connection sends the request again.
     Unprocessed,
     Failed(RequestError, Lost),
     Upgraded(Response<()>),
 }
 
-/// Passes a response to the caller, as fast as it receives the parts.
+/// Passes the head, the body and the trailers of a response to the caller. Reads the body only as fast as the caller
+/// receives it.
 async fn pass_on(job: &Job, head: Response<()>, mut body: Incoming) -> hyper::Result<()> {
     let _ = job.replies.send(Reply::Part(Part::Head(head))).await;
     while let Some(frame) = body.frame().await {

@@ -1,5 +1,6 @@
-//! The body of a request as hyper sends it over HTTP/1.1. hyper does not say when it has written a body. It flushes the
-//! socket only when its buffer is empty, so the body is written at the first flush after hyper has taken its end.
+//! The body of a request, in the form that hyper needs for HTTP/1.1. hyper does not report when it has written a body,
+//! but it flushes the socket only when its buffer is empty. So the body counts as written at the first flush after
+//! hyper has taken the last piece.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -17,7 +18,8 @@ use super::upload::{Piece, Upload};
 pub(super) struct Http1Body {
     pub(super) upload: Upload,
     framing: Framing,
-    /// Answered when the whole body is written. `None` after the end of the body.
+    /// The sender that reports when the whole body is written. At the end of the body it moves to the socket, which
+    /// uses it after the next flush.
     receipt: Option<oneshot::Sender<()>>,
     receipts: Receipts,
 }
@@ -49,7 +51,8 @@ impl Http1Body {
                 Ok(Some(Frame::data(data)))
             }
             Piece::End(trailers) => {
-                // The caller's trailers were checked for HTTP/2 if an earlier connection has refused the request.
+                // Check the trailers again, with the rules of HTTP/1.1. If an earlier HTTP/2 connection has refused
+                // this request, `Exchange::finish` has checked them only for HTTP/2.
                 self.framing.check_end(trailers.as_ref(), Protocol::Http1)?;
                 self.handle_end();
                 Ok(trailers.map(Frame::trailers))

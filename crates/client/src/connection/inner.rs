@@ -70,7 +70,7 @@ impl ConnectionInner {
         if let Phase::Up(link) = &*self.phase.borrow() { Some(link.clone()) } else { None }
     }
 
-    /// How many requests the open connection can take at once.
+    /// How many more requests the open connection can start now; 0 if no connection is open.
     pub(super) fn free_streams(&self) -> usize {
         let Some(link) = self.link() else { return 0 };
         let max_streams = if link.protocol == Protocol::Http2 { self.options.max_streams } else { 1 };

@@ -1,5 +1,5 @@
-//! A cookie store in memory. `cookie_store` finds the cookies for a URL; the order of creation is kept here, because it
-//! decides which cookie comes first and which is dropped at the limit.
+//! A cookie store in memory. The crate `cookie_store` finds the cookies for a URL. This module also records the order
+//! in which cookies were created, which decides their order in the header, and which cookie is dropped at the limit.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;

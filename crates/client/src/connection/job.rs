@@ -20,17 +20,20 @@ use super::upload::Upload;
 use crate::dial::Io;
 use crate::websocket::end::WebSocketEnd;
 
-/// The number of replies that may wait to be received. More interim responses are dropped; the body waits.
+/// The capacity of the channel from the connection to the caller of a request. When it is full, further interim
+/// responses are dropped, and pieces of the body wait for space.
 const MAX_REPLIES: usize = 17;
 
 /// A message from the connection to the caller of a request.
 pub(super) enum Reply {
     Part(Part),
-    /// The head of a response over HTTP/2. The caller reads the body by itself, so that flow control holds.
+    /// The head of a response over HTTP/2, and its body. The caller reads the body directly from h2, so flow control
+    /// stops the server while the caller does not read.
     Http2(Response<()>, Http2Body),
     /// The server has accepted a WebSocket or tunnel.
     Upgraded(Response<()>, Upgraded),
-    /// The request is a WebSocket, and the server has none over HTTP/2. Nothing was sent.
+    /// The request is a WebSocket handshake, but the server or the options do not allow WebSockets over HTTP/2. Nothing
+    /// was sent.
     NoWebSockets,
     End,
 }
@@ -41,17 +44,18 @@ pub(super) struct Upgraded {
     /// The bytes that followed the response.
     pub(super) early: Bytes,
     pub(super) open_stream: Arc<OpenStream>,
-    /// Only over HTTP/1.1: the connection ends when this is used or dropped.
+    /// Reports the end of the WebSocket to the HTTP/1.1 connection, which ends when this sender is used or dropped.
+    /// `None` over HTTP/2.
     pub(super) end: Option<oneshot::Sender<WebSocketEnd>>,
 }
 
 #[derive(Default)]
 struct Status {
-    /// Whether a connection has the request. If not, it waits.
+    /// Whether a connection has started to send the request. If not, the request waits for a connection.
     is_sent: bool,
-    /// The protocol of the latest connection that has had it, if there was one.
+    /// The protocol of the latest connection that started to send the request; `None` if no connection has.
     protocol: Option<Protocol>,
-    /// Whether the connection has written the whole body; `None` while it still can.
+    /// Whether the connection has written the whole body; `None` until the upload has succeeded or failed.
     is_written: Option<bool>,
     error: Option<RequestError>,
 }
@@ -63,14 +67,14 @@ pub(super) struct Job {
     pub(super) replies: mpsc::Sender<Reply>,
     /// How often the server has refused or reset the request.
     pub(super) refusals: u32,
-    /// Whether the caller has all that it needs from this job.
+    /// Whether the response was handed to the caller. Dropping a job before that fails the request.
     pub(super) is_answered: bool,
     status: watch::Sender<Status>,
 }
 
 impl Job {
-    /// Completes the request and passes it to `send`, unless the caller has stopped waiting. This is one step, so
-    /// [`RequestError::NotUp`] always means that nothing was sent.
+    /// Builds the final request and passes it to `send`, unless the request has already failed or was cancelled. The
+    /// check and `send` run under one lock, so [`RequestError::NotUp`] always means that nothing was sent.
     pub(super) fn start<T>(
         &mut self,
         inner: &ConnectionInner,
@@ -106,13 +110,14 @@ impl Job {
         move |is_written| status.send_modify(|status| status.is_written = Some(is_written))
     }
 
-    /// Only the first error counts.
+    /// Fails the request with `error`, unless it has already failed.
     pub(super) fn fail(&self, error: RequestError) {
         self.status.send_modify(|status| _ = status.error.get_or_insert(error));
     }
 }
 
-/// Passes an interim response on, and leaves space for the final one.
+/// Passes an interim response to the caller, or drops it if it would take the last free slot of the channel. That slot
+/// is reserved for the final response.
 pub(super) fn send_interim(replies: &mpsc::Sender<Reply>, response: Response<()>) {
     if replies.capacity() > 1 {
         let _ = replies.try_send(Reply::Part(Part::Interim(response)));
@@ -138,7 +143,7 @@ pub(super) struct Ticket {
     pub(super) inner: Arc<ConnectionInner>,
     replies: mpsc::Receiver<Reply>,
     status: watch::Sender<Status>,
-    /// The end of the wait timeout.
+    /// When `wait_timeout` expires. The request fails if it still waits for a connection then.
     deadline: Instant,
     /// The URL for the cookies of the response.
     cookie_url: Option<Uri>,
@@ -155,7 +160,7 @@ impl Ticket {
         Self { id, inner: inner.clone(), replies, status, deadline, cookie_url }
     }
 
-    /// Runs `work` until the request fails. Cancel-safe if `work` is.
+    /// Returns the result of `work`, or the request's error if the request fails first. Cancel-safe if `work` is.
     pub(super) async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T, RequestError> {
         tokio::select! {
             biased;
@@ -188,7 +193,7 @@ impl Ticket {
         }
     }
 
-    /// The protocol of the latest connection that has had the request.
+    /// The protocol of the latest connection that started to send the request.
     pub(super) fn protocol(&self) -> Option<Protocol> {
         self.status.borrow().protocol
     }
@@ -228,7 +233,8 @@ impl Ticket {
     }
 }
 
-/// Waits until the request has failed. It fails here if it waits in the queue after `deadline`.
+/// Waits until the request has failed, and returns the error. If the request still waits for a connection after
+/// `deadline`, this function itself fails it with `NotUp`.
 async fn failure(status: &watch::Sender<Status>, deadline: Instant, inner: &ConnectionInner) -> RequestError {
     let (mut changes, mut grace) = (status.subscribe(), Grace::default());
     loop {

@@ -22,7 +22,8 @@ pub(super) type PingRequests = mpsc::Receiver<oneshot::Sender<Duration>>;
 pub(super) struct Link {
     pub(super) protocol: Protocol,
     pub(super) peer_addr: Option<SocketAddr>,
-    /// Cancelled when the first response arrives, whether or not its caller reads it.
+    /// A signal that the server has answered a request on this connection. The token is cancelled when the first
+    /// response arrives, even if no caller reads that response.
     pub(super) answered: CancellationToken,
     /// Woken when a stream ends.
     pub(super) stream_ended: AtomicWaker,
@@ -33,15 +34,16 @@ pub(super) struct Link {
 #[derive(Default)]
 pub(super) struct LinkState {
     pub(super) streams: BTreeSet<StreamId>,
-    /// The streams that have noticed the loss of the connection before it was reported.
+    /// The streams that failed because the connection was lost. They may leave `streams` before the driver reports the
+    /// loss, and must still appear in that report.
     lost: BTreeSet<StreamId>,
-    /// Whether a WebSocket or tunnel has the HTTP/1.1 connection.
+    /// Whether a WebSocket or tunnel has taken over this HTTP/1.1 connection.
     pub(super) is_taken: bool,
     /// Whether the latest response had the version HTTP/1.0. hyper then sends the next request in that version.
     pub(super) is_http10: bool,
     pub(super) takes_websockets: Option<bool>,
     pub(super) rtt: Option<Duration>,
-    /// When flow control last allowed a part of any request's body.
+    /// When flow control last let any request on this connection send a part of its body.
     pub(super) uploaded_at: Option<Instant>,
 }
 
@@ -78,7 +80,7 @@ impl Link {
     }
 }
 
-/// A stream in the list of its connection, until it is dropped.
+/// A guard that keeps a stream's ID in `LinkState::streams` until the guard is dropped.
 pub(super) struct OpenStream {
     id: StreamId,
     link: Arc<Link>,

@@ -75,7 +75,7 @@ use crate::websocket::WebSocket;
 use crate::websocket::end::WebSocketEnd;
 use crate::websocket::options::WebSocketOptions;
 
-// A re-export, for the reason that `lib.rs` gives.
+// This old name is a re-export, because `use` cannot import an enum's variants through a type alias.
 #[deprecated(note = "use `ObserverEvent`")]
 #[doc(hidden)]
 pub use self::event::ObserverEvent as Moment;

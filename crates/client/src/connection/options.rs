@@ -31,8 +31,8 @@ pub struct ConnectionOptions {
     pub body_timeout: Duration,
     /// How long the server may read nothing of a request body. Default: 15 s.
     pub write_timeout: Duration,
-    /// How long running requests may neither send nor receive after the connection was closed. Then they are cancelled.
-    /// Default: 15 s.
+    /// After the application has closed the connection: how long running requests may go without sending or receiving a
+    /// byte. Then they are cancelled. Default: 15 s.
     pub close_timeout: Duration,
     /// The longest total time for running requests after the connection was closed, even if data is still transferred;
     /// `None`: no limit. Default: 10 min.
@@ -96,7 +96,8 @@ impl ConnectionOptions {
         Self { response_timeout, ..self }
     }
 
-    /// Sets how long running requests may neither send nor receive after the connection was closed.
+    /// Sets how long running requests may go without sending or receiving a byte after the application has closed the
+    /// connection.
     #[must_use]
     pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
         Self { close_timeout, ..self }

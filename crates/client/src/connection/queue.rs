@@ -17,9 +17,9 @@ pub(super) struct Queue(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// Sorted by ID.
+    /// The waiting requests, sorted by ID, which puts the oldest first.
     jobs: VecDeque<Job>,
-    /// Whether the queue was empty until recently.
+    /// Whether a request was added to the empty queue since the last `poll_next`, which then yields once.
     is_new: bool,
     /// The one task that waits for a request.
     waker: Option<Waker>,
@@ -32,7 +32,8 @@ impl Queue {
         self.0.lock()
     }
 
-    /// Adds a new request, or fails it if `max_waiting` requests wait besides those for the `free_streams`.
+    /// Adds a new request, or fails it if the queue is full. The queue holds `max_waiting` requests, plus one for each
+    /// of the `free_streams`, because those requests are about to be sent.
     pub(super) fn push(&self, job: Job, max_waiting: usize, free_streams: usize) {
         let mut state = self.lock();
         if state.closed.is_none() && state.jobs.len() >= max_waiting.saturating_add(free_streams) {
@@ -41,7 +42,7 @@ impl Queue {
         state.insert(job);
     }
 
-    /// Returns a request to its old place.
+    /// Puts a request that the server has not processed back into the queue, ahead of all newer requests.
     pub(super) fn put_back(&self, job: Job) {
         self.lock().insert(job);
     }
@@ -54,8 +55,9 @@ impl Queue {
     pub(super) fn poll_next(&self, cx: &mut Context<'_>, is_ready: impl FnOnce(&Job) -> bool) -> Poll<Option<Job>> {
         let mut state = self.lock();
         if std::mem::take(&mut state.is_new) {
-            // The runtime polls its sockets before it wakes this task again. If the application has blocked it, the
-            // connection may not know yet that the server has closed it, and would lose the request.
+            // Yield once, so that the runtime polls its sockets before this task runs again. If the application has
+            // blocked the runtime, the task may not have noticed yet that the server has closed the connection. A
+            // request sent on that connection would be lost.
             let _ = pin!(tokio::task::yield_now()).poll(cx);
             return Poll::Pending;
         }

@@ -34,12 +34,13 @@ pub struct ReconnectingWebSocket {
     /// Failures since the last received message.
     failures: u32,
     error: Option<ConnectError>,
-    /// Whether the application has closed it. The end of the last WebSocket does not show that if it came first.
+    /// Whether the application has called `close`. The `WebSocketEnd` of the last WebSocket does not show this if that
+    /// WebSocket had already ended before the call.
     is_closed: bool,
 }
 
 pub(super) type Resume = Box<dyn FnMut(&mut WebSocket, &WebSocketEnd) + Send>;
-/// The result, and the attempts and failures so far.
+/// The future that reopens the WebSocket. It returns the result, and the new values of `attempts` and `failures`.
 type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, Attempts, u32)> + Send>>;
 
 impl ReconnectingWebSocket {
@@ -154,12 +155,13 @@ async fn reopen(
     let (retry, mut error) = (&inner.options.retry, None);
     let reopened = loop {
         let mut backoff = retry.backoff;
-        // This attempt never reached the server, and the connection has its own delays. They must not add up.
+        // The last attempt timed out while it waited for the HTTP connection, which has a backoff of its own. Use the
+        // shortest delay here, so that the two backoffs do not add up.
         if matches!(error, Some(ConnectError::Stream(super::RequestError::NotUp(_)))) {
             backoff.max = backoff.max.min(backoff.first);
         }
         let delay = attempts.handle_end(backoff, error.as_ref());
-        // A WebSocket that lasted restarts this count, too.
+        // `attempts` restarts its count after a WebSocket that lasted 5 s. The `min` then restarts `failures`, too.
         failures = failures.saturating_add(1).min(attempts.count());
         match retry.delay(failures, error.as_ref(), delay) {
             // If the connection is closed meanwhile, the attempt fails at once.

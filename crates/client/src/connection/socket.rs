@@ -1,5 +1,5 @@
-//! The byte stream to the server, shared by HTTP and the timeouts that watch it. Any byte shows that the server is
-//! alive, so the socket records when it last read and wrote.
+//! The byte stream to the server, shared by the HTTP code and the timeouts. It records the times of its last read and
+//! write, because the timeouts count any transferred byte as a sign that the server is alive.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::{Pin, pin};
@@ -21,11 +21,12 @@ use crate::dial::Io;
 #[derive(Clone)]
 pub(super) struct Socket(Arc<Mutex<State>>);
 
-/// The socket answers each sender in this channel after its next flush, or drops it when it closes.
+/// A channel for callers that want to know when their output is written. After its next flush, the socket sends `()` to
+/// each oneshot sender in the channel. If the socket closes first, it drops these senders.
 pub(super) type Receipts = mpsc::UnboundedSender<oneshot::Sender<()>>;
 
 struct State {
-    /// `None` after the timeouts of closing.
+    /// The stream to the server. `None` after `close_timeout` or `delivery_timeout` has forced it to close.
     stream: Option<Box<dyn Io>>,
     /// The tasks that wait to read and to write.
     wakers: [Option<Waker>; 2],
@@ -33,7 +34,7 @@ struct State {
     read_bytes: usize,
     last_read: Instant,
     last_write: Instant,
-    /// Since when the stream accepts no output.
+    /// When the stream stopped accepting output; `None` while it accepts output.
     blocked_since: Option<Instant>,
     is_reset: bool,
 }
@@ -69,20 +70,22 @@ impl Socket {
         self.lock().last_read
     }
 
-    /// Whether the stream has refused the latest output.
+    /// Whether the latest write or flush returned `Pending`.
     pub(super) fn is_blocked(&self) -> bool {
         self.lock().blocked_since.is_some()
     }
 
-    /// Call this when no flush will follow, so that nobody waits for one.
+    /// Drops the senders in `Receipts`. Call this when no flush will follow, so that no caller waits forever for a
+    /// flush.
     pub(super) fn drop_receipts(&self) {
         let receipts = &mut self.lock().receipts;
         receipts.close();
         while receipts.try_recv().is_ok() {}
     }
 
-    /// Runs `session`. After the application has closed the connection, it may continue while data moves, up to a limit
-    /// for the total time. Then the stream closes, even if a WebSocket or tunnel still has it.
+    /// Runs `session`. After the application has closed the connection, the session may continue until no byte is
+    /// transferred for `close_timeout`, or until `delivery_timeout` is over. Then the stream is closed, even if a
+    /// WebSocket or tunnel still uses it.
     pub(super) async fn run(self, inner: Arc<ConnectionInner>, session: impl Future<Output = ()>) {
         let mut session = pin!(session);
         if inner.closing.run_until_cancelled(&mut session).await.is_some() {
@@ -118,8 +121,8 @@ impl Socket {
     pub(super) async fn was_reset(&mut self, round_trip: Option<Duration>) -> bool {
         let is_known = self.lock().is_reset;
         if let (false, Some(round_trip)) = (is_known, round_trip) {
-            // If the server closed before the request arrived, the reset follows its FIN, and only a write reveals it.
-            // Servers ignore an empty line (RFC 9112 §2.2).
+            // If the server closed before the request arrived, its reset follows its FIN, and only a write reveals the
+            // reset. So wait one round trip and write an empty line, which servers ignore (RFC 9112 §2.2).
             sleep(round_trip).await;
             let _ = self.write(b"\r\n").now_or_never();
         }

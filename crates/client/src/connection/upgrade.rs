@@ -1,5 +1,5 @@
 //! Opens WebSockets and tunnels: with an upgrade over HTTP/1.1, on a stream over HTTP/2 (RFC 8441). Each WebSocket
-//! reports its end to the connection, which over HTTP/1.1 ends with it.
+//! reports its end to the connection. An HTTP/1.1 connection then ends, too.
 
 use std::io::ErrorKind;
 use std::sync::{Arc, Weak};
@@ -71,7 +71,8 @@ impl ConnectionInner {
         Ok(Tunnel::new(ticket, response, upgraded))
     }
 
-    /// Sends `head`, and waits until the server accepts it. `limit` counts from when there is a connection.
+    /// Sends `head`, and waits until the server accepts the upgrade. The timeout `limit` starts when a connection is
+    /// open.
     async fn upgrade(
         self: &Arc<Self>,
         head: Head,
@@ -81,10 +82,11 @@ impl ConnectionInner {
         let (mut link, mut deadline) = self.connected(&ticket, limit).await;
         let (head, mut http2_body) = loop {
             let reply = match timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await {
-                // If both timeouts are over, that of the handshake counts.
+                // If both the wait timeout and the handshake timeout have expired, report the handshake timeout.
                 Ok(Some(Err(RequestError::NotUp(_)))) if Instant::now() >= deadline && self.is_up(&link) => None,
                 Ok(reply) => Some(reply.ok_or(RequestError::Over(None))??),
-                // That connection has ended without the request.
+                // The connection for which the timeout started has ended without sending the request. Restart the
+                // timeout on the next connection.
                 Err(_) if !ticket.is_sent() && !self.is_up(&link) => {
                     (link, deadline) = self.connected(&ticket, limit).await;
                     continue;
@@ -115,7 +117,8 @@ impl ConnectionInner {
         Err(ConnectError::Refused(Box::new(head.map(|()| body.freeze()))))
     }
 
-    /// Waits for a connection, unless the request is sent or fails first. Returns it with the end of `limit`.
+    /// Waits until a connection is open, or the request is sent or has failed. Returns the open connection, if any, and
+    /// the deadline that is `limit` from now.
     async fn connected(&self, ticket: &Ticket, limit: Duration) -> (Weak<Link>, Instant) {
         let mut phase = self.phase.subscribe();
         tokio::select! {

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use http::HeaderMap;
 use tokio::sync::{mpsc, oneshot};
 
-/// How much of a body in pieces is kept, in bytes. Flow control stops a refused stream long before.
+/// How many bytes of a body in pieces are kept for sending the request again. If the server refuses a stream, flow
+/// control stops the upload long before this size.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
 pub(super) enum Upload {
@@ -22,13 +23,14 @@ pub(super) enum Piece {
     End(Option<HeaderMap>),
 }
 
-/// Takes each piece with a receipt. The connection drops the receipt when it has passed the piece on.
+/// Sends the pieces of a body from the caller to the connection. Each piece comes with a oneshot sender, the receipt,
+/// which the connection drops when it has handed the piece to hyper or h2.
 pub(super) type PieceSender = mpsc::Sender<(Piece, oneshot::Sender<()>)>;
 
 pub(super) struct Pieces {
     new: mpsc::Receiver<(Piece, oneshot::Sender<()>)>,
     receipt: Option<oneshot::Sender<()>>,
-    /// All pieces so far, until they exceed the limit.
+    /// Copies of all pieces so far, for sending the request again. `None` once they exceed `MAX_KEPT_BYTES`.
     kept: Option<Vec<Piece>>,
     kept_bytes: usize,
     /// The index of the next piece to send.
@@ -49,7 +51,8 @@ impl Upload {
         matches!(self, Self::Whole(body) if body.is_empty())
     }
 
-    /// Goes back to the first byte, if the body is still there.
+    /// Restarts the body at its first byte. Returns false if that is impossible, because the sent pieces are no longer
+    /// kept.
     pub(super) fn rewind(&mut self) -> bool {
         let Self::Pieces(pieces) = self else { return true };
         pieces.next = 0;
@@ -76,7 +79,7 @@ impl Pieces {
         Poll::Ready(Some(piece))
     }
 
-    /// Lets the caller continue after the latest piece.
+    /// Drops the receipt of the latest piece, which lets the caller's `send` return.
     pub(super) fn handle_passed_on(&mut self) {
         self.receipt = None;
     }

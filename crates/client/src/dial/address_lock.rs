@@ -28,7 +28,7 @@ struct Queue {
     answered: AtomicU64,
 }
 
-/// While this exists, no other task of this process opens a WebSocket to the address.
+/// A guard. While it exists, no other task of this process opens a WebSocket to the same address.
 #[derive(Debug)]
 pub(crate) struct AddressLock {
     _guard: OwnedMutexGuard<()>,
@@ -37,7 +37,7 @@ pub(crate) struct AddressLock {
 
 impl AddressLock {
     /// Waits until no other task opens a WebSocket to `address`. Tasks get the lock in the order in which they asked.
-    /// Fails if the server answers none of them in a period of `limit`: a long queue that moves is no error.
+    /// Fails if the server answers no task's handshake for a period of `limit`; the total wait may be longer.
     /// Cancel-safe.
     pub(super) async fn acquire(address: SocketAddr, limit: Duration) -> Result<Self, TimedOut> {
         let queue = queue_of(address);
@@ -51,7 +51,8 @@ impl AddressLock {
         }
     }
 
-    /// Releases the lock after the server has answered. Dropping it releases it after a failure.
+    /// Releases the lock, and counts that the server has answered the handshake. After a failed handshake, drop the
+    /// lock instead.
     pub(crate) fn handle_answer(self) {
         self.queue.answered.fetch_add(1, Relaxed);
     }

@@ -36,7 +36,8 @@ impl Proxy {
     }
 
     pub(super) fn for_server(server: &WebSocketUri) -> Result<Option<Self>, InvalidProxy> {
-        // A value that is not Unicode must be an error, so it cannot count as missing.
+        // Convert lossily: a value that is not Unicode must fail as an invalid proxy, and not count as an unset
+        // variable.
         find(|name| Some(std::env::var_os(name)?.to_string_lossy().into_owned()), server)
     }
 }
@@ -47,7 +48,8 @@ fn find(variable: impl Fn(&str) -> Option<String>, server: &WebSocketUri) -> Res
     let read = |name: &str| value(name).or_else(|| value(&name.to_uppercase()));
     let own = match server.is_secure() {
         true => read("https_proxy"),
-        // CGI passes the request header `Proxy` as HTTP_PROXY, so a stranger could choose the proxy.
+        // In a CGI program, ignore the upper-case `HTTP_PROXY`. CGI sets it from the request header `Proxy`, so an
+        // attacker could choose the proxy.
         false if value("REQUEST_METHOD").is_some() => value("http_proxy"),
         false => read("http_proxy"),
     };
@@ -68,7 +70,7 @@ fn is_listed(host: &str, list: &str) -> bool {
     }
 }
 
-/// `network` is an address, with or without the length of a prefix.
+/// Whether `address` is in `network`, which is an IP address with an optional prefix length, such as `10.0.0.0/8`.
 fn is_in_network(address: IpAddr, network: &str) -> bool {
     let (base, prefix) = network.split_once('/').map_or((network, None), |(base, prefix)| (base, Some(prefix)));
     let (equal_bits, all_bits) = match (address, base.parse()) {

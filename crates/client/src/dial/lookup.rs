@@ -7,7 +7,7 @@ use std::thread;
 
 use tokio::sync::{Semaphore, oneshot};
 
-/// DNS lookups that run at the same time in this process; others wait.
+/// The largest number of DNS lookups that run at the same time in this process. Further lookups wait.
 const MAX_LOOKUPS: usize = 64;
 
 static LOOKUPS: Semaphore = Semaphore::const_new(MAX_LOOKUPS);

@@ -52,7 +52,7 @@ pub struct DialOptions {
     /// The addresses of the server, instead of a lookup of its name. They never replace the address of a proxy: a
     /// proxy is asked to connect to the first of them. Default: empty, the name is looked up.
     pub addresses: Vec<SocketAddr>,
-    /// Opens the stream to the server instead of this crate, for tunnels or tests. Name, addresses and Unix socket are
+    /// Your own function that opens the stream to the server, for tunnels or tests. Name, addresses and Unix socket are
     /// then ignored. With [`proxies`](Self::proxies), the stream must lead to the first proxy. Default: none.
     pub connector: Option<Connector>,
     /// The timeout of the DNS lookup. Default: 5 s.
@@ -198,7 +198,8 @@ pub(crate) struct Dialed {
     pub(crate) peer_addr: Option<SocketAddr>,
     /// The protocol that ALPN selected.
     pub(crate) protocol: Option<Vec<u8>>,
-    /// Drop it when the opening handshake is over, so that the next one to this address can start.
+    /// The lock for `takes_turns`. Release it when the opening handshake is over, so that the next handshake with this
+    /// address can start.
     pub(crate) address_lock: Option<AddressLock>,
 }
 
@@ -273,7 +274,7 @@ async fn first_hop(
         options.addresses.clone()
     };
     let address_lock = match addresses.first() {
-        // Through a proxy, the address of the server is unknown.
+        // Take no lock when a proxy is used: the client then does not know the address of the server.
         Some(address) if options.takes_turns && proxy.is_none() => {
             let limit = options.connect_timeout;
             let lock = AddressLock::acquire(*address, limit).await;

@@ -64,12 +64,13 @@ impl Proxy {
         if uri.path_and_query().is_some_and(|path| !matches!(path.as_str(), "" | "/")) {
             return Err(InvalidProxy("a path"));
         }
-        // `Uri` drops a fragment. After a `#` in the password, it would take the user for the host.
+        // `Uri` drops everything after a `#`. If the password contains a `#`, `Uri` would parse the user name as the
+        // host.
         if text.contains('#') {
             return Err(InvalidProxy("a # that is not written as %23"));
         }
         let authority = uri.authority().filter(|it| !it.host().is_empty()).ok_or(InvalidProxy("no host"))?;
-        // `Uri` takes an invalid port for a missing one.
+        // `Uri` returns `None` both for an invalid port and for a missing port, so check the text itself for a port.
         let host_and_port = authority.as_str().rsplit('@').next().unwrap_or_default();
         let has_port = host_and_port.trim_end_matches(':') != authority.host();
         let port = if has_port { authority.port_u16().filter(|port| *port > 0) } else { Some(port) };
@@ -161,7 +162,8 @@ impl Proxy {
                 } else if !status.is_success() {
                     return Err(ProxyRefusal::Status(status).into());
                 } else if used < answer.len() {
-                    // Servers do not send first in TLS or HTTP, so these bytes cannot be theirs.
+                    // Bytes follow the proxy's response. They cannot come from the server, because in TLS and HTTP the
+                    // client sends first.
                     return Err(ProxyRefusal::Malformed("something followed its answer").into());
                 } else {
                     return Ok(stream);
@@ -196,7 +198,7 @@ impl From<ProxyRefusal> for ConnectFailure {
     }
 }
 
-/// Does not print the credentials. Some proxies take a key as the user name.
+/// Prints neither the password nor the user name, because some proxies take an API key as the user name.
 impl fmt::Debug for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut proxy = f.debug_struct("Proxy");

@@ -40,8 +40,10 @@ pub struct TlsOptions {
     trust: Trust,
     identity: Option<Arc<Identity>>,
     server_name: Option<ServerName<'static>>,
-    /// The configuration for `trust` and `identity`, with its TLS sessions. A resumed session skips both certificates,
-    /// so other settings must not share it. `None` for the settings of the `const` constructors.
+    /// The cached rustls configuration for `trust` and `identity`, with its TLS sessions. Options with other settings
+    /// must not share it, because a resumed session checks neither the server's nor the client's certificate. `None`
+    /// after a `const` constructor, which cannot allocate: `system` uses a static configuration, and `from_rustls` has
+    /// its own.
     config: Option<Arc<OnceLock<ClientConfig>>>,
 }
 
@@ -70,7 +72,7 @@ pub enum TlsOptionsError {
     /// The PEM text contains no private key, or an invalid one.
     #[error("expected a private key in PEM, found {0}")]
     Key(String),
-    /// This is neither a host name nor an IP address.
+    /// The server name is neither a host name nor an IP address.
     #[error("{0:?} is neither a host name nor an address")]
     ServerName(String),
     /// The certificate does not match its key, or rustls refuses it.

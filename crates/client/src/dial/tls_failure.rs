@@ -6,12 +6,12 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use super::tls::TlsOptionsError;
 
-/// A failure that rustls names in words that do not say what to do.
+/// Errors that say how to fix a common mistake. They replace the errors of rustls, whose texts do not.
 #[derive(Debug, thiserror::Error)]
 enum Hint {
     #[error("the server does not speak TLS: connect by ws:// instead of wss://, or http:// instead of https://")]
     NoTls,
-    /// `openssl req -x509` makes such certificates by default.
+    /// The server presented a CA certificate as its own. `openssl req -x509` makes such certificates by default.
     #[error(
         "invalid peer certificate: expected the certificate of a server, found that of an authority \
          (CaUsedAsEndEntity): create it with basicConstraints=CA:FALSE, or sign another one with it"
@@ -22,7 +22,7 @@ enum Hint {
 pub(super) fn add_hint(error: io::Error) -> io::Error {
     let hint = match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => Hint::NoTls,
-        // rustls has no variant for this error of webpki.
+        // rustls has no variant for webpki's error `CaUsedAsEndEntity`, so search the `Debug` text for it.
         Some(Error::InvalidCertificate(CertificateError::Other(other)))
             if format!("{other:?}").contains("CaUsedAsEndEntity") =>
         {

@@ -13,8 +13,9 @@ use crate::dial::Io;
 const MIN_READ_BYTES: usize = 4 << 10;
 /// The largest size of the input buffer. It doubles whenever one read fills it.
 const MAX_READ_BYTES: usize = 128 << 10;
-/// The address at which a read begins is a multiple of this. The allocator places large buffers 16 bytes after the
-/// start of a page, and the kernel copies from page-aligned memory to such addresses at a third of its speed.
+/// Reads start at a memory address that is a multiple of this many bytes. Without this alignment, a large buffer would
+/// start 16 bytes after the start of a page, and the kernel copies from page-aligned memory to such an address at a
+/// third of its speed.
 const ALIGNMENT: usize = 64;
 /// The output buffer keeps at most this capacity after everything is written.
 const KEPT_OUTPUT_BYTES: usize = 64 << 10;
@@ -25,7 +26,7 @@ pub(crate) struct Input {
     /// The number of bytes at the front that the protocol has processed.
     pub(super) processed: usize,
     pub(super) filled: usize,
-    /// Whether the protocol needs more bytes before it can return something.
+    /// Whether the parser needs more bytes before it can return a message or a control frame.
     pub(super) needs_more: bool,
 }
 
@@ -36,8 +37,8 @@ impl Input {
         Self { bytes, processed: 0, filled: early.len(), needs_more: early.is_empty() }
     }
 
-    /// Reads after the unprocessed bytes, which are at most a header or a control frame. Returns 0 at the end of the
-    /// stream.
+    /// Reads from `stream` into the buffer, behind the unprocessed bytes, which are at most a frame header or a control
+    /// frame. Returns the number of bytes read, or 0 at the end of the stream.
     pub(super) fn poll_read(&mut self, stream: &mut Box<dyn Io>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if self.processed > 0 {
             let unread = self.filled - self.processed;
@@ -50,7 +51,8 @@ impl Input {
         let (count, is_full) = (buffer.filled().len(), buffer.remaining() == 0);
         self.filled += count;
         self.needs_more = count == 0;
-        // The server has more data. Growing the buffer does not move the unprocessed bytes within it.
+        // The read has filled the buffer, so more input probably waits: double the buffer. The unprocessed bytes keep
+        // their indices.
         if is_full && self.bytes.len() < MAX_READ_BYTES {
             self.bytes.resize(self.bytes.len() * 2, 0);
         }
@@ -67,7 +69,7 @@ pub(super) struct Output {
     pub(super) written_before: u64,
     /// The end of the application's last message, counted from the first byte ever written.
     pub(super) messages_until: u64,
-    /// How many of the waiting bytes are Pongs and answers to a Close, which the server caused.
+    /// How many of the waiting bytes are automatic answers to the server's frames: Pongs and Close frames.
     pub(super) answer_bytes: usize,
     /// The position up to which the operating system has the output. A stream with a buffer, such as TLS or HTTP/2,
     /// accepts bytes earlier.
@@ -81,7 +83,8 @@ impl Output {
         self.bytes.len() - self.written
     }
 
-    /// Whether all bytes up to this position are written and flushed. It is counted from the first byte ever written.
+    /// Whether all output up to the position `until` is written and flushed. Positions count from the first byte ever
+    /// written.
     pub(super) const fn has_written(&self, until: u64) -> bool {
         self.flushed_until >= until
     }
@@ -102,7 +105,7 @@ impl Output {
         self.discard();
     }
 
-    /// Discarded bytes keep their positions, which therefore never count as written.
+    /// Drops the waiting output. `flushed_until` does not advance, so `has_written` stays false for the dropped bytes.
     fn discard(&mut self) {
         self.written_before += self.bytes.len() as u64;
         (self.bytes, self.written, self.answer_bytes) = (Vec::new(), 0, 0);
@@ -158,7 +161,7 @@ impl Output {
             self.written_before += self.written as u64;
             self.written = 0;
         }
-        // The automatic answers are part of the waiting bytes.
+        // `answer_bytes` counts a part of the waiting bytes, so it cannot exceed their number.
         self.answer_bytes = self.answer_bytes.min(self.waiting_bytes());
     }
 }

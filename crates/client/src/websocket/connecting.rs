@@ -24,7 +24,7 @@ pub enum ConnectEvent<'a> {
     Request(&'a [u8]),
 }
 
-/// Leaves out what may be a secret.
+/// Masks the parts of the request that may be secrets.
 impl fmt::Debug for ConnectEvent<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -75,7 +75,7 @@ impl WebSocket {
         options: &ConnectOptions,
         observer: &(dyn Fn(ConnectEvent<'_>) + Send + Sync),
     ) -> Result<Self, ConnectError> {
-        // Finds invalid options before connecting.
+        // Build the handshake first, so that invalid options fail before the client connects.
         let handshake = options.socket.handshake(uri, authorization)?;
         let dialed = dial(uri, &options.dial, &[HTTP_11], &|step| observer(ConnectEvent::Step(step))).await?;
         observer(ConnectEvent::Step(Step::Handshake));

@@ -31,11 +31,12 @@ pub(super) struct Deadlines {
     rtt: Option<Duration>,
     /// When the socket stopped accepting output; `None` while it accepts output.
     blocked_since: Option<Instant>,
-    /// Whether the stream has accepted all output, and only its flush waits.
+    /// Whether the stream has accepted all output, but has not finished flushing it.
     is_flushing: bool,
     write_timeout: Duration,
-    /// The longest time that the socket accepted no output since the server last caught up. Data in the kernel's
-    /// buffers takes a few times as long to be read, and the client cannot observe that.
+    /// The longest time for which the socket accepted no output, since the server last caught up with the output. It
+    /// estimates how slowly the server reads: the server needs a few times as long to read the data in the kernel's
+    /// buffers, and the client cannot observe that progress.
     longest_block: Duration,
     /// Whether all output was written since the socket was last blocked.
     has_caught_up: bool,
@@ -56,11 +57,12 @@ struct Closing {
     counts_input: bool,
 }
 
-/// How long reading the kernel's buffers takes, as a multiple of `longest_block`: the kernel reports a socket as
-/// writable when a third of its buffer is free.
+/// The time that the server needs to read all data in the kernel's buffers, as a multiple of `longest_block`. One block
+/// lasts until the server has read a third of the buffer, because the kernel then reports the socket as writable again.
 const BUFFERED_WAITS: u32 = 4;
 
-/// A shorter flush says nothing about the server: over HTTP/2, every flush waits for the task of the connection.
+/// A flush counts as blocked by the server only if it takes at least this long. Over HTTP/2, every flush waits briefly
+/// for the connection's task, so the end of a short wait does not show that the server reads.
 const MIN_BLOCKED_FLUSH: Duration = Duration::from_millis(100);
 
 /// A deadline that has passed.
@@ -103,8 +105,8 @@ impl Deadlines {
         self.rtt
     }
 
-    /// Call this when input has arrived. Input does not extend all deadlines: returns one that has passed, if there is
-    /// one.
+    /// Call this when input has arrived. Returns a deadline that has passed although the server is sending, such as the
+    /// write timeout or the time for the client's own Ping.
     pub(super) fn handle_input(&mut self) -> Option<Due> {
         let now = Instant::now();
         (self.last_activity, self.unanswered_since) = (now, None);
@@ -120,7 +122,7 @@ impl Deadlines {
         self.keep_alive.is_some() && self.is_silent_at(Instant::now())
     }
 
-    /// Whether a Ping or the answer to one is due.
+    /// Whether it is time to send a Ping, or the answer to a Ping is overdue.
     pub(super) fn is_ping_or_answer_due(&self) -> bool {
         self.ping_options().is_some() && self.next().is_some_and(|(deadline, _)| deadline <= Instant::now())
     }
@@ -129,7 +131,8 @@ impl Deadlines {
         self.ping_options().is_some_and(|options| now.saturating_duration_since(self.last_sent) >= options.interval)
     }
 
-    /// `None` while no Ping can be sent. It would have to wait for blocked output.
+    /// The options for Pings; `None` if no Ping may be sent now. That is so during the closing handshake, and while
+    /// output is blocked, because a Ping would only wait behind that output.
     fn ping_options(&self) -> Option<PingOptions> {
         self.keep_alive.filter(|_| self.closing.is_none() && self.blocked_since.is_none())
     }
@@ -152,7 +155,8 @@ impl Deadlines {
             && (!self.is_flushing || now - since >= MIN_BLOCKED_FLUSH)
         {
             (self.last_activity, self.unanswered_since) = (now, None);
-            // A block beyond the write timeout was a pause of this process, and says nothing about the server.
+            // Cap the time at the write timeout. A longer block means that this process was paused, and says nothing
+            // about the server's speed.
             self.longest_block = self.longest_block.max((now - since).min(self.write_timeout));
         }
         if let Some(closing) = &mut self.closing {
@@ -162,7 +166,8 @@ impl Deadlines {
 
     /// Call this when all output is written.
     pub(super) fn handle_written(&mut self) {
-        // A stream with a buffer, such as TLS, may have been blocked only in its flush, which accepts no new output.
+        // A stream with its own buffer, such as TLS, may have been blocked only while flushing. The end of a flush
+        // accepts no new bytes, so nothing has called `handle_progress` for it yet.
         if self.blocked_since.is_some() {
             self.handle_progress();
         }
@@ -178,7 +183,8 @@ impl Deadlines {
         self.blocked_since.get_or_insert_with(Instant::now);
     }
 
-    /// A flush that waits no longer counts as a block, until it is polled again.
+    /// Stops counting an unfinished flush as blocked output, until the flush is polled again. The write timeout then
+    /// does not run while nobody polls.
     pub(super) fn forget_flush(&mut self) {
         if self.is_flushing && self.closing.is_none() {
             self.blocked_since = None;
@@ -240,7 +246,8 @@ impl Deadlines {
         }
     }
 
-    /// When the connection ends if the server does nothing, and why.
+    /// The earliest write or close deadline, and its kind. The connection ends at that time unless the server makes
+    /// progress.
     fn end(&self) -> Option<(Instant, Due)> {
         let stalled = self.blocked_since.map(|since| (deadline_after(since, self.write_timeout), Due::Stalled));
         let close = self.closing.as_ref().map(|closing| {
@@ -260,7 +267,8 @@ impl Deadlines {
         Some(match self.unanswered_since {
             None => (deadline_after(self.last_sent.min(self.last_activity), interval), Due::Ping),
             Some(pinged_at) => {
-                // A Ping that only broke the client's own silence does not shorten the time that the server has.
+                // The client may have sent the Ping only because it had sent nothing itself. The server still gets the
+                // whole `interval` after its last activity before `timeout` starts.
                 let since = pinged_at.max(deadline_after(self.last_activity, interval));
                 (deadline_after(since, self.silence_limit(timeout)), Due::Silent)
             }

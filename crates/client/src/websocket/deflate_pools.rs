@@ -6,7 +6,7 @@ use std::cell::RefCell;
 
 use wingbeat_websocket::deflate::{DeflateConfig, DeflatePool};
 
-/// The most pools of one thread. Beyond it, a new pool replaces the newest one.
+/// The largest number of pools on one thread. At the limit, a new pool replaces the most recently created pool.
 const MAX_POOLS: usize = 16;
 
 thread_local! {

@@ -105,7 +105,8 @@ impl Sink<OwnedMessage> for WebSocket {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
-        // The other half may have written the messages before the connection ended, or it may not.
+        // The connection has ended. The flush still succeeds if all messages were written before, for example by the
+        // receiving half of a `split`.
         if self.outcome().is_some() && self.state.output.has_written_messages() {
             return Poll::Ready(Ok(()));
         }
@@ -115,7 +116,8 @@ impl Sink<OwnedMessage> for WebSocket {
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
         if !self.state.is_close_requested() {
             self.close(CloseCode::NORMAL, "");
-            // The other half sleeps until a deadline from before the Close, and must start the close timeout.
+            // Wake the receiving half of a `split`. It sleeps until a deadline that was computed before the Close, and
+            // must now wait for the close timeout instead.
             self.split_waker.get_or_insert_default().tasks.receiving.wake();
         }
         let written = ready!(self.as_mut().poll_written(cx));

@@ -1,4 +1,4 @@
-//! How a WebSocket ended. A normal close is not an error, so this is a value of its own.
+//! How a WebSocket ended. A normal close is not an error, so the client reports the end as a value and not as an `Err`.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -23,7 +23,7 @@ pub struct WebSocketEnd {
     pub is_clean: bool,
 }
 
-/// What ended a WebSocket. If several things happened, this is the first.
+/// What ended a WebSocket. If there were several causes, this is the earliest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EndCause {

@@ -1,5 +1,5 @@
-//! An open WebSocket without a background task: its owner drives it by awaiting its methods. Pongs, Pings and deadlines
-//! also wait for that.
+//! An open WebSocket without a background task: its owner drives it by awaiting its methods. The client also answers
+//! Pings, sends its own Pings and checks its deadlines only during these calls.
 
 pub(crate) mod buffer;
 mod connecting;
@@ -80,7 +80,8 @@ pub struct WebSocket {
     stream: Box<dyn Io>,
     pub(crate) input: Input,
     unread: Unread,
-    /// Whether the owner has asked for input since the last flush. Then it finds the server's Pings by itself.
+    /// Whether the application has asked for input since the last flush. If so, its own reads answer the server's
+    /// Pings, and a flush need not read ahead.
     is_reading: bool,
     /// Whether the server has closed its side after the closing handshake.
     has_input_ended: bool,
@@ -191,7 +192,7 @@ impl WebSocket {
     /// The next received message or control frame, borrowed from the input buffer. `None` means that the buffer is
     /// empty: await [`ready`](Self::ready) for more.
     ///
-    /// Pings and Close frames are already answered when this returns them.
+    /// When this returns a Ping or a Close frame, the answer to that frame is already queued.
     #[inline]
     pub fn take_received(&mut self) -> Option<Received<'_>> {
         self.is_reading = true;
@@ -256,9 +257,9 @@ impl WebSocket {
     /// HTTP/2. Only an answer proves that the server has read it. Cancel-safe.
     ///
     /// Meanwhile the client answers the Pings that have arrived, and keeps received messages for [`recv`](Self::recv).
-    /// It also sends its own [Pings](crate::PingOptions). If the answer to one is overdue, it waits a little longer for
-    /// it, and then ends the connection. When it has kept 16 MiB, it stops reading until you receive some messages.
-    /// Until then it neither answers nor sends Pings.
+    /// It also sends its own [Pings](crate::PingOptions). If a Pong is overdue, the client waits a little longer, and
+    /// then ends the connection. When the kept messages reach 16 MiB, the client stops reading until you receive some
+    /// of them. Until then it neither answers nor sends Pings.
     ///
     /// # Errors
     /// [`ClientSendError::Closed`] if the connection had already ended, [`ClientSendError::Lost`] if it ended before

@@ -47,7 +47,8 @@ pub(crate) async fn exchange(stream: &mut dyn Io, handshake: &ClientHandshake) -
             let told = "the server speaks TLS: connect by wss:// instead of ws://";
             return Err(failed(io::Error::new(ErrorKind::InvalidData, told)));
         }
-        // `handle_input` refuses a head that is too large.
+        // Parse the input only if the new bytes may complete the head, or if the input is large, so that `handle_input`
+        // can refuse a head that exceeds its limit.
         if !may_complete_head(&input[before..]) && input.len() < MAX_BODY_BYTES {
             continue;
         }

@@ -20,12 +20,14 @@ use crate::websocket::end::EndCause;
 /// some of them are written.
 const MAX_ANSWER_BYTES: usize = 64 << 10;
 
-/// How often a flush reads before it goes on, so that a server that sends without a pause cannot delay it for long.
+/// The largest number of reads at the end of a flush. Without a limit, a server that sends without a pause could keep
+/// the flush from returning.
 const MAX_READS_AHEAD: usize = 16;
 
 impl WebSocket {
     pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
-        // A slow reader can take minutes for the messages of one read, and the server must hear from it meanwhile.
+        // Send a Ping if one is due. A slow application can take minutes to receive the messages of one read, and the
+        // server may close a connection on which the client sends nothing for that long.
         if self.closed.is_none() && self.state.deadlines.has_been_silent() {
             self.handle_due(Due::Ping);
             self.write(cx);
@@ -76,14 +78,18 @@ impl WebSocket {
         }
     }
 
-    /// Whether a call whose output is written must still read, and then act on a deadline. A socket accepts output long
-    /// after its server has died, so a program that only sends would never get that far. While received input waits
-    /// for the owner, the client cannot read the answer to a Ping, and so cannot tell whether the server is silent.
+    /// Whether a Ping or its answer is due, so that a call must go on to read and to handle that deadline although its
+    /// output is written.
+    ///
+    /// A TCP socket accepts output long after the server has died. Without this check, a program that only sends would
+    /// not detect a dead server. Returns false while the input buffer holds messages for the application: the client
+    /// cannot read the answer to a Ping then, and so cannot tell whether the server is silent.
     fn must_check_server(&self) -> bool {
         self.input.needs_more && self.state.deadlines.is_ping_or_answer_due()
     }
 
-    /// The same as [`poll_progress`](Self::poll_progress), but keeps the input for later.
+    /// Waits like [`poll_progress`](Self::poll_progress) until the output up to `until` is written. Messages that
+    /// arrive meanwhile are stored in `unread` for the application.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>, until: u64) -> Poll<Result<(), ClientSendError>> {
         loop {
             let progress = self.poll_progress(cx, Some(until));
@@ -105,11 +111,12 @@ impl WebSocket {
         }
     }
 
-    /// Reads what has arrived, without waiting, and writes the answers to its Pings.
+    /// Reads the input that has already arrived, without waiting, and writes the Pongs for any Pings in that input.
     fn read_ahead(&mut self, cx: &mut Context<'_>) {
         self.keep_input();
         for _ in 0..MAX_READS_AHEAD {
-            // After a Close, the end of the stream is left to a call that reports it.
+            // Stop reading once the closing handshake has begun. A later call, such as `recv`, then finds the end of
+            // the stream and reports it.
             if !(self.input.needs_more && self.state.can_send() && self.closed.is_none() && self.read(cx)) {
                 break;
             }
@@ -121,7 +128,7 @@ impl WebSocket {
         }
     }
 
-    /// Moves messages from the input buffer to the unread ones, as far as their limit allows.
+    /// Moves received messages from the input buffer to the queue `unread`, until that queue is full.
     fn keep_input(&mut self) {
         while !self.unread.is_full()
             && let Some(received) = self.state.take(&mut self.input)
@@ -152,7 +159,8 @@ impl WebSocket {
         true
     }
 
-    /// After a closing handshake, the connection ends only when this side is shut down, too.
+    /// Handles the end of the server's input. After a clean closing handshake, the connection stays until the client
+    /// has shut down its side, too. Otherwise the connection is lost.
     fn handle_end_of_input(&mut self) {
         if self.state.close_state.is_clean {
             self.has_input_ended = true;
@@ -161,14 +169,16 @@ impl WebSocket {
         }
     }
 
-    /// A shutdown follows the closing handshake: a close_notify over TLS, END_STREAM over HTTP/2 (RFC 8441 §5). The
-    /// server closes a TCP connection first (RFC 6455 §7.1.1), but a stream of HTTP/2 need not wait for that.
+    /// Whether the client must now shut down its side of the stream: with a close_notify over TLS, with END_STREAM over
+    /// HTTP/2 (RFC 8441 §5). The shutdown follows the closing handshake. Over HTTP/1.1 it also waits until the server
+    /// has closed its side (RFC 6455 §7.1.1); over HTTP/2 it need not wait.
     fn is_shutdown_due(&self) -> bool {
         self.state.close_state.is_clean
             && (self.has_input_ended || self.response.status() != StatusCode::SWITCHING_PROTOCOLS)
     }
 
-    /// Shuts the stream down once it has accepted all output. An error means that the server has already gone.
+    /// Shuts the stream down once it has accepted all output. Ignores an error, which means that the server has already
+    /// closed the connection.
     pub(super) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.is_shut_down || self.state.output.write_error().is_some() {
             return Poll::Ready(());
@@ -196,8 +206,9 @@ impl WebSocket {
         }
     }
 
-    /// Call this before the owner gets its input. It may take any time for that, and meanwhile nobody notices the end of
-    /// the flush of a Ping or Pong.
+    /// Stops the write timeout for an unfinished flush of only Pings and Pongs. Call this before returning to the
+    /// application. It may not poll again for a long time, and until then the client cannot notice that the flush has
+    /// ended.
     fn leave_flush(&mut self) {
         if self.state.output.has_written_messages() {
             self.state.deadlines.forget_flush();
@@ -216,7 +227,9 @@ impl WebSocket {
                 if is_written {
                     deadlines.handle_written();
                 } else if has_budget_remaining() {
-                    // Without a budget, tokio only makes the task yield. The end of that is no sign of the server.
+                    // Count the socket as blocked only if the task has cooperative budget left. Without budget, tokio
+                    // returns `Pending` just to make the task yield, and the next successful write would wrongly count
+                    // as a sign that the server reads.
                     deadlines.handle_blocked(output.waiting_bytes() == 0);
                 }
             }
@@ -244,7 +257,8 @@ impl WebSocket {
 
     /// Ends the connection: records how, and drops the stream.
     fn end(&mut self, cause: EndCause) {
-        // After a closing handshake, the server may have kept its side open until the timeout.
+        // Try once to shut down the client's side. After a closing handshake that may not have happened yet, if the
+        // server kept its side open until the close timeout.
         if self.state.close_state.is_clean {
             let _ = self.poll_shutdown(&mut Context::from_waker(Waker::noop()));
         }

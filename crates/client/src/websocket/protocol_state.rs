@@ -45,7 +45,7 @@ impl ProtocolState {
     /// The next received message or control frame, borrowed from the input buffer.
     #[inline]
     pub(crate) fn take<'a>(&mut self, input: &'a mut Input) -> Option<Received<'a>> {
-        // Separate borrows: the return value keeps borrowing `bytes`.
+        // Borrow the fields separately: the return value keeps borrowing `bytes` while the other fields change.
         let Input { bytes, processed, filled, needs_more } = input;
         if *needs_more {
             return None;
@@ -153,8 +153,8 @@ impl ProtocolState {
         }
     }
 
-    /// Whether the application has called [`close`](Self::close). The cause of the end does not tell, because it names
-    /// what happened first.
+    /// Whether the application has called [`close`](Self::close). The `EndCause` does not always show this, because it
+    /// records only the first cause.
     pub(crate) const fn is_close_requested(&self) -> bool {
         self.close_state.is_requested
     }
@@ -213,7 +213,8 @@ impl ProtocolState {
             (None, Some(EndCause::Protocol(_))) => sent.unwrap_or(CloseCode::ABNORMAL),
             (None, _) => CloseCode::ABNORMAL,
         };
-        // After a write error, reading reports a normal end of the stream. The write error tells more.
+        // After a write error, reading reports a normal end of the stream. Report the write error instead, which is
+        // more specific.
         let cause = match (cause, self.output.write_error()) {
             (EndCause::Lost, Some(kind)) if kind != ErrorKind::BrokenPipe => EndCause::Io(kind),
             _ => cause,

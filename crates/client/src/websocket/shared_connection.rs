@@ -9,7 +9,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use crate::websocket::end::WebSocketEnd;
 
 pub(crate) struct SharedConnection {
-    /// `None` after it has fired once.
+    /// Resolves when the application closes the HTTP connection. `None` after it has resolved.
     closing: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
     handle_end: Box<dyn FnOnce(&WebSocketEnd) + Send>,
 }
@@ -25,7 +25,7 @@ impl SharedConnection {
         Box::new(Self { closing, handle_end: Box::new(handle_end) })
     }
 
-    /// Ready once, when the connection closes.
+    /// Returns `Ready` once, when the application closes the HTTP connection, and `Pending` at all other times.
     pub(super) fn poll_closing(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(closing) = &mut self.closing else { return Poll::Pending };
         std::task::ready!(closing.as_mut().poll(cx));

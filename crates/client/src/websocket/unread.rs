@@ -1,15 +1,16 @@
-//! The messages that arrive while the application sends. The client must read then to find the server's Pings, and the
-//! messages between them wait here for the owner.
+//! A queue for the messages that arrive while the application sends. The client must read during a send to answer the
+//! server's Pings. The other messages that it reads wait in this queue until the application receives them.
 
 use std::collections::VecDeque;
 
 use wingbeat_websocket::Received;
 
-/// With this many bytes the client stops reading while it sends. The last message may exceed the limit.
+/// When the queue holds this many bytes, the client stops reading during a send. The last message may exceed the limit.
 const MAX_BYTES: usize = 16 << 20;
 /// The assumed memory of an entry besides its payload, in bytes.
 const OVERHEAD_BYTES: usize = 64;
-/// Further Pings and Pongs are not kept. They are handled already, and would fill the queue of a client that only sends.
+/// The largest number of Pings and Pongs in the queue; further ones are dropped. The client has already handled them,
+/// and they would fill the queue of a program that only sends.
 const MAX_CONTROL_FRAMES: usize = 64;
 
 #[derive(Default)]

@@ -9,7 +9,7 @@ use wingbeat_client::{ConnectError, WebSocketOptions};
 
 use super::dials::{answer, dials, open, status};
 
-/// Has a cookie for every URL, and records whether it was offered new ones.
+/// A cookie store that has a cookie for every URL, and records whether it got the headers of a response.
 #[derive(Default)]
 struct Store(AtomicBool);
 

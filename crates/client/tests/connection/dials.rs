@@ -54,7 +54,7 @@ pub(crate) async fn in_time<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(std::time::Duration::from_secs(600), future).await.expect("it hangs")
 }
 
-/// Options that send each dial to the test.
+/// Returns options that hand each attempt to connect to the test, and the receiver of these attempts.
 pub(crate) fn dials() -> (DialOptions, Dials) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let connect = move || {

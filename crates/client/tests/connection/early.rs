@@ -1,5 +1,5 @@
-//! Responses that end before the body of their request, in the orders and with the waits that `recorded.rs` cannot
-//! arrange.
+//! Responses that end before the body of their request is sent. These tests control the order and the timing of events,
+//! which the real server in `recorded.rs` does not allow.
 
 use std::time::Duration;
 

@@ -27,7 +27,7 @@ enum End {
     WebSocket,
 }
 
-/// Gives up at the second failure in a row.
+/// Opens a connection that stops reconnecting after the second failure in a row.
 fn open_impatient(is_http2: bool) -> (Connection, Events, Dials) {
     let protocols = if is_http2 { Protocols::Http2 } else { Protocols::Http1 };
     open_with(ConnectionOptions::default().with_protocols(protocols).with_retry(Retry::new(Backoff::DEFAULT, 1)))

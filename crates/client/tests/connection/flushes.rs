@@ -67,7 +67,8 @@ fn flushed_bytes_arrive_although_the_runtime_ends_at_once() {
 async fn a_flush_waits_for_a_full_socket_and_fails_if_the_bytes_are_lost() {
     let (connection, _events, mut dials) = open_http2();
     let (stream, mut tunnel) = tunnel(&connection, &mut dials, true).await;
-    // Flow control allows this much. With the headers of its frames, it exceeds the buffer of the socket.
+    // Flow control allows 65,535 bytes. Together with the headers of their frames, they exceed the buffer of the
+    // in-memory stream.
     tunnel.write_all(&vec![7; 65_535]).await.unwrap();
     assert!(timeout(Duration::from_secs(1), tunnel.flush()).await.is_err());
     drop(stream);

@@ -1,4 +1,5 @@
-//! An HTTP/2 server that the test plays frame by frame (RFC 9113 §6), for what the server of `h2` does not do or show.
+//! An HTTP/2 server that the test plays frame by frame (RFC 9113 §6). Tests use it to send or inspect frames that the
+//! server of `h2` gives no access to.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
@@ -32,7 +33,7 @@ impl Frames {
         frames
     }
 
-    /// The client may have closed the connection.
+    /// Sends one frame. Ignores an error, because the client may have closed the connection.
     pub(super) async fn send(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) {
         let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
         let _ = self.0.write_all(&[&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()).await;

@@ -158,7 +158,7 @@ async fn cl_gn3_gn9_after_goaway_new_requests_use_the_next_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn cl_gn7_a_loss_is_reported_with_the_streams_that_it_ended() {
-    // With HTTP/1.1, the list contains the WebSocket.
+    // With HTTP/1.1, `killed` in the `Down` event contains the WebSocket.
     let (connection, mut events, mut dials) = open();
     let server = async { Peer::accept(dials.accept().await).await };
     let options = WebSocketOptions::default();
@@ -172,7 +172,7 @@ async fn cl_gn7_a_loss_is_reported_with_the_streams_that_it_ended() {
     };
     assert_eq!((closed.code, killed.len()), (CloseCode::ABNORMAL, 1));
 
-    // With HTTP/2, the list contains the open streams, but not the finished one.
+    // With HTTP/2, `killed` in the `Down` event contains the open streams, but not the finished stream.
     let (connection, mut events, mut dials) = open_http2();
     let ask = || async {
         let request = Request::get("/").body(Bytes::new()).unwrap();
@@ -187,7 +187,7 @@ async fn cl_gn7_a_loss_is_reported_with_the_streams_that_it_ended() {
         assert!(matches!(exchange.recv().await, Err(RequestError::Lost(_))));
     }
     let expected = vec![second.id(), third.id()];
-    // Dropping lost exchanges does not remove them from the list.
+    // Dropping the lost exchanges does not remove them from `killed`.
     drop((second, third));
     assert!(matches!(events.recv().await, Some(Event::Up(_))));
     assert!(

@@ -224,7 +224,7 @@ async fn cl_gn15_http2_with_tls_must_be_negotiated() {
     let (connection, _events) = Connection::open("https://origin", options).unwrap();
     let server = async {
         let mut said = Vec::new();
-        // A client that fails the handshake has not sent HTTP/2 either.
+        // If the TLS handshake fails, the client cannot have sent HTTP/2, and the test passes, too.
         if let Ok(mut stream) = acceptor.accept(dials.accept().await).await {
             let _ = stream.read_to_end(&mut said).await;
         }

@@ -1,5 +1,6 @@
-//! Compares what the servers of Node receive with what the caller has sent and was told. Each request has its own
-//! runtime, which ends as soon as the caller has its result, so nothing is sent in the background afterwards.
+//! Compares what Node's HTTP servers receive with what the caller has sent, and with the result that the caller got.
+//! Each request has its own runtime, which ends as soon as the caller has its result, so nothing is sent in the
+//! background afterwards.
 
 use std::process::Command;
 
@@ -10,7 +11,7 @@ use wingbeat_testkit::Program;
 
 use Body::{Pieces, PiecesAfterResponse, Whole};
 
-/// More than the buffers of a TCP connection hold.
+/// A body size that exceeds the buffers of a TCP connection.
 const LARGE: usize = 16_000_000;
 
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +19,7 @@ enum Body {
     Whole(usize),
     /// The sizes of the pieces, and the name of a trailer.
     Pieces(&'static [usize], Option<&'static str>),
-    /// The same, but the caller first receives the whole response.
+    /// Like `Pieces`, but the caller receives the whole response before it sends the pieces.
     PiecesAfterResponse(&'static [usize], Option<&'static str>),
 }
 
@@ -84,7 +85,8 @@ impl Server {
     fn start(protocols: Protocols) -> Self {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/connection/recording-server.js");
         let version = if protocols == Protocols::Http2 { "2" } else { "1" };
-        // Without a `package.json`, only this option makes every release of Node load a module.
+        // Pass the script with `--input-type=module`. Without a `package.json`, only this option makes every release of
+        // Node load the script as an ES module.
         let source = std::fs::read_to_string(script).unwrap();
         let program =
             Program::listening(Command::new("node").args(["--input-type=module", "--eval", &source, version]));
@@ -97,7 +99,7 @@ impl Server {
         runtime.block_on(async { work(&Connection::open(&self.program.place, options).unwrap().0).await })
     }
 
-    /// Returns what the caller was told, and what the server has received.
+    /// Runs one request. Returns the caller's result as text, and the server's report of what it has received.
     fn run(&mut self, case: Case) -> (String, String) {
         self.requests += 1;
         let path = format!("/{}/{}", case.behaviour, self.requests);
@@ -119,7 +121,7 @@ impl Server {
         assert_eq!(self.run(case), (status.to_owned(), received), "{:?}, {case:?}", self.protocols);
     }
 
-    /// The caller must be told `outcome`, and the server must not take the request for complete.
+    /// Checks that the caller's result contains `outcome`, and that the server has not received a complete request.
     #[track_caller]
     fn expect_no_delivery(&mut self, case: Case, outcome: &str) {
         let (told, received) = self.run(case);
@@ -233,7 +235,7 @@ fn a_trailer_arrives_or_is_an_error() {
         http1.expect_no_delivery(case, error);
         http2.expect_delivery(case, "none");
     }
-    // Over HTTP/1.1, the last byte of such a body has already ended the request.
+    // Over HTTP/1.1, a body with `Content-Length` ends the request with its last byte, so no trailer can follow.
     let sized = post("x-sum").with(&[("content-length", "5"), ("trailer", "x-sum")]);
     assert!(http1.run(sized).0.contains("remove the header `Content-Length`"));
     http2.expect_delivery(sized, "5");

@@ -44,7 +44,7 @@ function record(request) {
  */
 function stopUpload(request, code) {
   if ("stream" in request) {
-    // The reset must follow the response.
+    // The reset must follow the response, so wait for two Pings before resetting the stream.
     const { stream } = request;
     stream.session?.ping(() => stream.session?.ping(() => stream.close(code)));
   } else {
@@ -69,7 +69,8 @@ async function serve(request, response) {
     if (behaviour === "late") await report;
     answer(behaviour === "late" ? 200 : 202);
   } else {
-    // The other behaviours stop reading. Node would discard a body that nobody has begun to read.
+    // "refuse", "decline" and "abort" read one piece of the body and then stop. They must begin to read, because Node
+    // would otherwise discard the whole body.
     request.once("data", () => {
       request.pause();
       answer(behaviour === "refuse" ? 413 : 202);

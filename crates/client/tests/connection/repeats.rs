@@ -57,7 +57,8 @@ async fn read(server: &mut Frames, kind: Kind) -> u32 {
 
 #[tokio::test(start_paused = true)]
 async fn over_http2_only_an_unprocessed_request_is_sent_again() {
-    // The last ID of a GOAWAY, a reset, and whether the server closes the connection. The request has the ID 1.
+    // Each case has the last stream ID of a GOAWAY, the code of a stream reset, whether the server closes the
+    // connection, and whether the client must repeat the request. The request has the stream ID 1.
     for (last_id, reset, closes, is_repeated) in [
         (Some(0), None, false, true),
         (Some(0), None, true, true),
@@ -144,16 +145,16 @@ async fn a_body_whose_first_pieces_are_gone_is_not_sent_again() {
 /// When the server closes an HTTP/1.1 connection without a response.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Closes {
-    /// Before the request is made. The runtime has had no time to notice.
+    /// The server closes before the request is made, and the client's runtime has had no time to notice.
     Before,
     OnTheWay,
-    /// With the request in its socket.
+    /// The server closes while the request is unread in its TCP socket.
     Unread,
-    /// The same, and the next connection too.
+    /// Like `Unread`, and the server closes the next connection in the same way.
     UnreadTwice,
-    /// After it has read the request.
+    /// The server closes after it has read the request.
     Read,
-    /// With the request in its socket, after the first byte of a response.
+    /// The server sends the first byte of a response, and closes while the request is unread in its TCP socket.
     Answering,
 }
 
@@ -176,7 +177,7 @@ fn serve(listener: &TcpListener, first: Option<TcpStream>, closes: Closes) {
     }
 }
 
-/// Only Linux is known to deliver a close on loopback before the call returns.
+/// The test needs a close on loopback to reach the peer before `close` returns, which only Linux is known to do.
 #[cfg_attr(not(target_os = "linux"), ignore = "depends on the timing of loopback")]
 #[tokio::test]
 async fn over_http1_only_an_unsent_request_or_a_safe_one_that_was_reset_goes_to_the_next_connection() {
@@ -204,7 +205,7 @@ async fn over_http1_only_an_unsent_request_or_a_safe_one_that_was_reset_goes_to_
             let asked = ask(&connection, kind).await;
             assert_eq!(asked.is_ok(), answered.contains(&kind), "{closes:?}, {kind:?}: {asked:?}");
             connection.close().await;
-            // The server may still wait for connections.
+            // The server's thread may still wait in `accept`, so connect to let it finish.
             (0..2).for_each(|_| drop(TcpStream::connect(address)));
             server.join().unwrap();
         }

@@ -215,7 +215,7 @@ async fn cl_gn27_an_unread_stream_does_not_block_others() {
 #[tokio::test(start_paused = true)]
 async fn cl_gn26_a_request_without_a_response_times_out() {
     for protocol in [Protocols::Http1, Protocols::Http2] {
-        // Without this, the keep-alive would close the connection before the request times out.
+        // Turn off Pings, which would close the connection before the request times out.
         let options = ConnectionOptions::default().with_protocols(protocol).with_keep_alive(None);
         let (connection, _events, mut dials) = open_with(options);
         let server = async {
@@ -225,7 +225,7 @@ async fn cl_gn26_a_request_without_a_response_times_out() {
             }
         };
         let (_server, mut exchange) = tokio::join!(server, ask(&connection, "/"));
-        // The timeout also counts while the caller waits for other things in between.
+        // The response timeout keeps running although the caller drops the future of `recv` every second.
         let begin = Instant::now();
         let failed = loop {
             tokio::select! {

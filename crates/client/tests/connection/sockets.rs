@@ -149,7 +149,7 @@ async fn cl_gn8_gn41_a_lost_websocket_reopens_and_can_resume() {
         let mut peer = Peer::accept(dials.accept().await).await;
         peer.send_text("1").await;
         drop(peer);
-        // A server that is still starting.
+        // The server is still starting, and refuses the first attempt to reopen the WebSocket.
         let mut stream = dials.accept().await;
         answer(&mut stream, "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n").await;
         let mut peer = Peer::accept(stream).await;

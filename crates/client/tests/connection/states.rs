@@ -22,10 +22,10 @@ enum Situation {
     Connecting,
     TlsHandshake,
     WaitingToReconnect,
-    /// An unanswered request has the only stream.
+    /// An unanswered request occupies the only stream of the connection.
     BusyHttp1,
     BusyHttp2,
-    /// The same after GOAWAY, while the next connection is being opened.
+    /// Like `BusyHttp2`, but the server has sent GOAWAY, and the client is opening the next connection.
     Draining,
 }
 
@@ -39,7 +39,8 @@ fn slow_retry() -> Retry {
     Retry::new(Backoff::DEFAULT, 9).with_decision(|_| Some(HOUR))
 }
 
-/// Returns a connection that stays in `situation`, and what holds it there.
+/// Returns a connection in `situation`, and the values that the caller must keep so that the connection stays in that
+/// situation.
 async fn enter(situation: Situation) -> (Connection, Box<dyn Any>) {
     let (mut dial, mut dials) = dials();
     (dial.connect_timeout, dial.tls_timeout) = (HOUR, HOUR);

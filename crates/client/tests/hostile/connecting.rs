@@ -55,7 +55,7 @@ async fn cl_wx8_wx16_an_address_that_does_not_answer_causes_little_delay() {
                 if !is_good {
                     return None;
                 }
-                // The client tries the second address at this time.
+                // The client tries the second address after 250 ms.
                 sleep(Duration::from_millis(250)).await;
                 let hold = hold_clock();
                 answer(&mut listener.accept().await.unwrap().0, &format!("{ACCEPTED_HEAD}\r\n"), &[]).await.unwrap();
@@ -148,7 +148,8 @@ async fn ws_u8_nothing_is_sent_before_the_response_is_checked() {
         let (request, rest) = read_request(&mut stream).await;
         assert!(rest.is_empty());
         drop(hold);
-        // Longer than the keep-alive timeout that applies after the handshake.
+        // The server delays its response for longer than the client's Ping interval and timeout. The client must send
+        // nothing meanwhile, not even a Ping.
         assert!(timeout(Duration::from_secs(9), stream.read(&mut [0])).await.is_err(), "it could not wait");
         let _hold = hold_clock();
         reply(&mut stream, request, &format!("{ACCEPTED_HEAD}\r\n"), &[]).await.unwrap();

@@ -95,7 +95,7 @@ impl Route {
     /// before that.
     async fn serve(&self, after: usize, end: End) -> (bool, TcpStream) {
         let stream = self.listener.accept().await.unwrap().0;
-        // Without this, a reset could discard bytes that were already written.
+        // Without `TCP_NODELAY`, a reset could discard bytes that were written but not sent yet.
         stream.set_nodelay(true).unwrap();
         let mut stream = BreakingStream { stream, left: after };
         let is_whole = self.talk(&mut stream).await.is_ok();
@@ -118,7 +118,7 @@ impl Route {
     }
 }
 
-/// The time after a timeout in which the client looks at what has arrived.
+/// The grace period after a timeout, in which the client reads what has arrived before it gives up.
 const GRACE: Duration = Duration::from_millis(10);
 
 /// Checks that the client reports the true reason of the end. Returns the step that it had reached, if it failed.
@@ -163,7 +163,8 @@ async fn cut(route: &Route, stride: usize) {
                 let (begin, mut hold) = (Instant::now(), Some(hold_clock()));
                 let server = async {
                     let (is_whole, mut stream) = route.serve(after, end).await;
-                    // Only silence needs time to pass. The client's answer shows that it has got all frames.
+                    // Let the paused clock advance only for `Silence`, which needs a timeout. If all frames were sent,
+                    // first wait for the client's answer, which shows that it has received them.
                     if end == End::Silence {
                         if is_whole {
                             stream.peek(&mut [0]).await.unwrap();

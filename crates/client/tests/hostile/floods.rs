@@ -77,7 +77,7 @@ impl AsyncRead for EndlessInput {
 #[tokio::test]
 async fn cl_wx34_deadlines_apply_even_if_the_server_never_stops_sending() {
     let close: fn(&mut WebSocket) = |socket| socket.close(CloseCode::NORMAL, "");
-    // More than the server's receive buffer holds.
+    // This message is larger than the server's receive buffer, so writing it stalls.
     let feed: fn(&mut WebSocket) = |socket| socket.feed(Message::Text(&"x".repeat(10_000))).unwrap();
     for (frame, act, expected) in [
         (&b"\x82\x02hi"[..], close, EndCause::Local),
@@ -110,7 +110,8 @@ async fn cl_wx33_a_server_that_reads_a_long_message_slowly_is_not_disconnected()
     let server = async {
         answer(&mut other, &format!("{ACCEPTED_HEAD}\r\n"), &[]).await.unwrap();
         let (mut reader, mut writer) = tokio::io::split(other);
-        // The client does not read this while it writes.
+        // The server sends without end. Once the client's queue of unread messages is full, the client stops reading
+        // while it writes.
         let talk = async { while writer.write_all(&[0x82, 0]).await.is_ok() {} };
         let listen = async {
             while matches!(reader.read(&mut [0; 1000]).await, Ok(1..)) {

@@ -70,7 +70,8 @@ async fn serve<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, frames: &[u8], 
     let head =
         format!("{ACCEPTED_HEAD}Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover\r\n\r\n");
     answer(&mut stream, &head, &[b"\x81\x02ok", frames, b"\x81\x04evil"].concat()).await.unwrap();
-    // If the client closed its socket now, the kernel would send a reset, and the client's Close frame could be lost.
+    // The client must go on reading these bytes. If it closed its socket with unread input, the kernel would send a
+    // reset, and the client's Close frame could be lost.
     stream.write_all(&vec![0; more]).await.unwrap();
     receive_all(&mut stream).await
 }

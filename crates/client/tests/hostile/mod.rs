@@ -1,5 +1,5 @@
-//! Both clients against servers that violate the protocol, stop answering, flood the client or disappear. Each test
-//! checks that the client ends in time and reports the right error.
+//! `WebSocket` and the callback client against servers that violate the protocol, stop answering, flood the client or
+//! disappear. Each test checks that the client ends in time and reports the right error.
 
 mod answers;
 mod connecting;

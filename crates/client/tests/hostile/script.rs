@@ -17,7 +17,7 @@ use wingbeat_websocket::{Connection, Role};
 
 use crate::support::read_request;
 
-/// More than all timeouts of a client together.
+/// How long a test waits for a client to end: longer than all timeouts of the client together.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The start of an accepting response. The test adds more header lines or the blank line.

@@ -22,7 +22,7 @@ pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 pub(crate) struct Identity {
     certificate: rcgen::Certificate,
     key: KeyPair,
-    /// The authority that must have signed client certificates. `None` requests none.
+    /// The authority that must have signed client certificates. With `None`, the server asks for no client certificate.
     clients: Option<CertificateDer<'static>>,
 }
 

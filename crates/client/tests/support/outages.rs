@@ -1,5 +1,5 @@
-//! The checks of the rule for reconnecting, which every client must pass. They need a paused clock, and hold for any
-//! random numbers.
+//! Checks of the delays between attempts to connect, which every client that reconnects must pass. They need a paused
+//! clock, and hold for any random numbers.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -21,7 +21,7 @@ pub(crate) struct CountingServer(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     is_away: bool,
-    /// Whether the server closes each connection after its greeting.
+    /// Whether the server closes each connection after sending its first message.
     is_closing: bool,
     attempts: usize,
     opened: usize,
@@ -60,7 +60,8 @@ impl CountingServer {
     }
 }
 
-/// `start` starts a client with default options, and returns what keeps it running.
+/// Checks that after an outage many clients spread their attempts over time, and are all back within 10 s. `start`
+/// starts a client with default options, and returns a value that keeps the client running.
 pub(crate) async fn check_a_crowd_after_an_outage<T>(start: impl Fn(CountingServer) -> T) {
     let server = CountingServer::default();
     let _clients: Vec<T> = (0..CROWD).map(|_| start(server.clone())).collect();
@@ -81,7 +82,8 @@ pub(crate) async fn check_a_crowd_after_an_outage<T>(start: impl Fn(CountingServ
     }
 }
 
-/// The same argument as for [`check_a_crowd_after_an_outage`].
+/// Checks that the delays grow while the server closes each connection at once, and restart after a connection that
+/// lasted. `start` is the same as for [`check_a_crowd_after_an_outage`].
 pub(crate) async fn check_a_server_that_closes_at_once<T>(start: impl Fn(CountingServer) -> T) {
     let server = CountingServer::default();
     server.state().is_closing = true;

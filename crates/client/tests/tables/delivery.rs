@@ -52,9 +52,9 @@ enum State {
     Slow,
     /// The operating system accepts nothing any more.
     Blocked,
-    /// The same, and 2 s later the connection is cut.
+    /// Like `Blocked`, and 2 s later the connection is cut.
     BlockedThenCut,
-    /// The same, and 2 s later the server sends a Close and ends its side.
+    /// Like `Blocked`, and 2 s later the server sends a Close and ends its side.
     BlockedThenClosed,
     Cut,
 }
@@ -98,7 +98,8 @@ async fn send(
         }
         _ => {
             let (mut sink, stream) = socket.split();
-            // The half keeps a message until it is polled again.
+            // The sink half of a `split` buffers a message, and passes it to the WebSocket only when the half is polled
+            // again.
             sink.feed(message).await?;
             std::future::poll_fn(|cx| sink.poll_ready_unpin(cx)).await?;
             let _reader: JoinSet<usize> = [stream.count()].into_iter().collect();
@@ -111,7 +112,7 @@ async fn send(
     }
 }
 
-/// Returns what is wrong in one cell of the table.
+/// Tests one combination of link, way of sending, state and size. Returns a description of the fault, if there is one.
 async fn check(link: Link, path: Path, state: State, size: usize) -> Option<String> {
     let ((route, mut listener, gauge), begin) = (link.start(), Instant::now());
     let message = OwnedMessage::Binary(vec![7; size]);
@@ -153,7 +154,8 @@ async fn check_link(link: Link) {
     let mut faults = Vec::new();
     for path in PATHS.into_iter().filter(|path| link.is_direct() || !matches!(path, Callback | Persistent)) {
         for state in STATES {
-            // One size fits into every buffer on the way, the other into none.
+            // 1,000 bytes fit into every buffer between the client and the operating system; 200,000 bytes fit into
+            // none.
             for size in [1_000, 200_000] {
                 faults.extend(check(link, path, state, size).await);
             }

@@ -1,4 +1,5 @@
-//! Every `close` and every timeout holds in every state.
+//! For each kind of client and each state of its connection, `close` and the timeouts end the client at the expected
+//! time.
 
 use std::future::pending;
 use std::time::Duration;
@@ -39,8 +40,8 @@ enum State {
     ServerCloses,
 }
 
-/// For each state, the second in which the client ends if it closes in second 1, and the second in which it gives up
-/// the connection or the attempt if it does not close.
+/// Each row has a state and two times in seconds: when the client ends if it calls `close` after 1 s, and when it gives
+/// up the connection or the attempt if it never calls `close`.
 const TABLE: [(State, u64, u64); 7] = [
     (State::Dialing, 1, 10),
     (State::Handshaking, 1, 10),
@@ -66,7 +67,8 @@ async fn serve(state: State, mut listener: Listener, gauge: &Gauge) {
             match state {
                 State::Blocked => gauge.set_blocked(true),
                 State::ServerCloses => peer.close(1012, "").await,
-                // Only a Close comes this early.
+                // Answer a Close within the first 2 s. The client sends nothing else that early: its first Ping comes
+                // after 30 s.
                 State::Open if matches!(timeout(2 * SECOND, peer.recv()).await, Ok(Some(Received::Close(_)))) => {
                     peer.stream.shutdown().await.unwrap();
                 }

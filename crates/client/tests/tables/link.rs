@@ -1,4 +1,5 @@
-//! The ways on which a WebSocket reaches a server. The server's end is the same [`Peer`] on all of them.
+//! The kinds of connection, called links, over which a WebSocket reaches a server. The server's end is the same
+//! [`Peer`] on all of them.
 
 use std::future::ready;
 
@@ -75,7 +76,7 @@ impl Link {
 }
 
 impl Route {
-    /// Keep the connection, if there is one, as long as the WebSocket.
+    /// Opens a WebSocket over this link. If a `Connection` is returned, too, keep it as long as the WebSocket.
     pub(super) async fn websocket(&self) -> (WebSocket, Option<Connection>) {
         let Target { url, options, .. } = &self.target;
         if self.link.is_direct() {

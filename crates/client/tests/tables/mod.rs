@@ -1,5 +1,5 @@
-//! Promises that hold on every path and in every state, each tested as one table. All streams are in memory, so the
-//! tests can pause tokio's clock.
+//! Guarantees that hold for every kind of client and connection, and in every state. Each is tested with a table of all
+//! combinations. All streams are in memory, so the tests can pause tokio's clock.
 
 mod delivery;
 mod endings;

@@ -14,7 +14,7 @@ fn joining_with_history(options: HistoryOptions) -> TestClient {
     client
 }
 
-/// A joined channel to which the server has said where it starts.
+/// A client with a joined channel that has got its starting position from the server.
 fn joined_with_history() -> TestClient {
     let mut client = joining_with_history(HistoryOptions::default());
     client.receive(r#"["1","1","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
@@ -74,10 +74,10 @@ fn the_rest_of_the_join_payload_stays_unchanged() {
 fn a_rejoin_sends_the_newest_position() {
     for (frame, heard, at) in [
         (r#"[null,"@a.2","room:1","said",{}]"#, Some(1), "@a.2"),
-        // Events without a position and events of another topic do not move it.
+        // Events without a position and events of another topic do not move the channel's position.
         (r#"[null,null,"room:1","presence_diff",{}]"#, Some(1), "@a.1"),
         (r#"[null,"@a.2","room:2","said",{}]"#, None, "@a.1"),
-        // The position that follows a binary message.
+        // A binary message cannot carry a position, so the server sends the position in a `phx_history` after it.
         (r#"[null,null,"room:1","phx_history",{"at":"@a.3"}]"#, None, "@a.3"),
         (r#"[null,null,"room:1","phx_history",{"state":"gap","at":"@a.4"}]"#, None, "@a.4"),
         (r#"["0",null,"room:1","phx_history",{"state":"new","at":"@a.5"}]"#, None, "@a.1"),
@@ -91,7 +91,7 @@ fn a_rejoin_sends_the_newest_position() {
 #[test]
 fn a_heartbeat_moves_channels_that_know_their_position() {
     let mut client = joined_with_history();
-    // Joined, but the server has not said where the channel starts.
+    // A second channel is joined, but has not got its starting position from the server.
     client.session.add(2, "room:2".into());
     client.session.request_history(2, HistoryOptions::default());
     client.session.join(2, "join", 10 * SECOND, client.now);
@@ -101,7 +101,7 @@ fn a_heartbeat_moves_channels_that_know_their_position() {
     client.actions.clear();
     client.receive(r#"[null,"3","phoenix","phx_reply",{"response":{"at":"@a.7"},"status":"ok"}]"#);
     client.expect(&["1 at @a.7"]);
-    // From a server without history.
+    // A server without history sends no position in its reply to a heartbeat.
     client.advance_clock(30 * SECOND);
     client.actions.clear();
     client.receive(r#"[null,"4","phoenix","phx_reply",{"response":{},"status":"ok"}]"#);

@@ -14,7 +14,7 @@ const STEPS: u32 = 300;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Received {
     Message(u64),
-    /// A gap: the messages up to this one are lost.
+    /// A gap: the messages up to this number are lost.
     Gap(u64),
 }
 
@@ -22,13 +22,13 @@ struct World {
     session: Session<()>,
     now: Instant,
     random: SeededRandom,
-    /// Whether the client is connecting or connected.
+    /// Whether the session has asked for a connection, which `run_actions` then opens.
     is_up: bool,
     /// The ref of the join that the server knows, if any.
     member: Option<u64>,
-    /// Messages that were broadcast; the position of each is its number.
+    /// The number of messages that were broadcast so far. Each message has its number as its position.
     latest: u64,
-    /// The server no longer keeps messages up to this one.
+    /// The server's history no longer has the messages up to this number.
     dropped: u64,
     to_server: VecDeque<OutgoingMessage>,
     to_client: VecDeque<String>,

@@ -1,5 +1,5 @@
-//! The globals that pages and workers have in common. web-sys offers them only as methods of `Window` or of a worker's
-//! scope.
+//! The global functions that pages and web workers have in common. web-sys offers them only as methods of `Window` or
+//! of a web worker's scope.
 
 use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::wasm_bindgen;
@@ -20,12 +20,13 @@ extern "C" {
     pub(super) fn fetch(url: &str, init: &RequestInit) -> Promise;
 }
 
-/// The scheme, host and port of the page or worker. A page from a file has the origin `null`.
+/// The scheme, host and port of the page or web worker. A page from a file has the origin `null`.
 pub(super) fn origin() -> Option<String> {
     js_sys::Reflect::get(&js_sys::global(), &"origin".into()).ok()?.as_string()
 }
 
-/// Converts an exception into an error with its message. Browsers quote URLs in it, which have the params.
+/// Converts an exception into an error with the exception's message. Masks the URLs that browsers quote in such
+/// messages, because their params may be secrets.
 pub(super) fn to_error(thrown: JsValue) -> BoxError {
     match thrown.dyn_into::<js_sys::Error>() {
         Ok(error) => {

@@ -42,7 +42,8 @@ impl Drop for Hints {
     }
 }
 
-/// The events that are hints, each with its target. A worker has no document.
+/// The browser's events after which the connection may be dead, each with the object that emits it. In a web worker,
+/// which has no document, the document's events are left out.
 fn events() -> impl Iterator<Item = (EventTarget, &'static str)> {
     let global = || JsValue::from(js_sys::global());
     [(global(), "online"), (global(), "pageshow"), (document(), "visibilitychange"), (document(), "resume")]

@@ -26,11 +26,11 @@ pub(crate) struct HttpClient {
 struct AbortOnDrop(AbortController);
 
 impl HttpClient {
-    /// Each request will have the header `fields`.
+    /// Creates a client for `url`. It sends `fields` as headers with each request.
     pub(crate) fn new(_: Network, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let headers = Headers::new().map_err(to_error)?;
         for (name, value) in fields {
-            // The message of the exception may show the value, which may be a token.
+            // Do not use the exception's message: it may show the header's value, which may be a token.
             headers.set(name, value).map_err(|_| format!("the value of {name} is not allowed in a header"))?;
         }
         Ok(Self { url: url.to_owned(), headers })
@@ -57,7 +57,7 @@ impl HttpClient {
         }
         init.set_headers(&headers);
         init.set_signal(Some(&abort.0.signal()));
-        // Two polls can have the same URL, but never the same response.
+        // Bypass the browser's cache: two polls can have the same URL, but each needs a new response.
         init.set_cache(RequestCache::NoStore);
         let response = JsFuture::from(fetch(&format!("{}{query}", self.url), &init));
         let response: Response = timeout(head_limit, response).await?.map_err(to_error)?.unchecked_into();
@@ -82,7 +82,7 @@ async fn read_body(response: &Response, limit: Duration, note_progress: impl Fn(
     }
 }
 
-/// Reads seconds or a date (RFC 9110 §10.2.3).
+/// Reads the header `Retry-After`, which has a number of seconds or a date (RFC 9110 §10.2.3).
 fn retry_after(response: &Response) -> Option<Duration> {
     let value = response.headers().get("retry-after").ok()??;
     if !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit()) {

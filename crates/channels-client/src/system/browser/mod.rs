@@ -1,7 +1,7 @@
-//! The platform of a page or a worker: the browser's event loop, `WebSocket` and `fetch`.
+//! The platform of a page or a web worker: the browser's event loop, `WebSocket` and `fetch`.
 //!
-//! Each value that gives the browser a closure takes it back when it is dropped. A dropped socket therefore leaves no
-//! connection, request or timer behind.
+//! Each value that registers a closure with the browser unregisters the closure when the value is dropped. A dropped
+//! socket therefore leaves no connection, request or timer behind.
 
 mod global;
 mod hints;

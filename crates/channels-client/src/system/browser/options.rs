@@ -18,7 +18,7 @@ impl ClientSocketOptions {
             Some(origin) if url.starts_with('/') => Url::new_with_base(url, &origin),
             _ => Url::new(url),
         };
-        // `Address::parse` says what is wrong with such a URL.
+        // Pass an invalid URL on: `Address::parse` then reports what is wrong with it.
         let Ok(parsed) = parsed else { return Ok(without_user(url)) };
         if !parsed.username().is_empty() || !parsed.password().is_empty() {
             return Err(InvalidSocket::Address(without_user(url).into_owned(), InvalidUri::UserInformation));

@@ -8,12 +8,12 @@ pub(crate) use send_wrapper::SendWrapper as Sendable;
 
 use crate::error::InvalidSocket;
 
-/// Every type, in a browser. On other platforms this bound is `Send`.
+/// A bound that every type satisfies in a browser. On other platforms this bound is `Send`.
 pub trait MaybeSend {}
 
 impl<T> MaybeSend for T {}
 
-/// Every type, in a browser. On other platforms this bound is `Sync`.
+/// A bound that every type satisfies in a browser. On other platforms this bound is `Sync`.
 pub trait MaybeSync {}
 
 impl<T> MaybeSync for T {}
@@ -23,7 +23,7 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) -> Result<(), Inva
     Ok(())
 }
 
-/// The seed only spreads clients over time, so `Math.random` is good enough.
+/// A seed for the jitter of delays. Jitter need not be secure, so `Math.random` is good enough.
 pub(crate) fn random_seed() -> u64 {
     js_sys::Math::random().to_bits()
 }

@@ -17,8 +17,8 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-/// Waits for `duration`, but at most 24 days: browsers treat a longer delay as none. Also a delay of zero lets the
-/// browser run, so a socket that retries without a pause cannot freeze the page.
+/// Waits for `duration`, but at most 24 days: browsers treat a longer delay as zero. Even a delay of zero yields to the
+/// browser's event loop, so a socket that retries without a pause cannot freeze the page.
 pub(crate) fn sleep(duration: Duration) -> Sleep {
     let (fire, fired) = oneshot::channel();
     let callback = Closure::once(move || {
@@ -31,7 +31,8 @@ pub(crate) fn sleep(duration: Duration) -> Sleep {
 pub(crate) async fn timeout<T>(duration: Duration, future: impl Future<Output = T>) -> Result<T, BoxError> {
     let overdue = async {
         sleep(duration).await;
-        // After a frozen page wakes up, the timer may fire before the events that arrived meanwhile.
+        // Wait a little longer: after a frozen page wakes up, the timer may fire before the browser delivers the events
+        // that arrived meanwhile.
         sleep(MIN_GRACE).await;
     };
     tokio::select! {

@@ -17,7 +17,7 @@ use super::time::{Sleep, sleep, timeout};
 use crate::error::{BoxError, PushError};
 use crate::state::ConnectionEnd;
 
-/// How long the connection and the handshake may take together. Browsers alone wait for minutes.
+/// How long connecting and the opening handshake may take together. Without this timeout, browsers wait for minutes.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a closing connection may send nothing before it counts as lost.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,10 +34,10 @@ pub(crate) struct WebSocket {
 }
 
 impl WebSocket {
-    /// The browser reads whatever the server sends.
+    /// The client cannot pause reading, because the browser reads whatever the server sends.
     pub(crate) const CAN_PAUSE: bool = false;
 
-    /// Dropping the future ends the attempt.
+    /// Opens a WebSocket at `url`. Dropping the future cancels the attempt.
     pub(crate) async fn connect(_: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
         let subprotocols: Array = subprotocols.into_iter().map(JsValue::from).collect();
         let socket = web_sys::WebSocket::new_with_str_sequence(url, &subprotocols).map_err(to_error)?;
@@ -73,7 +73,7 @@ impl WebSocket {
     }
 
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
-        // The browser would discard the message without an error.
+        // Fail if the WebSocket is not open: the browser would discard the message without an error.
         if self.socket.ready_state() != web_sys::WebSocket::OPEN {
             return Err(PushError::Lost);
         }
@@ -84,9 +84,10 @@ impl WebSocket {
         sent.map_err(|_| PushError::Lost)
     }
 
-    /// The browser still sends the output, but delivers no further messages.
+    /// Starts the closing handshake. The browser still sends the waiting output, but delivers no further messages.
     pub(crate) fn close(&mut self, code: CloseCode, reason: &str) {
-        // The browser throws only for other codes and for longer reasons, and `CloseFrame` shortens the reason.
+        // Closing cannot fail here. The browser throws only for a code that `may_send` rejects, or for a reason that is
+        // too long, and `CloseFrame` shortens the reason.
         let _ = if may_send(code) {
             self.socket.close_with_code_and_reason(code.value(), CloseFrame::new(code, reason).reason())
         } else {
@@ -116,7 +117,8 @@ impl WebSocket {
         }
     }
 
-    /// Waits on while the server still reads.
+    /// Restarts the close timeout if the waiting output has shrunk, which shows that the server still reads. Otherwise
+    /// ends the connection as lost.
     fn handle_close_timeout(&mut self) {
         let waiting = self.socket.buffered_amount();
         if self.closing.take().is_some_and(|(_, before)| waiting < before) {
@@ -126,7 +128,8 @@ impl WebSocket {
         }
     }
 
-    /// The event `error` needs no listener: it has no details, and `close` always follows it.
+    /// Sets or removes the listener for `open`, `message` and `close`. The event `error` needs no listener: it has no
+    /// details, and `close` always follows it.
     fn set_listener(&self, listener: Option<&Function>) {
         self.socket.set_onopen(listener);
         self.socket.set_onmessage(listener);

@@ -35,7 +35,7 @@ pub(crate) struct HttpClient {
 }
 
 impl HttpClient {
-    /// Each request will have the header `fields`.
+    /// Creates a client for `url`. It sends `fields` as headers with each request.
     pub(crate) fn new(network: Network, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let uri = WebSocketUri::parse(&url.replacen("http", "ws", 1))?;
         let mut headers = network.connect.socket.request.headers.clone();
@@ -71,7 +71,7 @@ impl HttpClient {
         let status = head.status.as_u16();
         let retry_after = ConnectError::Refused(Box::new(Response::from_parts(head, Bytes::new()))).retry_after();
         let body = match body {
-            // The server's wish holds even if the rest of its refusal is lost.
+            // Keep the `Retry-After` of a refusal even if its body could not be read.
             Err(_) if retry_after.is_some() => return Ok(HttpResponse { status, retry_after, body: Vec::new() }),
             body => body?,
         };

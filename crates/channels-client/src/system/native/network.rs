@@ -1,4 +1,4 @@
-//! The way to the server, for WebSockets and for HTTP requests.
+//! The options and the dialer with which WebSockets and HTTP requests connect to the server.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -34,7 +34,8 @@ impl ClientSocketOptions {
         Self { dialer: Some(dialer), ..self }
     }
 
-    /// Returns the absolute URL without user and password, because errors show the URL. They become a header.
+    /// Returns the URL without user and password, because errors show the URL. User and password become an
+    /// `Authorization` header.
     pub(crate) fn take_url<'u>(&mut self, url: &'u str) -> Result<Cow<'u, str>, InvalidSocket> {
         let (url, authorization) = take_credentials(url);
         if let Some(authorization) = authorization {
@@ -45,7 +46,8 @@ impl ClientSocketOptions {
 
     pub(crate) fn network(&self) -> Network {
         let mut connect = self.connect.clone();
-        // The driver limits the output, because it knows which messages are pushes.
+        // Turn off the WebSocket's limit on output. The driver applies its own limit, because only the driver knows
+        // which messages are pushes.
         connect.socket.max_output_bytes = usize::MAX;
         Network { connect, dialer: self.dialer.clone(), dialer_timeout: self.function_timeout() }
     }

@@ -9,7 +9,8 @@ use tokio::runtime::Handle;
 
 use crate::error::InvalidSocket;
 
-/// A function of the application, which is `Send` already.
+/// A wrapper that does nothing, because the application's functions are already `Send`. In a browser, the wrapper of
+/// this name makes them `Send`.
 pub(crate) struct Sendable<T>(T);
 
 impl<T> Sendable<T> {
@@ -37,7 +38,7 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Result<(
     Ok(())
 }
 
-/// The seed only spreads clients over time.
+/// A seed for the jitter of delays.
 pub(crate) fn random_seed() -> u64 {
     wingbeat_base::random_u64()
 }

@@ -26,7 +26,7 @@ pub(super) struct BodySender<'a> {
     pub(super) options: &'a ConnectionOptions,
 }
 
-/// Answered when a chunk is written. `None` if there was nothing to write.
+/// Resolves when a chunk of the body is written to the socket. `None` if there was nothing to write.
 type Receipt = Option<oneshot::Receiver<()>>;
 
 impl BodySender<'_> {
@@ -52,7 +52,8 @@ impl BodySender<'_> {
                 Piece::End(trailers) => break trailers,
             }
         };
-        // Trailers cannot carry a receipt. Once no data waits before them, the next flush includes them.
+        // h2 does not report when it has written trailers. So first wait until all data is written; the next flush of
+        // the socket then includes the trailers.
         self.written(latest, false).await?;
         let ended = match trailers {
             None => self.output.send_data(Bytes::new().into(), true),
@@ -88,8 +89,9 @@ impl BodySender<'_> {
         .await
     }
 
-    /// Waits for the server within the write timeout. A whole body may also wait while the server reads those of other
-    /// requests, for as long as a response may take.
+    /// Waits until `poll` is ready, and fails after the write timeout. For a body that was given in one piece
+    /// (`is_whole`), progress in the upload of any other request restarts the timeout, but only during the first
+    /// `response_timeout` of the wait.
     async fn wait<T>(
         &mut self,
         is_whole: bool,

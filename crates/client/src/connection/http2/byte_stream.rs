@@ -21,13 +21,13 @@ use crate::connection::socket::Receipts;
 const LINGER: Duration = Duration::from_secs(5);
 
 pub(super) struct Http2Bytes {
-    /// `None` only while this is dropped.
+    /// The receiving half of the stream. `None` only after `drop` has taken it.
     input: Option<RecvStream>,
     /// Received bytes that were not read yet.
     rest: Bytes,
     output: SendStream<Chunk>,
     receipts: Receipts,
-    /// Answered when the latest chunk has left the process.
+    /// Resolves when the operating system has the latest chunk of output.
     written: Option<oneshot::Receiver<()>>,
     /// Whether a chunk was dropped before it was written.
     has_lost_output: bool,
@@ -99,13 +99,15 @@ impl AsyncWrite for Http2Bytes {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.as_mut().poll_flush(cx))?;
-        // This fails if the stream has ended already, by an earlier call or by the server.
+        // Send END_STREAM and ignore an error, which means that an earlier call or the server has already ended the
+        // stream.
         let _ = self.send(Bytes::new(), true);
         self.poll_flush(cx)
     }
 }
 
-/// h2 resets a stream that is dropped before both sides have ended it, and the server may then drop unread messages.
+/// Sends END_STREAM, and keeps the stream for up to `LINGER` until the server has ended its side. h2 would otherwise
+/// reset the stream, and the server could then drop messages that it has not read yet.
 impl Drop for Http2Bytes {
     fn drop(&mut self) {
         let _ = self.output.send_data(Bytes::new().into(), true);
@@ -116,8 +118,8 @@ impl Drop for Http2Bytes {
     }
 }
 
-/// Bytes for h2, which does not say when it has written them. It flushes the socket only when its buffer is empty, so
-/// they are written at the first flush after h2 has taken their last byte.
+/// Output for h2 that can report when it is written. h2 itself does not report this, but it flushes the socket only
+/// when its buffer is empty. So a chunk counts as written at the first flush after h2 has taken its last byte.
 pub(super) struct Chunk {
     bytes: Bytes,
     receipt: Option<(oneshot::Sender<()>, Receipts)>,
@@ -158,7 +160,8 @@ impl Buf for Chunk {
     }
 }
 
-/// h2 does not advance the empty chunk of END_STREAM. It drops it when the frame is in its buffer.
+/// Hands the receipt of an empty END_STREAM chunk to the socket. h2 never calls `advance` on an empty chunk, but drops
+/// the chunk once the frame is in h2's buffer.
 impl Drop for Chunk {
     fn drop(&mut self) {
         self.hand_in_receipt();

@@ -1,8 +1,8 @@
 //! An HTTP/2 connection: parallel streams, each with its own flow control, and Pings.
 //!
-//! This uses h2 directly, because hyper's HTTP/2 client lacks what `Connection` promises. It drops interim responses,
-//! sends no Ping on request, has no setting for h2's limit of small DATA frames, and reports an upgraded stream as
-//! flushed before its bytes are written.
+//! This module uses h2 directly, because hyper's HTTP/2 client lacks what `Connection` promises. hyper drops interim
+//! responses, sends no Ping on request, has no setting for h2's limit of small DATA frames, and reports an upgraded
+//! stream as flushed before its bytes are written.
 
 mod body_sender;
 mod byte_stream;
@@ -35,10 +35,12 @@ use super::socket::{Receipts, Socket, is_hang_up};
 
 /// The largest flow-control window (RFC 9113 §6.9.1).
 const MAX_WINDOW_BYTES: u32 = (1 << 31) - 1;
-/// h2 charges up to 256 bytes for each unread DATA frame, and ends the connection beyond this many windows of a stream.
-/// That suffices for four unread streams with frames of one byte, or for 100 with frames of 25 bytes.
+/// The memory budget for unread DATA frames, as a multiple of one stream's window. h2 counts up to 256 bytes for each
+/// such frame, and ends the connection above the budget. The budget suffices for four full windows of one-byte frames,
+/// or for 100 full windows of 25-byte frames.
 const FRAME_BUDGET_WINDOWS: usize = 4 * 256;
-/// How much output of one stream h2 buffers, in bytes. The writer sees no progress within this much.
+/// How much output of one stream h2 buffers, in bytes. The stream's writer cannot see how much of this buffered output
+/// has been sent.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
 
 pub(super) struct Http2Session {
@@ -47,11 +49,12 @@ pub(super) struct Http2Session {
     socket: Socket,
     receipts: Receipts,
     connection: Connection<Socket, Chunk>,
-    /// `None` when no more streams are opened. h2 then closes the connection after the last one.
+    /// h2's handle for opening streams. `None` once the session opens no more streams; h2 then closes the connection
+    /// after the last open stream.
     requests: Option<SendRequest<Chunk>>,
     /// The requests that wait for their response, or still send their body.
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
-    /// Ends if the server does not answer.
+    /// Sends the Pings of this connection. The future ends if the server sends nothing after a Ping.
     pings: BoxFuture<'static, ()>,
 }
 
@@ -86,8 +89,8 @@ impl Http2Session {
         })
     }
 
-    /// Sends the requests of the queue, and tells `report` when and why that has ended. After GOAWAY it goes on to
-    /// serve the open streams, for as long as the server does.
+    /// Sends the requests of the queue. When the connection accepts no more requests, sends the reason to `report`.
+    /// After GOAWAY it keeps serving the open streams for as long as the server does.
     pub(super) async fn run(mut self, report: oneshot::Sender<Lost>) {
         let mut report = Some(report);
         let reason = poll_fn(|cx| {
@@ -101,7 +104,8 @@ impl Http2Session {
             ended
         })
         .await;
-        // This ends all streams. Those that the server has not processed return to the queue before the report.
+        // Dropping the h2 connection ends all streams. Requests that the server has not processed return to the queue
+        // before `report` gets the reason.
         drop((self.connection, self.pings));
         self.socket.drop_receipts();
         while self.streams.next().await.is_some() {}
@@ -116,20 +120,21 @@ impl Http2Session {
                 Lost::Broken(error.to_string()).into()
             }
             Poll::Ready(_) => Lost::HungUp.into(),
-            // Pings would count as progress, and so prolong the closing.
+            // Send no Pings while closing: their bytes would restart the close timeout.
             Poll::Pending if self.inner.closing.is_cancelled() => Poll::Pending,
             Poll::Pending => self.pings.poll_unpin(cx).map(|()| Lost::Silent),
         }
     }
 
-    /// Opens streams for waiting requests while the connection `is_open`. Ready once, at an orderly GOAWAY.
+    /// Opens streams for waiting requests while the connection `is_open`. Returns `Ready` only once: after an orderly
+    /// GOAWAY, or when the stream IDs are used up.
     fn poll_requests(&mut self, cx: &mut Context<'_>, is_open: bool) -> Poll<()> {
         self.link.stream_ended.register(cx.waker());
         while let Some(requests) = &mut self.requests {
             let is_ready = match requests.poll_ready(cx) {
                 Poll::Ready(Err(error)) => {
                     self.requests = None;
-                    // An error without a reason and without IO says that the stream IDs are used up.
+                    // An h2 error that has no error code and is no IO error means that the stream IDs are used up.
                     let is_orderly = error.reason().map_or(!error.is_io(), |reason| reason == Reason::NO_ERROR);
                     return if is_orderly { Poll::Ready(()) } else { Poll::Pending };
                 }
@@ -137,7 +142,8 @@ impl Http2Session {
             };
             let max_streams = self.connection.max_concurrent_send_streams().min(self.inner.options.max_streams.into());
             let mut state = self.link.lock();
-            // The server sends its settings before it answers the first Ping (RFC 9113 §3.4).
+            // The server sends its settings before it answers the first Ping (RFC 9113 §3.4). So once there is a
+            // round-trip time, h2 knows whether the server supports WebSockets.
             state.takes_websockets = state.rtt.map(|_| requests.is_extended_connect_protocol_enabled());
             let (takes_websockets, is_free) = (state.takes_websockets, is_ready && state.streams.len() < max_streams);
             drop(state);

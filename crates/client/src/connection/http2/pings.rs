@@ -11,7 +11,8 @@ use crate::connection::link::{Link, PingRequests};
 use crate::connection::socket::Socket;
 use crate::websocket::options::PingOptions;
 
-/// Returns if the server sends nothing after a Ping.
+/// Sends Pings, and records their round-trip time in `link`. Returns only if the server sends nothing within the
+/// timeout after a Ping.
 pub(super) async fn run(
     mut pings: PingPong,
     link: Arc<Link>,
@@ -23,10 +24,12 @@ pub(super) async fn run(
     let mut waiting: Vec<tokio::sync::oneshot::Sender<_>> = Vec::new();
     loop {
         let begin = Instant::now();
-        // On a slow link the answer waits behind other frames.
+        // Any received byte restarts the timeout, because on a slow network the answer to the Ping waits behind other
+        // frames.
         match idle_timeout(timeout, || socket.last_read(), pings.ping(Ping::opaque())).await {
             Ok(Ok(_)) => {}
-            // The connection has failed, and returns the reason itself.
+            // The connection has failed. Do not return, which would report a silent server: the future of the h2
+            // connection reports the real error.
             Ok(Err(_)) => return pending().await,
             Err(_) => return,
         }

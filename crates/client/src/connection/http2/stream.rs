@@ -30,7 +30,7 @@ pub(super) struct Http2Stream {
     pub(super) open_stream: Arc<OpenStream>,
 }
 
-/// Why a job is not done after its stream has run.
+/// The outcomes of a request, other than an ordinary response, that `Http2Stream::run` must still handle.
 enum Rest {
     /// The server has accepted a WebSocket or tunnel.
     Upgraded(Response<RecvStream>),
@@ -40,7 +40,8 @@ enum Rest {
 }
 
 impl Http2Stream {
-    /// h2 resets a stream that is dropped before its end.
+    /// Runs the request of `job`. If the caller cancels the request, this method returns and drops the stream, which
+    /// makes h2 reset it.
     pub(super) async fn run(mut self, mut job: Job, response: ResponseFuture) {
         let replies = job.replies.clone();
         let outcome = tokio::select! {
@@ -60,8 +61,8 @@ impl Http2Stream {
             Err(Rest::Unprocessed(error)) if !job.rewind() => job.fail(failed(&error)),
             Err(Rest::Unprocessed(error)) if error.is_go_away() => self.inner.queue.put_back(job),
             Err(Rest::Unprocessed(_)) => {
-                // The first refusal is usually for a stream limit that the client did not know yet. A server that
-                // refuses again needs a pause.
+                // The server has sent `REFUSED_STREAM`. Retry at once the first time, because the usual cause is a
+                // stream limit that the client did not know yet. After further refusals, wait with a backoff.
                 let inner = self.inner;
                 let delay =
                     (job.refusals > 0).then(|| inner.options.retry.backoff.delay(job.refusals, random_fraction()));
@@ -83,7 +84,7 @@ impl Http2Stream {
 
     /// Sends the body, and passes the head of the response to the caller.
     async fn exchange(&mut self, job: &mut Job, mut response: ResponseFuture) -> Result<(), Rest> {
-        // This is `None` once the body is written.
+        // `report` tells the caller that the body of the request is written, and is `None` afterwards.
         let mut report = Some(job.upload_reporter());
         let Job { head, upload, replies, is_answered, .. } = job;
         let Self { inner, link, receipts, output, .. } = self;
@@ -122,8 +123,9 @@ impl Http2Stream {
         let _ = replies.try_send(Reply::Http2(Response::from_parts(head, ()), Http2Body { input, open_stream }));
         let Some(report) = report else { return Ok(()) };
         sending.await.map_err(Rest::Failed)?;
-        // The response has come first, so it does not show that the server has the body. The answer to a Ping does. If
-        // the program ended before it, the server's next frame would reset the TCP connection with the unread bytes.
+        // The response arrived before the body was written, so it does not prove that the server has the body. Wait for
+        // the answer to a Ping, which does. If the program exited earlier, the server's next frame would cause a TCP
+        // reset, and the bytes that the server has not read would be lost.
         inner.closing.run_until_cancelled(link.ping()).await;
         report(true);
         Ok(())
@@ -136,7 +138,7 @@ fn is_unprocessed(error: &h2::Error) -> bool {
     error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM))
 }
 
-/// Waits until flow control allows to send, and returns how many of the `wanted` bytes.
+/// Waits until flow control allows sending, and returns how many of the `wanted` bytes may be sent.
 pub(super) fn poll_capacity(
     output: &mut SendStream<Chunk>,
     cx: &mut Context<'_>,
@@ -166,7 +168,8 @@ pub(super) fn failed(error: &h2::Error) -> RequestError {
 /// The body of a response. The server sends more only as it is read.
 pub(in crate::connection) struct Http2Body {
     input: RecvStream,
-    /// `None` if the response was complete when its head was passed on.
+    /// Keeps the stream in its connection's list of open streams. `None` if the response was already complete when its
+    /// head was passed to the caller.
     open_stream: Option<Arc<OpenStream>>,
 }
 
