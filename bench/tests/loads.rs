@@ -228,6 +228,17 @@ fn streams_of_events_count_each_broadcast() {
 }
 
 #[test]
+fn each_broadcast_of_a_fixed_rate_is_counted_for_each_member() {
+    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(1)).expect("the app starts");
+    let target = Target { address: app.local_addr(), pid: None };
+    let (path, duration) = (SOCKET_PATH.into(), Duration::from_millis(250));
+    let load = ChannelFanoutLoad { path, topic: SHARED_TOPIC, size: 64, members: 70, window: 1, duration };
+    let report = load.run_at(400, &target).expect("all broadcasts arrive");
+    assert_eq!(report.messages, 70 * 100, "{report}");
+    assert!(report.seconds >= 0.25, "{report}");
+}
+
+#[test]
 fn the_typed_application_answers_and_measures_each_push() {
     let (_server, target) = start(env!("CARGO_BIN_EXE_typed"), 1);
     let report = TypedLoad::new(Dialect::Phoenix, 4096).quiet(&target, 10, 1).expect("all answers are right");

@@ -11,6 +11,7 @@ use super::bursts::{Bursts, RunLength};
 use super::flow::RepeatedFrame;
 use super::frame::{Opcode, server_frame};
 use super::idle::{MemorySlope, slope};
+use super::paced::PacedBroadcasts;
 use super::phoenix::{Answer, ask, broadcast, join, own_topic, payload, push_frame};
 use super::report::Report;
 use super::target::Target;
@@ -110,6 +111,28 @@ impl ChannelFanoutLoad {
     /// Runs the measurement. One broadcast before and one after it are checked. The report counts deliveries; its
     /// latency is the time from the start of a burst to its last receipt.
     pub fn run(&self, target: &Target) -> io::Result<Report> {
+        self.run_checked(target, |streams, frame, delivery_len| {
+            let (receivers, window) = (self.members, self.window);
+            let bursts = Bursts { streams, receivers, sender: 0, frame, window, delivery_len };
+            bursts.run(target, RunLength::Time(self.duration))
+        })
+    }
+
+    /// Like [`run`](Self::run), but sends single broadcasts at fixed times, and ignores `window`. The latency counts
+    /// from the time at which a broadcast was due.
+    pub fn run_at(&self, per_second: u32, target: &Target) -> io::Result<Report> {
+        self.run_checked(target, |streams, frame, delivery_len| {
+            PacedBroadcasts { frame, delivery_len, per_second, duration: self.duration }.run(target, streams)
+        })
+    }
+
+    /// Joins the members, and checks one broadcast before and one after `measure`. That function gets the connections,
+    /// the frame to send, and the length of a delivery.
+    fn run_checked(
+        &self,
+        target: &Target,
+        measure: impl FnOnce(Vec<TcpStream>, Vec<u8>, usize) -> io::Result<(Report, Vec<TcpStream>)>,
+    ) -> io::Result<Report> {
         let payload = payload(self.size);
         let mut streams = target.open(&self.path, self.members)?;
         join(&mut streams, |_| self.topic.to_owned())?;
@@ -118,15 +141,7 @@ impl ChannelFanoutLoad {
         if delivery_len != server_frame(Opcode::Text, &vec![0; self.delivery_bytes()]).len() {
             return Err(io::Error::other(format!("a delivery of {delivery_len} bytes is not as long as the floor's")));
         }
-        let bursts = Bursts {
-            streams,
-            receivers: self.members,
-            sender: 0,
-            frame: frame.clone(),
-            window: self.window,
-            delivery_len,
-        };
-        let (report, mut streams) = bursts.run(target, RunLength::Time(self.duration))?;
+        let (report, mut streams) = measure(streams, frame.clone(), delivery_len)?;
         self.check(&mut streams, &frame, &payload)?;
         Ok(report)
     }

@@ -12,6 +12,7 @@ pub mod history;
 pub mod idle;
 pub mod notifications;
 pub mod overload;
+mod paced;
 pub mod payload;
 pub mod presence;
 pub mod receive;

@@ -18,6 +18,7 @@ mod notifications;
 mod overload;
 mod presence;
 mod programs;
+mod rates;
 mod raw;
 #[cfg(feature = "rooms")]
 pub mod rooms;
@@ -63,6 +64,8 @@ pub enum Name {
     Overload,
     /// Channels: replies, broadcasts, joins and memory, compared with the floor, socketioxide and the servers of `--other`.
     Channels,
+    /// Broadcasts to one topic at rising rates: CPU time per delivery, and delay.
+    Rates,
     /// Topics with history, compared with topics without: CPU time, memory, and clients that rejoin.
     History,
     /// Server-sent events, compared with WebSockets: memory, CPU time per delivery, and the time of a drain.
@@ -82,7 +85,7 @@ pub enum Name {
 }
 
 impl Name {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Echo,
         Self::Fanout,
         Self::Tls,
@@ -91,6 +94,7 @@ impl Name {
         Self::Flood,
         Self::Overload,
         Self::Channels,
+        Self::Rates,
         Self::History,
         Self::Sse,
         Self::Notifications,
@@ -184,6 +188,9 @@ impl Suite {
                 slow::run(self, placement.with_one_thread())?;
                 crowd::run(self, crowd::BROADCASTS, placement)?;
             }
+            if name == Name::Rates {
+                rates::run(self, placement)?;
+            }
             if name == Name::History {
                 history::run(self, placement)?;
             }
@@ -234,6 +241,7 @@ impl Suite {
             Name::Slow
             | Name::Flood
             | Name::Overload
+            | Name::Rates
             | Name::History
             | Name::Sse
             | Name::Notifications
