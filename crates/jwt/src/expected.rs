@@ -8,10 +8,10 @@ use crate::error::Cause;
 use crate::kind;
 use crate::times::{self, TimeError};
 
-/// The end of the year 9999, which every system can express. A later `exp` counts as this one.
+/// The end of the year 9999, which `SystemTime` can hold on every system. A later `exp` counts as this time.
 const LATEST_SECONDS: i64 = 253_402_300_799;
 
-/// The longest leeway. With it, the end of a token is still a time that every system can express.
+/// The longest leeway. Even with this leeway added, the expiry of a token fits into `SystemTime` on every system.
 const MAX_LEEWAY_SECONDS: u64 = u32::MAX as u64;
 
 /// How much of a wrong issuer or audience an error shows. Issuers are long URLs that often differ only at the end.
@@ -19,13 +19,13 @@ const SHOWN_CHARACTERS: usize = 200;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Expected {
-    /// Empty: any issuer.
+    /// The accepted values of `iss`. If the list is empty, any issuer is accepted.
     pub(crate) issuers: Vec<String>,
-    /// Empty: only tokens without an audience.
+    /// The accepted audiences. If the list is empty, only tokens without an audience are accepted.
     pub(crate) audiences: Vec<String>,
-    /// `None`: any audience.
+    /// The claim that names the audience, usually `aud`. With `None`, the audience is not checked.
     pub(crate) audience_claim: Option<String>,
-    /// A claim that must be a string.
+    /// The name of a claim that every token must have, with a string as its value.
     pub(crate) text_claim: Option<&'static str>,
     leeway: Duration,
 }
@@ -41,13 +41,15 @@ impl Expected {
         }
     }
 
-    /// Rounds up to whole seconds, so that [`times::check`] and [`times::end`] agree.
+    /// Sets the leeway, rounded up to whole seconds, so that [`times::check`] and [`times::end`] agree on when a token
+    /// expires.
     pub(crate) fn set_leeway(&mut self, leeway: Duration) {
         let seconds = leeway.as_secs().saturating_add(u64::from(leeway.subsec_nanos() > 0));
         self.leeway = Duration::from_secs(seconds.min(MAX_LEEWAY_SECONDS));
     }
 
-    /// Returns the time from which the token is refused.
+    /// Checks the claims of a token at the time `now`. Returns the time at which the token expires, including the
+    /// leeway.
     pub(crate) fn check(&self, claims: &Map<String, Value>, now: SystemTime) -> Result<SystemTime, Cause> {
         kind::check_claims(claims)?;
         self.check_issuer(claims.get("iss"))?;

@@ -25,12 +25,12 @@ pub enum JwkError {
     Unusable(String, jsonwebtoken::errors::Error),
 }
 
-/// Returns the keys of a set, of a list, or the one key that `jwks` is.
+/// Returns the keys in `jwks`, which may be a key set, a list of keys, or a single key.
 pub fn list(jwks: &str) -> Result<Vec<Value>, JwkError> {
     let mut json: Value = serde_json::from_str(jwks.trim_start_matches('\u{FEFF}')).map_err(JwkError::NoSet)?;
     match json.get_mut("keys").map(Value::take) {
         Some(Value::Array(keys)) => Ok(keys),
-        // Go writes an empty list as null.
+        // Providers that are written in Go may publish an empty list as `null`.
         Some(Value::Null) => Ok(Vec::new()),
         _ => match json {
             Value::Array(keys) => Ok(keys),
@@ -53,7 +53,7 @@ pub fn read(jwk: &Value) -> Result<Key, JwkError> {
     let unusable = |error| JwkError::Unusable(kid.clone().unwrap_or_default(), error);
     let explained = |why| unusable(ErrorKind::Provider(why).into());
     check_support(&jwk).map_err(explained)?;
-    // The errors of serde quote values, which may be secrets.
+    // The error keeps only an outline, because the errors of serde quote values, which may be secrets.
     let jwk = Jwk::deserialize(&jwk).map_err(|error| no_set(&PayloadError::Json(error).outline()))?;
     let key = DecodingKey::from_jwk(&jwk).map_err(unusable)?;
     let algorithm = check(&jwk, &key).map_err(|()| unusable(unsupported()))?;
@@ -67,9 +67,9 @@ pub fn read(jwk: &Value) -> Result<Key, JwkError> {
     }
 }
 
-/// Keeps the fields that make a key, so that an odd form of another does no harm. Repairs the mistakes that libraries
-/// make in numbers: base64 with padding or of the other alphabet, and too many or too few leading zeros (RFC 7518
-/// §6.2.1.2, §6.3.1.1).
+/// Keeps only the fields that define a key, so that an unexpected value in another field cannot make parsing fail. Also
+/// repairs the mistakes that libraries make in numbers: base64 with padding or with the standard alphabet, and too many
+/// or too few leading zeros (RFC 7518 §6.2.1.2, §6.3.1.1).
 fn normalize(jwk: &Value) -> Value {
     let field = |name: &str| {
         let text = jwk[name].as_str().filter(|text| !text.is_empty())?;
@@ -94,7 +94,8 @@ fn resize(number: String, min_bytes: usize) -> String {
     URL_SAFE_NO_PAD.encode([&vec![0; min_bytes.saturating_sub(digits.len())][..], digits].concat())
 }
 
-/// Names the curve or the algorithm of a public key if it is not supported. Such a key may well be valid.
+/// Fails if the curve or the algorithm of a public key is not supported. The error names it, because such a key may
+/// well be valid.
 fn check_support(jwk: &Value) -> Result<(), String> {
     let check = |field: &str, supported: &[&str]| {
         let Some(found) = jwk[field].as_str().filter(|found| !supported.contains(found)) else { return Ok(()) };
@@ -114,7 +115,7 @@ pub(crate) fn is_for_encryption(jwk: &Value) -> bool {
     jwk["use"] == "enc" || operations.is_some_and(|operations| !operations.iter().any(is_signing))
 }
 
-/// Returns the `use` of a key, if it names another than signatures.
+/// Returns the `use` of a key if it is neither empty nor `sig`.
 pub(crate) fn other_use(jwk: &Value) -> Option<&str> {
     jwk["use"].as_str().filter(|usage| !["", "sig"].contains(usage))
 }

@@ -24,13 +24,13 @@ impl Key {
         Self { kid: None, algorithm: None, key }
     }
 
-    /// Checks that [`signature`](crate::signature) can use this public key. Otherwise each token would only be refused
-    /// for its signature. The error says what was expected.
+    /// Checks that [`signature`](crate::signature) can use this public key. Without this check, an unusable key would
+    /// only show as a wrong signature on every token. The error says what was expected.
     pub(crate) fn check_public(&self) -> Result<(), String> {
         match (self.key.family(), self.key.kind()) {
             (AlgorithmFamily::Rsa, DecodingKeyKind::RsaModulusExponent { n, .. }) => {
                 let bits = n.len() * 8 - n.first().map_or(0, |byte| byte.leading_zeros() as usize);
-                // ring rounds up to whole bytes.
+                // The crate `ring` rounds the size of a key up to whole bytes, so this check does the same.
                 let fits = (2048..=8192).contains(&bits.next_multiple_of(8));
                 if fits { Ok(()) } else { Err(format!("expected an RSA key of 2048 to 8192 bits, found {bits} bits")) }
             }

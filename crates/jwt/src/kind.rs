@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::error::Cause;
 
-/// Values of `typ` in the header.
+/// The values of the header's `typ` that show that a token is not for a login.
 const OTHER_TYPES: [&str; 6] = [
     "logout+jwt",              // OpenID Connect Back-Channel Logout §2.4
     "secevent+jwt",            // RFC 8417
@@ -21,10 +21,12 @@ const OTHER_TYPES: [&str; 6] = [
 const REFRESH_CLAIMS: [(&str, &str); 5] =
     [("typ", "Refresh"), ("typ", "Offline"), ("type", "refresh"), ("token_type", "refresh"), ("token_use", "refresh")];
 
-/// Every logout token has this key in its claim `events`. Its `typ` is optional.
+/// Every logout token has this key in its claim `events`. The check needs the key, because a logout token may have no
+/// `typ`.
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 
-/// Checks the `typ` of a header: a media type, in which case and the prefix do not count (RFC 7515 §4.1.9).
+/// Refuses a header whose `typ` is one of `OTHER_TYPES`. `typ` is a media type, so letter case and the prefix
+/// `application/` are ignored (RFC 7515 §4.1.9).
 pub(crate) fn check_type(typ: &str) -> Result<(), Cause> {
     let typ = typ.to_ascii_lowercase();
     let typ = typ.strip_prefix("application/").unwrap_or(&typ);

@@ -18,7 +18,7 @@ pub(crate) struct Parts<'a> {
 }
 
 impl<'a> Parts<'a> {
-    /// `None` unless the header is followed by two parts in base64url.
+    /// Splits and decodes a token. Returns `None` unless the header is followed by two parts in base64url.
     pub(crate) fn split(token: &'a str) -> Option<Self> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (_, claims) = signed.split_once('.')?;
@@ -33,7 +33,8 @@ impl<'a> Parts<'a> {
 
     /// Parses the claims; `None` if they are not a JSON object.
     pub(crate) fn claims(&self) -> Option<Map<String, Value>> {
-        // Names in the claims may contain half an emoji, cut by the issuer. `from_json` accepts that.
+        // An issuer that shortens a user's name may cut an emoji in half, which leaves half a surrogate pair in the
+        // JSON. `from_json` accepts that.
         from_json(self.claims_json()?).ok()
     }
 

@@ -63,7 +63,8 @@ fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
 
 fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
     let (n, e) = (values.take(INTEGER)?.0, values.take(INTEGER)?.0);
-    // DER puts a zero before a number whose first bit is set. A private key has more values.
+    // DER puts a zero before a number whose first bit is set, and that zero is no part of the key. If further values
+    // follow `n` and `e`, the input is a private key, and is refused.
     let n = n.strip_prefix(&[0]).unwrap_or(n);
     let e = e.strip_prefix(&[0]).unwrap_or(e);
     values.0.is_empty().then(|| DecodingKey::from_rsa_raw_components(n, e))
@@ -72,7 +73,7 @@ fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
 fn key_info(mut values: Der<'_>) -> Option<Option<DecodingKey>> {
     let mut algorithm = values.take(SEQUENCE)?;
     let kind = algorithm.take(OBJECT_ID)?.0;
-    // The first byte is the number of unused bits.
+    // The first byte of a bit string is its number of unused bits, which must be 0 for a key.
     let key = values.take(BIT_STRING)?.0.strip_prefix(&[0])?;
     Some(match (kind, algorithm.take(OBJECT_ID)) {
         (RSA | RSA_PSS, _) => Some(rsa_key(Der(key).take(SEQUENCE)?)?),
@@ -93,7 +94,7 @@ fn key_info_of_certificate(mut values: Der<'_>) -> Option<Der<'_>> {
     signed.take(SEQUENCE)
 }
 
-/// Values in DER that are not read yet.
+/// A reader of DER, with the bytes that it has not read yet.
 #[derive(Clone, Copy)]
 struct Der<'a>(&'a [u8]);
 

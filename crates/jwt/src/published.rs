@@ -9,15 +9,15 @@ use crate::jwks::{self, JwkError};
 use crate::key::Key;
 use crate::pem;
 
-/// How many unusable keys of a set are named. Each is a line in the log.
+/// The most unusable keys of one set that get a warning. Each warning is a line in the log.
 const MAX_NAMED_KEYS: usize = 32;
 
 /// The keys of a set that verify signatures.
 #[derive(Default)]
 pub struct Published {
-    /// Empty if the provider has withdrawn all keys that can be used.
+    /// The usable keys. The list is empty if the provider has withdrawn all of them.
     pub keys: Vec<Key>,
-    /// Why keys for signatures are ignored (RFC 7517 §5), and whether none is left.
+    /// A warning for each key for signatures that is ignored (RFC 7517 §5), and a further warning if no key is left.
     pub warnings: Vec<String>,
 }
 

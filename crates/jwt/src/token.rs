@@ -1,5 +1,5 @@
-//! Reads the header of a token, and checks its signature. The header never brings a key: `jwk`, `jku`, `x5c` and `x5u`
-//! are ignored like all unknown fields, because anybody can write them.
+//! Reads the header of a token, and checks its signature. A key is never taken from the header: `jwk`, `jku`, `x5c` and
+//! `x5u` are ignored like all unknown fields, because anybody can write them.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -22,7 +22,7 @@ pub(crate) struct Token<'a> {
 /// Which keys may have signed a token that has no `kid`.
 #[derive(Clone, Copy)]
 pub(crate) enum WithoutKid {
-    /// Those that have no `kid` either.
+    /// Only the keys that have no `kid` either.
     UnnamedKeys,
     #[cfg(feature = "jwks")]
     AllKeys,
@@ -56,7 +56,8 @@ impl<'a> Token<'a> {
         let family = keys.iter().filter(|key| key.key.family() == algorithm.family());
         let fitting = family.clone().filter(|key| key.algorithm.is_none_or(|own| own == algorithm));
         let selected: Vec<_> = match (kid, without_kid) {
-            // A key without a name never stands in for one that the token names. Keys may share a name (RFC 7517 §4.5).
+            // If some key has the token's `kid`, keys without a `kid` are not tried. Several keys may have the same
+            // `kid` (RFC 7517 §4.5).
             (Some(_), _) if family.clone().any(|key| key.kid.as_deref() == kid) => {
                 fitting.filter(|key| key.kid.as_deref() == kid).collect()
             }
@@ -68,7 +69,8 @@ impl<'a> Token<'a> {
             return Ok(());
         }
         let is_named = kid.is_some() && keys.iter().any(|key| key.kid.as_deref() == kid);
-        // A provider's keys have names, and a provider has no secrets.
+        // The error is "unknown key" only if the keys look like a provider's, which all have a `kid`, and the token
+        // needs a public key, because a provider publishes no secrets.
         let may_lack_key = keys.iter().all(|key| key.kid.is_some()) && algorithm.family() != AlgorithmFamily::Hmac;
         Err(match kid {
             _ if !selected.is_empty() => Cause::Signature,
@@ -85,7 +87,8 @@ impl<'a> Token<'a> {
     }
 }
 
-/// Names the mistakes that are common in a client's first attempts.
+/// Refuses a token with one of the mistakes that are common in a new client: the prefix `Bearer `, or other than three
+/// parts. The error names the mistake.
 fn check_form(token: &str) -> Result<(), String> {
     if token.get(..7).is_some_and(|start| start.eq_ignore_ascii_case("bearer ")) {
         return Err("it begins with \"Bearer \"; remove that".to_owned());

@@ -1,4 +1,4 @@
-//! The path of a token: header, signature, claims, and a line in the log if it is refused.
+//! Verifies a token step by step: its header, its signature, and its claims. Logs the cause if the token is refused.
 
 use std::fmt;
 use std::mem::{Discriminant, discriminant};
@@ -43,7 +43,7 @@ use crate::token::{Token, WithoutKid};
 pub struct Verifier {
     keys: Keys,
     expected: Expected,
-    /// One for each cause, so that a flood of one kind hides no other.
+    /// A log throttle for each cause of a refusal, so that a flood of one cause does not hide the others.
     throttles: Arc<LogThrottles<Discriminant<Cause>>>,
 }
 
@@ -199,13 +199,15 @@ impl Verifier {
             #[cfg(feature = "jwks")]
             Keys::Fetched(provider) => self.check_with_provider(provider, &token).await?,
         };
-        // The errors of serde quote values, which are personal data.
+        // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
+        // data.
         let claims = from_json(token.parts.claims_json().unwrap_or_default());
         let claims = claims.map_err(|error| Cause::Claims(PayloadError::Json(error).outline()))?;
         Ok(Verified { claims, expires_at })
     }
 
-    /// Checks the signature before it reads any claim.
+    /// Verifies a token with the keys that the verifier has now, without a fetch. It checks the signature before it
+    /// reads any claim.
     fn check_with_known_keys(&self, token: &Token<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
         match &self.keys {
             Keys::Fixed(keys) => token.check_signature(keys, WithoutKid::UnnamedKeys)?,
@@ -225,7 +227,8 @@ impl Verifier {
         let keys = provider.keys();
         match check_signature(&keys) {
             Err(_) if token.may_have_new_key(&keys) => {
-                // No key can help a token that has expired or is meant for others, so it causes no fetch.
+                // The claims are checked first, so that a token that has expired or has another issuer or audience
+                // causes no fetch.
                 self.check_claims(token)?;
                 check_signature(&provider.fetch_until(|keys| check_signature(keys).is_ok()).await?)?;
             }

@@ -99,7 +99,7 @@ fn the_error_of_an_unusable_pem_names_the_cause_and_quotes_nothing() {
     }
 }
 
-/// The fields are those that these providers write; the keys are ours.
+/// The keys and headers have the fields that each named provider writes, but the test uses its own key.
 #[tokio::test]
 async fn the_sets_and_headers_of_common_providers_are_read() {
     let signer = Signer::new("k1", RS256);

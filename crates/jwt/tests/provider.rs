@@ -49,7 +49,7 @@ async fn a_withdrawn_key_stops_working_although_no_client_came() {
     let verifier = verifier(provider.jwks().with_refresh_interval(Duration::from_secs(1)));
     verify(&verifier, &old.token()).await.unwrap();
     provider.answer(Answer::keys(&[&Signer::new("new", ES256)]));
-    // When the second of these fetches begins, the first has ended.
+    // The test waits for two more fetches, because the start of the second shows that the first has ended.
     provider.wait_for_fetches(provider.fetches() + 2).await;
     assert!(!verify(&verifier, &old.token()).await.unwrap_err().is_temporary());
 }

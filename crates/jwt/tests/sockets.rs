@@ -130,7 +130,8 @@ async fn a_socket_ends_at_exp_unless_it_was_renewed() {
     let server = serve(provider.verifier());
     let exp = now() + 4;
     let token = |exp: u64| old.sign(json!({}), &claims(json!({ "exp": exp })));
-    // The second socket ends later, so its end shows that the first has outlived its token.
+    // The token of `ending` expires a second later than that of `renewed`. So when `ending` closes, `renewed` has
+    // outlived its first token.
     let mut renewed = connect(&server, "renewed", &token(exp)).await.unwrap();
     let mut ending = connect(&server, "ending", &token(exp + 1)).await.unwrap();
 

@@ -58,7 +58,7 @@ pub(crate) struct Signer {
 }
 
 impl Signer {
-    /// Each call makes a new key, except for RSA.
+    /// Creates a signer with a new key. All RSA signers share one key from a file.
     pub(crate) fn new(kid: &'static str, algorithm: Algorithm) -> Self {
         let curve = match algorithm {
             Algorithm::ES256 => &rcgen::PKCS_ECDSA_P256_SHA256,
@@ -103,7 +103,7 @@ impl Signer {
 pub(crate) enum Answer {
     Response(u16, String),
     HangUp,
-    /// Holds each request until there is another answer.
+    /// The provider leaves each request unanswered until the test sets another `Answer`.
     Silence,
 }
 
@@ -135,7 +135,8 @@ impl Provider {
         LazyLock::force(&LOG);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        // Tests find their lines in the log by the URL, and the system reuses ports.
+        // Each provider gets a number in its URL, because tests find their lines in the log by the URL, and the system
+        // reuses ports.
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let url = format!("{}://{address}/{number}/keys", if tls.is_some() { "https" } else { "http" });

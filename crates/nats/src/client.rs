@@ -1,5 +1,5 @@
-//! The NATS client of one connection. It ends with its session, and the next session creates another. The client could
-//! reconnect by itself, but it cannot be made to leave a silent server while its output waits.
+//! The NATS client of one connection. The client ends with its session, and the next session creates another. The
+//! client could reconnect by itself, but it cannot be made to leave a silent server while it still has data to write.
 
 use std::error::Error as _;
 use std::io;
@@ -17,12 +17,12 @@ use crate::dial::{Directory, Server};
 use crate::pings::Pings;
 use crate::subjects::Subjects;
 
-/// The size of the NATS client's own queue, in commands. When it is full, broadcasts wait in the queue of the link,
-/// which also has a limit in bytes.
+/// The size of the NATS client's own queue, in commands. When that queue is full, broadcasts wait in the queue of the
+/// engine's `Link`, which also has a limit in bytes.
 const CLIENT_CAPACITY: usize = 256;
 
-/// The size of the client's read buffer. It is small, so that the messages that the client reads in one turn fit into
-/// the buffer of a subscription.
+/// The size of the client's read buffer. It is small, so that the messages that the client reads at once fit into the
+/// buffer of a subscription.
 const READ_BYTES: u16 = 16 << 10;
 
 /// All that a client needs to connect to one server.
@@ -36,7 +36,8 @@ pub(crate) struct Target {
     pub(crate) directory: Arc<Directory>,
 }
 
-/// See the [module](self). Clones share it.
+/// The NATS client of one connection, with its pings and its JetStream context. Clones share the connection. See the
+/// [module](self).
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub(crate) nats: async_nats::Client,
@@ -51,7 +52,8 @@ pub(crate) struct Client {
 /// The subscriptions of one connection that NATS has refused because of `max_subscriptions`. NATS does not name them.
 #[derive(Debug, Default)]
 struct Refusals {
-    /// Until the node subscribes to topics, it needs each of its subscriptions, and a refusal ends the connection.
+    /// Whether a refused subscription is only counted. Until the node subscribes to topics, it needs each of its
+    /// subscriptions, so a refusal ends the connection instead.
     are_counted: AtomicBool,
     count: AtomicUsize,
 }
@@ -77,7 +79,8 @@ impl Client {
             is_slow: false.into(),
         };
         let (reporter, learner) = (server.clone(), directory.clone());
-        // The client calls this before each attempt. After a lost connection, it must not make another one.
+        // The NATS client calls this closure before each attempt to connect. Once the client has been connected, the
+        // returned future never completes, which keeps the client from reconnecting by itself.
         let before_attempt = move |pool: Vec<async_nats::Server>, _| {
             let has_connected = pool.iter().any(|server| server.did_connect);
             learner.learn(&reporter, pool);
@@ -120,7 +123,8 @@ impl Client {
             reason = self.pings.silence(limit) => ConnectError::Unreachable(reason.into()),
             never = keep_learning => never,
         };
-        // The connection is still open then, as in lame duck mode.
+        // After a refusal, such as lame duck mode, the connection is still open. So the node can update its list of
+        // servers once more before it leaves.
         if matches!(error, ConnectError::Refused(_)) {
             let _ = timeout(CHECK_INTERVAL, self.learn()).await;
         }
@@ -149,11 +153,12 @@ impl Client {
     }
 }
 
-/// Finds the end of the connection in the events of the NATS client.
+/// Handles the events of the NATS client: logs errors, and reports when the connection is lost or unusable.
 struct Events {
     end: watch::Sender<Option<End>>,
     refusals: Arc<Refusals>,
-    /// How NATS begins a subject of this cluster in an error: it writes it in quotes.
+    /// The text that shows that an error of NATS names a subject of this cluster: an opening quote and the prefix of
+    /// the subjects.
     own_subject: String,
     is_slow: AtomicBool,
 }
@@ -163,8 +168,8 @@ impl Events {
         let end = match event {
             Event::Disconnected => End::Lost,
             Event::LameDuckMode => End::Unusable("the server shuts down".to_owned()),
-            // A node that may not use its own subjects cannot exchange broadcasts. One that may not use JetStream's
-            // still can.
+            // A node that may not use the subjects of its cluster cannot exchange broadcasts, so the connection is
+            // unusable. A node that only lacks the permissions for JetStream can still exchange them.
             Event::ServerError(error) if error.to_string().contains(&self.own_subject) => {
                 End::Unusable(error.to_string())
             }
@@ -191,14 +196,15 @@ impl Events {
 
 fn connect_error(error: async_nats::ConnectError) -> ConnectError {
     use ConnectErrorKind::{Authentication, AuthorizationViolation, Configuration, ServerParse, Tls};
-    // This is how rustls reports a certificate that it does not accept.
+    // rustls reports a certificate that it does not accept as an IO error of the kind `InvalidData`.
     let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     let is_invalid = source.is_some_and(|source| source.kind() == io::ErrorKind::InvalidData);
     match error.kind() {
         Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
             ConnectError::Refused(error.into())
         }
-        // Such a server waits for the client, and the client for the server, until one of them gives up.
+        // A server with `handshake_first` waits for the client's TLS handshake, while the client waits for the server's
+        // `INFO`, until one of them gives up.
         kind if kind == ConnectErrorKind::TimedOut || error.to_string().contains("expected INFO") => {
             let hint = "if the server has handshake_first, the URL needs ?handshake_first";
             ConnectError::Unreachable(format!("{error}; {hint}").into())

@@ -15,15 +15,15 @@ use wingbeat_engine::ConnectError;
 /// use up the time of the lease.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// How often the node tries a given address again while all attempts hang. The address may be that of a load balancer,
-/// which passes the next connections to other servers.
+/// How many more attempts the node makes at the addresses from its URLs while all earlier attempts hang. Such an
+/// address may be that of a load balancer, which passes the next connections to other servers.
 const REPEATS: usize = 2;
 
 /// One server of a NATS cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
     pub(crate) address: ServerAddr,
-    /// The name that its certificate must have, if that is not its host.
+    /// The name that the server's certificate must have, if that name is not the host in `address`.
     tls_name: Option<String>,
 }
 
@@ -40,8 +40,11 @@ impl Server {
         self.tls_name.iter().fold(options, ConnectOptions::tls_server_name)
     }
 
-    /// The server at an address that this one has listed. Within TLS, an IP address must prove the name of this server.
-    /// Without such a name it is left out, because anybody can get a certificate for an address of their own.
+    /// Returns the server at `address`, which this server has listed as a part of its NATS cluster.
+    ///
+    /// With TLS, a server that is listed by its IP address needs a certificate for the host name of this server. If
+    /// this server has no host name, the result is `None`, because anybody can get a certificate for an IP address of
+    /// their own.
     fn peer(&self, address: ServerAddr) -> Option<Self> {
         let is_name = |host: &&str| host.parse::<IpAddr>().is_err();
         if !address.tls_required() || is_name(&address.host()) {
@@ -58,10 +61,12 @@ impl Directory {
         Self { given, learnt: Mutex::default() }
     }
 
-    /// Replaces the learnt servers by those in `pool`, which is what the client of `reporter` knows.
+    /// Replaces the learnt servers by those in `pool`: the servers that the NATS client knows from its connection to
+    /// `reporter`.
     pub(crate) fn learn(&self, reporter: &Server, pool: Vec<async_nats::Server>) {
         let listed = Vec::from_iter(pool.into_iter().filter(|server| server.is_discovered));
-        // Before 2.12, NATS lists its servers within TLS only when they change.
+        // An empty list does not replace the learnt servers: with TLS, NATS before 2.12 lists its servers only when
+        // they change.
         if listed.is_empty() {
             return;
         }
@@ -72,8 +77,8 @@ impl Directory {
         *self.learnt.lock() = peers.chain([reporter.clone()]).filter(is_new).collect();
     }
 
-    /// Tries the servers in random order, and returns the first that `connect` reaches. The error has the reason of
-    /// each, and is a refusal if one has refused.
+    /// Tries the servers in random order, and returns the first that `connect` reaches. If all fail, the error lists
+    /// the reason for each server. It is `ConnectError::Refused` if any server has refused the node.
     pub(crate) async fn find<T>(
         &self,
         connect: impl AsyncFn(&Server) -> Result<T, ConnectError>,
@@ -96,7 +101,8 @@ impl Directory {
                 Err(_) => {}
             }
         }
-        // The log has each cause once, so the order must not make it look new.
+        // The node logs each cause of an outage only once. Sorting keeps the same reasons in another order from looking
+        // like a new cause.
         reasons.sort();
         reasons.dedup();
         let reasons = reasons.join("; ").into();

@@ -1,8 +1,8 @@
 //! Passes the messages of many subscriptions to the endpoint, in the order in which NATS has sent them.
 //!
 //! The NATS client puts the messages of each subscription into a queue of its own, and a task that reads these queues
-//! later cannot restore the order between them. So no task reads them: the waker of a queue takes the message out,
-//! while the client is still at that message. All of this runs on the link's thread.
+//! later cannot restore the order between them. So no task reads them: the waker of a queue takes each message out
+//! immediately, before the client handles the next message. All of this runs on the thread of the engine's `Link`.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -57,7 +57,8 @@ impl Wake for Queue {
         let Some(mut subscriber) = self.subscriber.try_lock() else { return };
         let Some(subscriber) = subscriber.as_mut() else { return };
         let waker = Waker::from(self.clone());
-        // Without `unconstrained`, tokio would put the message off once the client's task has used up its turn.
+        // Without `unconstrained`, tokio would return `Pending` once the client's task has used up its cooperative
+        // budget, and the message would be delivered later, out of order.
         while let Poll::Ready(Some(message)) =
             pin!(unconstrained(subscriber.next())).poll(&mut Context::from_waker(&waker))
         {

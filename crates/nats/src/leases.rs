@@ -14,11 +14,12 @@ use crate::ledger::{Ledger, Local};
 use crate::records::{Records, is_missing_stream};
 use crate::server::Servers;
 
-/// A client only for the leases. On the connection of the broadcasts, a renewal would wait behind all that the node sends
-/// and receives. Both use the same address, but a load balancer may give them different servers of the NATS cluster.
+/// A NATS client only for the leases. On the connection of the broadcasts, a renewal would wait behind all that the
+/// node sends and receives. Both connections use the same address, but a load balancer may give them different servers
+/// of the NATS cluster.
 pub(crate) struct LeaseClient {
     target: Target,
-    /// The client of the broadcasts. It takes the place of a second connection that cannot be opened.
+    /// The client of the broadcasts. The leases use it if their own connection cannot be opened.
     shared: Client,
     session: Session,
     records: OnceCell<Records>,
@@ -29,7 +30,8 @@ impl LeaseClient {
         Self { target, shared, session, records: OnceCell::new() }
     }
 
-    /// The first call takes the client that is `open`, or else connects.
+    /// Returns the access to the stream of the leases. The first call uses the connected client in `open`, or connects
+    /// a new client if that is `None`. Later calls ignore `open`.
     pub(crate) async fn records(&self, open: Option<Client>) -> Records {
         self.records.get_or_init(|| self.connect(open)).await.clone()
     }
@@ -76,7 +78,8 @@ impl JetStreamLeases {
         Self { calls, local: Arc::new(local) }
     }
 
-    /// Runs `call`, which starts again whenever another write comes first. `lost` is the answer if there is no stream.
+    /// Runs `call` with a timeout, because `call` retries without a limit whenever its compare-and-set fails. If the
+    /// stream of the leases is missing, the result is `lost`, or an error if `lost` is `None`.
     fn call<T: Send + 'static, F: Future<Output = Result<T, Fault>> + Send + 'static>(
         &self,
         lost: Option<T>,

@@ -10,10 +10,11 @@
 //! | `lease.LEASE`, in 16 hexadecimal digits | `{"node":"a","epoch":1,"duration_micros":1}`, or `null` after its end |
 //! | `topic.HASH`, the topic's SHA-256 in hexadecimal | `{"lease":1}`, or `{"lease":0}` after a release |
 //!
-//! A generation is a time of NATS between the write of a topic's record and the answer to its claim.
+//! A generation is a timestamp on the clock of NATS, between the write of a topic's record and the answer to its claim.
 //!
-//! NATS expires nothing, because each replica would do so at another moment. A node that finds a lease overdue writes
-//! its `null`. That is a compare-and-set, as a renewal is, so only one of the two succeeds.
+//! The records have no expiry in NATS, because each replica would expire them at another moment. Instead, a node that
+//! finds an expired lease replaces its record by `null`. This write and a renewal are both a compare-and-set, so only
+//! one of the two succeeds.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -32,16 +33,18 @@ use crate::records::{Clock, Record, Records, is_missing_stream};
 use crate::subjects::Subjects;
 use crate::sweep::Sweeper;
 
-/// The lease in the record of a released topic. No node begins it, so earlier releases take it for an ended one. A
-/// release does not remove the record, because that takes NATS 2.9 about 15 times as long as a write.
+/// The lease number in the record of a released topic. No node begins a lease with this number, so earlier versions of
+/// Wingbeat treat it as an ended lease. Releasing a topic does not remove its record, because NATS 2.9 needs about 15
+/// times as long for a removal as for a write.
 pub(crate) const NOBODY: u64 = 0;
 
-/// How long a node takes a lease for live after it has read it. A node that drains stays longer than this after the end
-/// of its lease, and tells those that still ask it.
+/// How long a node assumes that a lease is still live after it has read the lease's record. A draining node keeps
+/// running for longer than this after its lease has ended, so it can still answer the nodes that take it for the owner
+/// of a room.
 const TRUST_LIVE: Duration = Duration::from_millis(50);
 
-/// How long a node relies on a confirmed write without looking again. NATS loses records only in a power failure or an
-/// election, and both take longer.
+/// How long a node assumes that NATS still has a confirmed write, without checking again. NATS loses records only in a
+/// power failure or an election, and both take longer than this.
 const TRUST_WRITE: Duration = Duration::from_millis(1_500);
 
 #[derive(Serialize, Deserialize)]
@@ -49,8 +52,8 @@ pub(crate) struct Owner {
     pub(crate) lease: u64,
 }
 
-/// The node of a lease and the moment of this answer, or `None` if the lease has ended. All that ask before the answer
-/// has come share one request.
+/// The cached result of reading a lease: the name of its node and the time of the read, or `None` if the lease has
+/// ended. Concurrent callers share one request to NATS.
 type Holder = Arc<OnceCell<Option<(String, Instant)>>>;
 
 /// The state that a node keeps from one connection to the next.
@@ -62,7 +65,8 @@ pub(crate) struct Local {
     clock: Clock,
     own: Mutex<HashMap<u64, Arc<OwnLease>>>,
     holders: Mutex<HashMap<u64, Holder>>,
-    /// Whether the last claim has met a record. Claims come in waves of one kind, so the next one then reads first.
+    /// Whether the topic of the last claim already had a record. Consecutive claims tend to be alike in this, so the
+    /// next claim then reads the record first, instead of trying a write that would fail.
     expects_record: AtomicBool,
 }
 
@@ -72,7 +76,8 @@ impl Local {
         Self { duration, sweeper, subjects, replicas, clock, own, holders, expects_record }
     }
 
-    /// Ends a lease for this node, whatever NATS has.
+    /// Drops this node's state of a lease, so that the node treats the lease as ended even if NATS still has its
+    /// record.
     pub(crate) fn forget(&self, lease: u64) {
         self.own.lock().remove(&lease);
         self.holders.lock().remove(&lease);
@@ -82,7 +87,8 @@ impl Local {
         self.own.lock().get(&lease).cloned()
     }
 
-    /// Returns the lease of this node that has got a topic in this generation, and the sequence number of its record.
+    /// Finds the lease of this node that was granted the topic `key` with this `generation`. Returns the lease's
+    /// number, its state, and the sequence number of the topic's record.
     fn grant(&self, key: TopicKey, generation: u64) -> Option<(u64, Arc<OwnLease>, u64)> {
         self.own.lock().iter().find_map(|(lease, own)| {
             let grant = own.grants().get(&key).copied().filter(|grant| grant.generation == generation)?;
@@ -91,7 +97,7 @@ impl Local {
     }
 }
 
-/// The rules of the leases, on one connection.
+/// Begins, renews and ends leases, and claims and releases topics, over one connection to NATS.
 #[derive(Clone)]
 pub(crate) struct Ledger {
     pub(crate) records: Records,
@@ -122,8 +128,10 @@ impl Ledger {
         let _ = self.records.read_unless_lost(&self.local.subjects.leases("epoch")).await;
     }
 
-    /// Returns the epoch, or chooses one for a new stream. Writes it again in any case: NATS keeps track of all
-    /// sequence numbers since the oldest record.
+    /// Returns the epoch, or chooses one for a new stream.
+    ///
+    /// The epoch's record is written again even if it exists, so that it does not grow old: NATS keeps track of all
+    /// sequence numbers since the oldest record of a stream.
     async fn epoch(&self, random: u64) -> Result<u64, Fault> {
         let subject = self.local.subjects.leases("epoch");
         let new = random ^ SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
@@ -184,7 +192,8 @@ impl Ledger {
                 let Some(Written { micros: generation, .. }) = own.extend(&self.records, Instant::now()).await? else {
                     return Ok(Claim::NoLease);
                 };
-                // The write of the lease does not show a loss between the two writes.
+                // If NATS has lost the topic's record before the write of the lease, that write still succeeds. So if
+                // there was enough time for such a loss, the node reads the topic's record again.
                 if sent_at.elapsed() < TRUST_WRITE || self.has_record(&subject, sequence, lease).await? {
                     own.grants().insert(key, Grant { generation, sequence });
                     return Ok(Claim::Granted { generation });
@@ -194,10 +203,12 @@ impl Ledger {
         }
     }
 
-    /// A lease that has ended has released all its topics.
+    /// Releases a topic that this node was granted with `generation`. If its lease has ended, the topic is already
+    /// free.
     pub(crate) async fn release(self, key: TopicKey, subject: String, generation: u64) -> Result<(), Fault> {
         let Some((lease, own, sequence)) = self.local.grant(key, generation) else { return Ok(()) };
-        // A stream that has lost records gives their sequence numbers out again.
+        // A stream that has lost records reuses their sequence numbers, so the release could replace the record of
+        // another node. A recent write of the lease proves that NATS has not lost the claim.
         let since = Instant::now().checked_sub(TRUST_WRITE).unwrap_or_else(Instant::now);
         while own.extend(&self.records, since).await?.is_some()
             && self.records.replace(&subject, Some(sequence), &Owner { lease: NOBODY }).await?.is_none()
@@ -219,7 +230,8 @@ impl Ledger {
         }
     }
 
-    /// Returns the node of a lease that had not ended a moment ago. `None` is final.
+    /// Returns the name of the node that holds `lease`. That answer may be a moment old. `None` means that the lease
+    /// has ended, and is never outdated.
     pub(crate) async fn holder(&self, lease: u64) -> Result<Option<String>, Fault> {
         if lease == NOBODY {
             return Ok(None);
@@ -239,12 +251,13 @@ impl Ledger {
         Ok(read.await?.as_ref().map(|(node, _)| node.clone()))
     }
 
-    /// Frees the memory of the leases that [`holder`](Self::holder) has met.
+    /// Empties the cache of [`holder`](Self::holder), to free its memory.
     pub(crate) fn forget_holders(&self) {
         self.local.holders.lock().clear();
     }
 
-    /// Ends a lease that is over at the time `micros`. Returns the lease if it is not.
+    /// Ends the lease if it has expired at `micros`, a time on the clock of NATS. Returns the lease if it is still
+    /// live.
     async fn end_if_over(&self, lease: u64, micros: u64) -> Result<Option<Lease>, Fault> {
         let subject = self.local.subjects.lease(lease);
         loop {
@@ -255,7 +268,8 @@ impl Ledger {
                     }
                     lease => return Ok(lease),
                 },
-                // An outdated read lacks a new lease, so this needs the write, too.
+                // A missing record does not prove that the lease has ended: an outdated read also lacks a new lease. So
+                // the node writes `null` in this case, too.
                 None => None,
             };
             if self.records.replace(&subject, old, &None::<Lease>).await?.is_some() {

@@ -264,7 +264,7 @@ impl Nats {
 impl AdapterWrapper for Nats {
     type Inner = dyn Adapter;
 
-    // Inlined, this would compile the whole adapter again in each application.
+    // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
     fn inner(&self) -> &dyn Adapter {
         &self.adapter

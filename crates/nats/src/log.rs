@@ -18,10 +18,11 @@ use crate::reader::Reader;
 use crate::server::{Connection, Servers};
 use crate::stream::Stream;
 
-/// How long an entry that the stream has may take to arrive, before the node checks that NATS can read it.
+/// How long the node waits for an entry that the stream reports as stored. After that, it checks whether NATS can still
+/// read the entry.
 const MAX_DELIVERY: Duration = Duration::from_secs(1);
 
-/// One node's access to the log.
+/// One node's access to the shared log.
 #[derive(Debug)]
 pub(crate) struct JetStreamLog {
     calls: Calls<Servers>,
@@ -79,14 +80,16 @@ impl SharedLog for JetStreamLog {
             if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
                 match timeout(MAX_DELIVERY, reader.next_entries()).await {
                     Ok(late) => entries = late?,
-                    // The consumer may also be on a frozen server, so the next read creates another.
+                    // Returning here drops the reader, so the next read creates a new consumer. The old consumer may be
+                    // on a frozen server.
                     Err(_) => {
                         return lost.probe(&connection.jetstream, stream.name(), after + 1).await.map(|()| entries);
                     }
                 }
             }
             lost.forget_if(|offset| entries.last().is_some_and(|entry| entry.offset >= offset));
-            // A cancelled read does not get here and drops its reader, which may have taken entries that nobody got.
+            // Only a completed read keeps its reader. A cancelled read drops it, because the reader may have taken
+            // entries that the caller never got.
             connection.keep_reader(reader);
             Ok(entries)
         }))
@@ -97,7 +100,7 @@ impl SharedLog for JetStreamLog {
     }
 }
 
-/// Returns whether the id is new.
+/// Appends an entry. Returns `false` if NATS has ignored the entry, because it has recently stored one with this `id`.
 async fn append(jetstream: &Context, stream: &Stream, id: u64, entry: Bytes) -> Result<bool, PublishError> {
     let message = PublishMessage::build().payload(entry).message_id(format!("{id:x}")).expected_stream(stream.name());
     let sent_at = Instant::now();

@@ -1,8 +1,9 @@
-//! The files with which a node logs in to NATS: credentials, authorities, and a client certificate.
+//! The files with which a node logs in to NATS: credentials, certificate authorities, and a client certificate.
 //!
-//! The NATS client reads certificates and keys itself at each handshake, but only strict PEM. For other files it gets a
-//! TLS configuration. Strict files do not take that way, because with a configuration the client also loads the
-//! system's certificates, and fails if one of them cannot be read.
+//! The NATS client reads certificates and keys itself at each handshake, but it understands only strict PEM. If a file
+//! has another form, this module reads the files, and passes a TLS configuration to the client. It does not do so for
+//! strict files, because with such a configuration the client also loads the system's certificates, and fails if one of
+//! them cannot be read.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -64,7 +65,8 @@ impl LoginFiles {
     }
 }
 
-/// Whether the parser of the NATS client finds in `file` what is in `strict`.
+/// Whether the NATS client would find the same key or certificates in `file` as in `strict`, which is the file
+/// converted to strict PEM.
 fn is_read_alike(file: &[u8], strict: &str) -> bool {
     let chain = |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().ok();
     match PrivateKeyDer::from_pem_slice(strict.as_bytes()) {

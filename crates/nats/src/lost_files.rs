@@ -1,8 +1,10 @@
-//! A stream that has lost its files: NATS confirms and counts its entries, but cannot read them, and tells no client.
+//! Detects a stream that has lost its files: NATS confirms and counts its entries, but cannot read them, and reports no
+//! error to clients.
 //!
-//! This happens if the stream is created while NATS still deletes the one before it. Nodes that knew the old stream wait
-//! for that, but a node that has just started cannot know. NATS gives the same answers while it cannot open the files of
-//! a healthy stream, so a node must not repair the stream by itself. It only stops appending.
+//! This happens if the stream is created while NATS still deletes the previous stream of that name. Nodes that knew the
+//! old stream wait for the deletion, but a node that has just started cannot know about it. NATS gives the same answers
+//! while it cannot open the files of a healthy stream, so a node must not repair the stream by itself. The node only
+//! stops appending.
 
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::{Context, ErrorCode};
@@ -16,14 +18,17 @@ use wingbeat_engine::Fault;
 pub(crate) struct LostFiles(Mutex<Option<u64>>);
 
 impl LostFiles {
-    /// Fails while the stream `name` would confirm entries that nobody gets.
+    /// Fails while the stream `name` is known to have an unreadable entry. NATS would confirm new entries, but no node
+    /// would receive them.
     pub(crate) fn check(&self, name: &str) -> Result<(), Fault> {
         let Some(offset) = *self.0.lock() else { return Ok(()) };
         let advice = format!("check the disk and the open files of NATS, or run `nats stream rm {name}`");
         Err(format!("the stream {name} counts the entry {offset}, but NATS cannot read it: {advice}").into())
     }
 
-    /// Asks for an entry that has not arrived. Without an answer, as without the permission, it counts as unreadable.
+    /// Requests the entry at `offset` directly, after the consumer has not delivered it. Fails if the entry is
+    /// unreadable. The entry also counts as unreadable if NATS does not answer, for example because the node lacks the
+    /// permission.
     pub(crate) async fn probe(&self, jetstream: &Context, name: &str, offset: u64) -> Result<(), Fault> {
         let is_found = match jetstream.request(format!("STREAM.MSG.GET.{name}"), &json!({ "seq": offset })).await {
             Ok(Response::Ok(IgnoredAny)) => true,
@@ -36,14 +41,15 @@ impl LostFiles {
         self.check(name)
     }
 
-    /// Forgets the entry if it has arrived, or if the stream no longer has it.
+    /// Forgets the unreadable entry if `is_over` returns `true` for its offset: the entry has arrived after all, or the
+    /// stream no longer has it.
     pub(crate) fn forget_if(&self, is_over: impl FnOnce(u64) -> bool) {
         self.0.lock().take_if(|offset| is_over(*offset));
     }
 }
 
-/// Whether the stream says that it has the entry at `offset`. `false` if an operator has removed single entries, because
-/// this one can be among them.
+/// Whether the stream's state shows that it has the entry at `offset`. Returns `false` if an operator has removed
+/// single entries, because this entry may be one of them.
 pub(crate) async fn counts(jetstream: &Context, name: &str, offset: u64) -> Result<bool, Fault> {
     let stream = jetstream.get_stream(name).await?;
     let state = &stream.cached_info().state;

@@ -1,4 +1,4 @@
-//! A lease that this node has begun, and the proof that NATS still has what it confirmed under this lease.
+//! A lease that this node has begun, and the check that NATS has not lost a write that it confirmed for this lease.
 //!
 //! After a power failure, the file of a server can lack its last records. So a claim counts only once a later write of
 //! the lease's record is confirmed. If NATS loses the claim, it also loses that write, and the next compare-and-set of
@@ -39,11 +39,11 @@ struct Write {
 #[derive(Clone, Copy)]
 pub(crate) struct Written {
     pub(crate) sequence: u64,
-    /// When NATS has stored it, in microseconds since 1970.
+    /// When NATS stored the record, in microseconds since 1970.
     pub(crate) micros: u64,
 }
 
-/// The record of a topic that the lease has got.
+/// A topic that was granted to the lease: its generation, and the sequence number of its record.
 #[derive(Clone, Copy)]
 pub(crate) struct Grant {
     pub(crate) generation: u64,
@@ -51,14 +51,14 @@ pub(crate) struct Grant {
 }
 
 impl OwnLease {
-    /// The record was sent at `sent_at`, and has just been confirmed.
+    /// Creates the state of a lease whose first record was sent at `sent_at`, and has just been confirmed.
     pub(crate) fn new(subject: String, value: Lease, written: Written, sent_at: Instant) -> Self {
         let last_write = Some(Write { written, sent_at, confirmed_at: Instant::now() }).into();
         Self { subject, value, last_write, grants: Mutex::default() }
     }
 
-    /// Writes the record again, unless a confirmed write was sent after `since`. `None` is
-    /// final: the lease has ended, or NATS has lost one of its writes.
+    /// Renews the lease by writing its record again, unless a confirmed write was sent after `since`. Returns `None` if
+    /// the lease has ended, or if NATS has lost one of its writes. All later calls then return `None`, too.
     pub(crate) async fn extend(&self, records: &Records, since: Instant) -> Result<Option<Written>, Fault> {
         let mut last_write = self.last_write.lock().await;
         let duration = Duration::from_micros(self.value.duration_micros);
@@ -74,7 +74,8 @@ impl OwnLease {
         self.grants.lock()
     }
 
-    /// Replaces the record with the number `confirmed`, or a later one whose confirmation has not arrived.
+    /// Replaces the lease's record if it has the sequence number `confirmed`, or a later one, which comes from a write
+    /// whose confirmation has not arrived. Returns `None` if the lease has ended.
     async fn write(&self, records: &Records, confirmed: u64) -> Result<Option<Write>, Fault> {
         let mut old = confirmed;
         loop {
@@ -86,7 +87,8 @@ impl OwnLease {
             match records.read(&self.subject).await? {
                 Some(record) if record.parse::<Option<Lease>>()?.is_none() => return Ok(None),
                 Some(record) if record.sequence >= confirmed => old = record.sequence,
-                // An outdated read looks like a loss, so this needs a write.
+                // NATS seems to have lost the record, but an outdated read looks the same. So the lease ends only if a
+                // compare-and-set of `null` succeeds.
                 lost => {
                     let lost = lost.map(|record| record.sequence);
                     if records.replace(&self.subject, lost, &None::<Lease>).await?.is_some() {

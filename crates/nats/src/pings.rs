@@ -1,9 +1,11 @@
 //! Notices that a connection is silent. Every byte from the server counts, so a long download is no silence.
 //!
-//! The pings of the NATS client cannot do this: it counts those whose answers wait behind large messages as lost. A
-//! request cannot either, because a tool that subscribes to all subjects takes away the answer "no responders".
+//! The pings of the NATS client cannot detect silence: the client counts a ping as lost if its answer waits behind
+//! large messages. A request to a subject without subscribers cannot either: if a tool subscribes to all subjects, NATS
+//! no longer answers "no responders".
 //!
-//! Input does not prove that the output arrives. A node with leases must know that, too, so their connection is a witness.
+//! Input does not prove that the output arrives, and a node with leases must know that, too. So the node sends messages
+//! from its connection for broadcasts to its connection for leases, which this file calls the witness.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -17,24 +19,29 @@ use wingbeat_base::grace::timeout;
 use wingbeat_engine::Fault;
 use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT, no_answer};
 
-/// The time between two looks at the input. A ping follows one such time without input.
+/// How often the node checks whether input has arrived. After one such interval without input, it sends a ping.
 const TICK: Duration = CHECK_INTERVAL.checked_div(4).unwrap();
 
-/// NATS does not answer a broadcast. So a ping follows after this many bytes, and a long upload is no silence either.
+/// The node sends a ping after this many bytes of broadcasts. NATS does not answer broadcasts, so a long upload would
+/// otherwise look like silence.
 const PING_AFTER_BYTES: usize = 64 << 10;
 
-/// The frame of a message to the witness, without the subject. The witness has few subscriptions, so the id is one digit.
+/// The bytes that NATS sends for an empty message to the witness (the connection for leases), without the subject. That
+/// connection has few subscriptions, so the id of the subscription is one digit.
 const WITNESS_FRAME: &str = "MSG  2 0\r\n\r\n";
 
 /// The pings of one connection.
 #[derive(Debug)]
 pub(crate) struct Pings {
-    /// The client has no method that sends a ping, but it sends one whenever a subscription is drained, even again.
+    /// A subscription that exists only to send pings. The NATS client has no method for that, but it sends a ping each
+    /// time a subscription is drained, even one that was drained before.
     drained: Mutex<Subscriber>,
     client: Client,
-    /// Where the witness listens. Each ping also sends a message there.
+    /// The subject on which the witness (the connection for leases) listens. Each ping also sends a message to this
+    /// subject.
     witness: OnceLock<Subject>,
-    /// The input that this connection has got as a witness. It answers no ping of this connection, so it does not count.
+    /// The bytes that this connection has received as the witness of the node's other connection. They answer no ping
+    /// of this connection, so they do not count as its input.
     witnessed_bytes: AtomicU64,
     unanswered_bytes: AtomicUsize,
 }
@@ -52,14 +59,14 @@ impl Pings {
         })
     }
 
-    /// Call this after each broadcast.
+    /// Counts the bytes of a sent broadcast, and sends a ping once they add up to `PING_AFTER_BYTES`.
     pub(crate) async fn handle_published(&self, bytes: usize) {
         if self.unanswered_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes >= PING_AFTER_BYTES {
             self.ping().await;
         }
     }
 
-    /// Waits until nothing has arrived for `limit` after a ping, and returns that as the reason.
+    /// Waits until nothing has arrived for `limit` after a ping. Returns the text of the error for that silence.
     pub(crate) async fn silence(&self, limit: impl Fn() -> Duration) -> String {
         loop {
             let seen = self.input_bytes().await;
@@ -80,12 +87,13 @@ impl Pings {
         }
     }
 
-    /// Counts the input, without what this connection has got as a witness.
+    /// Returns how many bytes this connection has received, without `witnessed_bytes`.
     async fn input_bytes(&self) -> u64 {
         let statistics = self.client.statistics();
         let count =
             || statistics.in_bytes.load(Ordering::Relaxed).wrapping_sub(self.witnessed_bytes.load(Ordering::Relaxed));
-        // A message to the witness makes the count too high until the task that listens has had its turn.
+        // A message from the node's other connection makes the count too high until the listening task has added it to
+        // `witnessed_bytes`. So this function lets that task run, and takes the lower of two counts.
         let first = count();
         tokio::task::yield_now().await;
         first.min(count())

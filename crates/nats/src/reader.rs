@@ -1,9 +1,9 @@
-//! Reads the log in order, through a JetStream consumer. The consumer remembers its place, so a reader can only
-//! continue after the last entry that it returned: to read from another offset, create a new one. NATS removes a
+//! Reads the shared log in order, through a JetStream consumer. The consumer remembers its offset, so a reader can only
+//! continue after the last entry that it returned: to read from another offset, create a new reader. NATS removes a
 //! consumer that is no longer used.
 //!
-//! A reader that begins far behind fetches large pieces, each with a limit in bytes. Near the end of the log it changes
-//! to small requests that overlap, so that one always waits for the next entry.
+//! A reader that begins far behind fetches large batches, called pieces, each with a limit in bytes. Near the end of
+//! the log it changes to small requests that overlap, so that a request is always waiting for the next entry.
 //!
 //! The consumer has no name, unlike the client's ordered consumer: a name becomes part of the request's subject, which
 //! the permissions in docs/guide/nats.md do not allow.
@@ -21,7 +21,8 @@ use wingbeat_engine::{Fault, silence};
 /// The number of entries that a request near the end of the log asks for, and the most that such a read returns.
 const BATCH: usize = 64;
 
-/// The most entries in a piece, and how many bytes it may have beside one entry of the largest size.
+/// The limits of one request of a reader that is far behind: `PIECE` entries, and `PIECE_BYTES` plus the size of the
+/// largest possible entry.
 const PIECE: usize = 16_384;
 const PIECE_BYTES: usize = 4 << 20;
 
@@ -36,7 +37,7 @@ const CONSUMER_LIFE: Duration = Duration::from_secs(60);
 pub(crate) struct Reader {
     consumer: PullConsumer,
     max_piece_bytes: usize,
-    /// Set once the reader is near the end of the log.
+    /// The messages of the small, overlapping requests. `None` until the reader is near the end of the log.
     messages: Option<pull::Stream>,
     /// How many entries the log had after the last one that was read.
     pending: u64,
@@ -96,8 +97,8 @@ impl Reader {
         arrived.into_iter().map(|message| self.take(message)).collect()
     }
 
-    /// NATS reports the limit of bytes as an error, so any error only ends the piece. A lasting one gives an empty piece,
-    /// and the next request then reports it.
+    /// Fetches one large batch of entries. NATS reports with an error that the batch has reached its limit in bytes, so
+    /// any error only ends the batch. A lasting error gives an empty batch, and the next request reports that error.
     async fn fetch_piece(&mut self) -> Result<Vec<LogEntry>, Fault> {
         let request = self.consumer.fetch().max_messages(PIECE.min(self.pending as usize));
         let (mut messages, mut piece) = (request.max_bytes(self.max_piece_bytes).messages().await?, Vec::new());
@@ -110,7 +111,8 @@ impl Reader {
     fn take(&mut self, message: Message) -> Result<LogEntry, Fault> {
         let info = message.info()?;
         self.count += 1;
-        // An entry can be lost between two servers. The stream still has it, so this is no gap: a new reader gets it.
+        // A delivery can be lost between two NATS servers. The stream still has the entry, so the history has no gap:
+        // this reader fails, and a new reader gets the entry.
         if info.consumer_sequence != self.count {
             return Err(
                 format!("expected delivery {} of the shared log, got {}", self.count, info.consumer_sequence).into()

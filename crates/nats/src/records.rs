@@ -2,11 +2,12 @@
 //! compare-and-set. `ledger.rs` says what the records mean.
 //!
 //! Only the stream's leader answers a read. But a server that is cut off takes some seconds to notice that it no longer
-//! leads, so a record may be outdated. Only a write proves that it was not.
+//! leads, so a read may return an outdated record. Only a successful compare-and-set proves that the record was
+//! current.
 //!
-//! NATS before 2.9.15 crashes if it gets a read while it creates the stream, even for another node. So a node reads from
-//! such a server only after the stream's state has shown a record. This does not work in a NATS cluster, where a server
-//! that is behind may report the state.
+//! NATS before 2.9.15 crashes if it gets a read while it creates the stream, even for another node. So a node reads
+//! from such a server only after the stream's state has shown a record. The node skips this precaution in a NATS
+//! cluster, because there the state may come from a server that is behind.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +36,7 @@ const REPEAT_AFTER: Duration = CHECK_INTERVAL.checked_div(2).unwrap();
 pub(crate) struct Record {
     pub(crate) subject: String,
     pub(crate) sequence: u64,
-    /// When NATS stored it, in microseconds since 1970.
+    /// When NATS stored the record, in microseconds since 1970.
     pub(crate) micros: u64,
     payload: Bytes,
 }
@@ -47,7 +48,8 @@ impl Record {
     }
 }
 
-/// A time of NATS in microseconds, and a moment at which this time had passed.
+/// Estimates the clock of NATS. It keeps a recent timestamp of NATS in microseconds, and the local instant at which the
+/// node learnt that timestamp.
 #[derive(Default)]
 pub(crate) struct Clock(Mutex<Option<(u64, Instant)>>);
 
@@ -63,7 +65,7 @@ impl Clock {
     }
 }
 
-/// The stream, as one connection to NATS reaches it.
+/// Reads and writes the records in the stream of the leases, over one connection to NATS.
 #[derive(Clone)]
 pub(crate) struct Records {
     jetstream: Context,
@@ -80,7 +82,8 @@ impl Records {
         Self { jetstream, stream, all, is_known_readable: Arc::default(), round_trip }
     }
 
-    /// Creates the stream if it does not exist. An existing stream stays as it is, but must not drop records.
+    /// Creates the stream if it does not exist. An existing stream stays as it is, but the call fails if the stream's
+    /// settings let NATS drop records.
     pub(crate) async fn ensure(&self, replicas: usize) -> Result<(), Fault> {
         let wanted = Config {
             name: self.stream.clone(),
@@ -122,8 +125,11 @@ impl Records {
         self.message(json!({ "last_by_subj": subject })).await
     }
 
-    /// As [`read`](Self::read), but fails once a repetition of the request is answered first. Until a frozen leader is
-    /// replaced, requests get no answer at all. So the failure says that the next request can succeed.
+    /// As [`read`](Self::read), but repeats an unanswered request, and fails if a repetition is answered before the
+    /// first request.
+    ///
+    /// Until a frozen leader is replaced, requests get no answer at all. The failure therefore means that there is a
+    /// leader again, and that the caller can retry without waiting for its timeout.
     pub(crate) async fn read_unless_lost(&self, subject: &str) -> Result<Option<Record>, Fault> {
         let repeat = async {
             sleep(REPEAT_AFTER).await;
@@ -136,7 +142,8 @@ impl Records {
         }
     }
 
-    /// Returns when NATS has stored the record with this sequence number, which the answer to a write does not say.
+    /// Returns the time at which NATS stored the record with this sequence number. That takes a read, because the
+    /// answer to a write has no time.
     pub(crate) async fn time(&self, subject: &str, sequence: u64) -> Result<u64, Fault> {
         match self.read(subject).await? {
             Some(record) if record.sequence == sequence => Ok(record.micros),
@@ -149,8 +156,8 @@ impl Records {
         self.message(json!({ "seq": after + 1, "next_by_subj": self.all })).await
     }
 
-    /// Writes a record if the subject still has the one with the sequence number `old`, or still has none. Returns the
-    /// new sequence number.
+    /// Writes a record by compare-and-set: only if the subject's record has the sequence number `old`, or, with `None`,
+    /// if the subject has no record. Returns the new sequence number, or `None` if the comparison has failed.
     pub(crate) async fn replace(
         &self,
         subject: &str,
@@ -162,13 +169,15 @@ impl Records {
         match self.jetstream.send_publish(subject.to_owned(), message).await?.await {
             Ok(ack) => Ok(Some(ack.sequence)),
             Err(error) if error.kind() == PublishErrorKind::WrongLastSequence => Ok(None),
-            // This only says that nobody has answered, as in an election. A read tells whether the stream is missing.
+            // Despite its name, this error only means that no server has answered, as in an election. The read below
+            // finds out whether the stream is missing.
             Err(error) if error.kind() == PublishErrorKind::StreamNotFound => {
                 self.forget_readable();
                 self.read(subject).await?;
                 Err(error.into())
             }
-            // The answer of a NATS cluster while its servers store another write to the subject.
+            // A NATS cluster returns this error while its servers store another write to the subject. That counts as a
+            // failed comparison.
             Err(error)
                 if std::error::Error::source(&error).and_then(code)
                     == Some(ErrorCode::STREAM_WRONG_LAST_SEQUENCE_CONSTANT) =>
@@ -204,7 +213,8 @@ impl Records {
         Ok(Some(Record { subject: subject.to_string(), sequence, micros, payload }))
     }
 
-    /// Whether a read cannot crash NATS. If it could, the stream is still empty.
+    /// Whether a read is safe: NATS before 2.9.15 can crash at a read while it creates the stream. `false` also means
+    /// that the stream is empty, so the caller need not read.
     async fn is_readable(&self) -> Result<bool, Fault> {
         if self.is_known_readable.load(Ordering::Relaxed) {
             return Ok(true);
@@ -219,7 +229,8 @@ impl Records {
         Ok(is_readable)
     }
 
-    /// The stream may be missing, so another node may soon create it.
+    /// Makes `is_readable` check again. The stream may be missing, so another node may soon create it, and old NATS
+    /// servers crash at a read during the creation.
     fn forget_readable(&self) {
         self.is_known_readable.store(false, Ordering::Relaxed);
     }

@@ -1,5 +1,6 @@
-//! The connection to NATS: it sends the broadcasts of this node, and delivers those of other nodes in order, through
-//! one subscription and those of its topics. `connect` checks the limits and permissions of the server.
+//! The connection to NATS: it sends the broadcasts of this node, and delivers those of other nodes in order. They
+//! arrive through one wildcard subscription and, with routing by topic, one subscription for each topic. `connect`
+//! checks the limits and permissions of the server.
 
 use std::fmt;
 use std::pin::pin;
@@ -84,7 +85,8 @@ impl Engine for Servers {
                 if session.has_leases() { Client::connect(target(server, " leases")).await.ok() } else { None }
             };
             match tokio::join!(Client::connect(target(server, "")), for_leases) {
-                // With `max_connections`, NATS may have had space for only one of them.
+                // With `max_connections`, NATS may have accepted only the connection for the leases. That connection
+                // then carries the broadcasts, too.
                 (Err(_), Some(only)) => Ok((only, None)),
                 (client, for_leases) => Ok((client?, for_leases)),
             }
@@ -114,7 +116,8 @@ impl Engine for Servers {
         };
         let confirm = async {
             let confirmed = self.confirm(&connection).await;
-            // The task that handles reported errors runs meanwhile. A second round trip would delay the lease.
+            // Yielding lets the client's task handle the errors that NATS has reported. A second round trip, as in
+            // `wait_for_errors`, would delay the renewal of the lease.
             tokio::task::yield_now().await;
             confirmed
         };
@@ -174,8 +177,11 @@ impl Servers {
         self.confirm(connection).await
     }
 
-    /// Adds as many topics as `max_subscriptions` allows, and reports the others as refused. NATS does not say which
-    /// subscription it refuses. So a batch with a refusal is taken back, and a smaller one follows.
+    /// Unsubscribes from the removed topics, and subscribes to as many new topics as `max_subscriptions` allows.
+    /// Reports the remaining new topics as refused.
+    ///
+    /// NATS does not say which subscription it refuses. So after a refusal the node unsubscribes from the whole batch,
+    /// and tries a smaller batch.
     async fn change_topics(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), Fault> {
         let Connection { client, session, topics, .. } = connection;
         topics.remove(&changes.removed).await?;
@@ -216,13 +222,14 @@ impl Servers {
             tokio::spawn(tokio::task::unconstrained(deliver(subscriber, handle, session)));
             return Ok(());
         }
-        // As a feed, the subscription keeps its order with those of the topics.
+        // Through a `Feed`, the messages of this subscription stay in order with those of the subscriptions to topics.
         let feed = Feed::new(subscriber, Arc::new(handle));
         tokio::spawn(async move {
             session.ended().await;
             drop(feed);
         });
-        // A missing permission shows here, not at the first broadcast.
+        // This test message makes a missing permission for the subjects of topics show now, and not at the first
+        // broadcast.
         Ok(client.publish(self.subjects.members_probe(), Default::default()).await?)
     }
 
@@ -267,7 +274,8 @@ async fn measure_delays(nats: async_nats::Client, probe: String, session: Sessio
 /// Handles the messages of a subscription until the session ends.
 async fn deliver(mut subscriber: Subscriber, handle: impl Fn(Message), session: Session) {
     let mut ended = pin!(session.ended());
-    // The messages that have arrived come first, so that a lost connection loses none of them.
+    // `biased` handles the messages that have arrived before it checks for the end of the session, so that a lost
+    // connection loses none of them.
     while let Some(message) = tokio::select! { biased; message = subscriber.next() => message, _ = &mut ended => None }
     {
         handle(message);

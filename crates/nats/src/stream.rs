@@ -1,8 +1,8 @@
 //! The settings of the stream that stores the log. All nodes use the same stream, also those of other releases, and it
 //! outlives them. An operator can change it or create it, and a node does not undo that:
 //!
-//! - A node writes the limits of age and size that it sets into the stream's description, too. While both agree, the
-//!   limits follow the histories of all nodes. Otherwise they are the operator's.
+//! - When a node sets the limits of age and size, it also writes them into the stream's description. While the limits
+//!   match the description, nodes adjust them to their histories. Otherwise an operator has set them, and they stay.
 //! - A node adds replicas, and removes none.
 //! - A node leaves all other settings as they are.
 
@@ -30,7 +30,7 @@ const MAX_AGE: Duration = Duration::from_nanos(i64::MAX as u64);
 /// its folder, and would remove the files of the new stream with it.
 const DELETION_TIME: Duration = Duration::from_secs(1);
 
-/// The stream of the log.
+/// Creates and updates the JetStream stream that stores the shared log.
 #[derive(Debug)]
 pub(crate) struct Stream {
     /// The settings with which this node creates the stream, without the limits.
@@ -46,9 +46,10 @@ pub(crate) struct Stream {
 #[derive(Clone, Copy, Debug)]
 struct Limits {
     wanted: LogLimits,
-    /// Whether `wanted` covers the histories of the other nodes, too.
+    /// Whether the node may lower the limits of the stream. It may only if `wanted` also covers the histories of the
+    /// other nodes.
     may_lower: bool,
-    /// What was wanted when the node last looked at the stream.
+    /// The value of `wanted` when the node last created or checked the stream.
     applied: LogLimits,
 }
 
@@ -72,7 +73,8 @@ impl Stream {
         }
     }
 
-    /// With `None`, the node keeps its limits, but only raises those of the stream.
+    /// Sets the limits that the histories need. With `None`, the previous limits stay, and the node may raise the
+    /// stream's limits to them, but no longer lower them.
     pub(crate) fn set_limits(&self, wanted: Option<LogLimits>) {
         let mut limits = self.limits.lock();
         (limits.wanted, limits.may_lower) = (wanted.unwrap_or(limits.wanted), wanted.is_some());
@@ -109,7 +111,8 @@ impl Stream {
     }
 
     async fn create_or_update(&self, jetstream: &Context) -> Result<State, Fault> {
-        // An update replaces all settings, and the client's `Config` lacks those of newer servers. So they stay JSON.
+        // An update replaces all settings, and the client's `Config` lacks those of newer servers. So the node keeps
+        // the settings as JSON, to lose none of them.
         let mut described: Value = match jetstream.request(format!("STREAM.INFO.{}", self.name()), &()).await? {
             Response::Ok(described) => described,
             Response::Err { error } if error.error_code() == ErrorCode::STREAM_NOT_FOUND => {
@@ -121,16 +124,19 @@ impl Stream {
         let Info { mut config, state, cluster, .. } = Info::deserialize(&described)?;
         let (mut updated, mut problems) = (self.updated(&config), Vec::new());
         match cluster.filter(|cluster| cluster.name.is_some()) {
-            // A single server of NATS 2.9 accepts more replicas, and then loses the stream when it restarts.
+            // A single server keeps its number of replicas. NATS 2.9 would accept a higher number, and then lose the
+            // stream when it restarts.
             None => updated.num_replicas = config.num_replicas,
-            // The server that answers then may be behind, which would look like a loss.
+            // Without a leader, the answer may come from a server that is behind. Its state would look as if the log
+            // had lost entries.
             Some(cluster) if cluster.leader.is_none() => return Err("the stream has no leader".into()),
             Some(_) => {}
         }
         if updated != config {
             match update(jetstream, described["config"].take(), &updated).await {
                 Ok(()) => config = updated,
-                // The log works with the settings that it has.
+                // A refused update is only a warning, because the shared log still works with the stream's old
+                // settings.
                 Err(error) => problems.push(format!("NATS refuses to change it: {error}")),
             }
         }
@@ -147,11 +153,12 @@ impl Stream {
         Ok(created.cached_info().state.clone())
     }
 
-    /// The settings that a stream should have which has the `current` ones.
+    /// Returns the `current` settings of the stream with the changes that this node wants and may make.
     fn updated(&self, current: &Config) -> Config {
         let wanted = self.wanted();
         let updated = Config { num_replicas: current.num_replicas.max(wanted.num_replicas), ..current.clone() };
-        // Earlier releases write no description. Their limits are recognised if they are the same as ours.
+        // The limits are the operator's, and stay, unless the description matches them. Earlier releases write no
+        // description, so their limits count as set by a node if they equal the limits that this node wants.
         if Some(&describe(current)) != current.description.as_ref().or(wanted.description.as_ref()) {
             return updated;
         }
@@ -159,7 +166,7 @@ impl Stream {
         with_limits(updated, wanted.max_age.max(least.max_age), wanted.max_bytes.max(least.max_bytes))
     }
 
-    /// The settings with which the stream does less than the histories need.
+    /// Returns a message for each setting in `config` that falls short of what the histories need.
     fn shortcomings(&self, config: &Config) -> impl Iterator<Item = String> {
         let wanted = self.wanted();
         let Config { max_age, max_bytes, max_messages, num_replicas, duplicate_window, .. } = *config;

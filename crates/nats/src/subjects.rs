@@ -1,5 +1,6 @@
-//! The subjects of a cluster, and the names of its streams. Nodes of different releases meet on them, and users have
-//! allowed exactly these in the permissions of their NATS servers (docs/guide/nats.md), so they must stay the same.
+//! The subjects of a cluster, and the names of its streams. They must never change: nodes of different releases
+//! communicate through them, and users have allowed exactly these subjects in the permissions of their NATS servers
+//! (docs/guide/nats.md).
 
 use std::fmt;
 
@@ -42,7 +43,8 @@ impl Subjects {
         format!("{}.topic.nobody", self.prefix)
     }
 
-    /// A wildcard for the subjects of `all_nodes` and `node`. Two subscriptions would not keep the order between them.
+    /// A wildcard for the subjects of `all_nodes` and `node`. With a subscription for each of the two, their messages
+    /// would not stay in order.
     pub(crate) fn wildcard(&self) -> String {
         format!("{}.to.*", self.prefix)
     }
@@ -68,7 +70,8 @@ impl Subjects {
         format!("{}.log", self.prefix)
     }
 
-    /// The name of the stream of the leases. With `-`, it would be that of another cluster's log.
+    /// The name of the stream of the leases. It has `_` as its separator: `wingbeat-leases-NAME` would also be the name
+    /// of the log's stream of a cluster called `leases-NAME`.
     pub(crate) fn leases_stream(&self) -> String {
         self.prefix.replace('.', "_leases_")
     }
@@ -82,7 +85,8 @@ impl Subjects {
         self.leases(&format!("lease.{lease:016x}"))
     }
 
-    /// The subject of a topic's owner. The topic itself may be too long for a subject.
+    /// The subject of the record that names a topic's owner. It contains the topic's hash, because the topic itself may
+    /// be too long for a subject.
     pub(crate) fn topic(&self, topic: &str) -> String {
         let mut subject = self.leases("topic.");
         let digits = Sha256::digest(topic).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);

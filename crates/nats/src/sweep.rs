@@ -1,4 +1,5 @@
-//! Removes the records that no lease needs. It makes one request at a time, so that it delays no renewal.
+//! Removes the records of ended leases and of free topics from the stream of the leases. It makes one request at a
+//! time, so that it delays no renewal. A sweep is one scan of the whole stream.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -16,10 +17,12 @@ const SWEEP_RECORDS: u32 = 100;
 /// The pause between two sweeps, in durations of a lease.
 const SWEEP_PAUSE: u32 = 60;
 
-/// The most released topics that wait for their removal. A sweep finds the others.
+/// The most released topics that can wait in the queue for the removal of their records. The records of further topics
+/// stay until a sweep finds them.
 const MAX_RELEASED: usize = 65_536;
 
-/// The removals of one node.
+/// The two tasks with which a node removes unneeded records: one for the topics that the node has released, and one
+/// that scans the whole stream.
 #[derive(Default)]
 pub(crate) struct Sweeper {
     /// The subjects of the topics that this node has released, and when.
@@ -36,8 +39,8 @@ impl Sweeper {
         }
     }
 
-    /// Starts the removal of released topics, and a sweep of the records before the sequence number `end`. Each starts
-    /// only if the last one has ended.
+    /// Starts two tasks: the removal of released topics, and a sweep of the records before the sequence number `end`. A
+    /// task does not start while its previous run continues.
     pub(crate) fn handle_renewed(&self, ledger: &Ledger, end: u64) {
         let (remover, sweeper) = (ledger.clone(), ledger.clone());
         start(&self.removal, async move {
@@ -54,8 +57,8 @@ impl Sweeper {
     }
 }
 
-/// Removes the records of the topics that have been free for the duration of a lease. A drain is usually over by then,
-/// and other nodes have replaced its records.
+/// Removes the records of the topics that this node released at least the duration of a lease ago. If the node was
+/// draining, other nodes have usually claimed its topics by then, so those records need no removal.
 async fn remove_released(Ledger { records, local }: &Ledger) -> Result<(), Fault> {
     let next = || {
         let mut released = local.sweeper.released.lock();

@@ -10,8 +10,8 @@ use wingbeat_engine::{Fault, Session, TopicKey};
 use crate::feed::{Feed, Handler};
 use crate::subjects::Subjects;
 
-/// Topics leave this much of `max_subscriptions` free: for a reader of the log, and for a topic that is about to be
-/// refused.
+/// How many of the server's `max_subscriptions` the topics must leave free: one for the reader of the shared log, and
+/// one for a topic that the node tries to add and then refuses.
 const SPARE_SUBSCRIPTIONS: usize = 2;
 
 /// One subscription for each topic.
@@ -33,8 +33,8 @@ impl Topics {
         Self { feeds: Arc::default(), deliver: Arc::new(move |message| receiver.deliver(&message.payload)) }
     }
 
-    /// Passes new subscriptions to the client. It does not wait for the server, which refuses at least one subscription
-    /// if they leave no space for [`SPARE_SUBSCRIPTIONS`].
+    /// Subscribes to topics, without waiting for the server. It also adds and removes [`SPARE_SUBSCRIPTIONS`] more
+    /// subscriptions, so the server refuses at least one subscription if the topics leave no space for that many.
     pub(crate) async fn add(
         &self,
         client: &async_nats::Client,
@@ -47,7 +47,8 @@ impl Topics {
         }
         let mut spares = Vec::new();
         for _ in 0..SPARE_SUBSCRIPTIONS {
-            // The link keeps a subscription to this key, so the other servers of a NATS cluster hear nothing of these.
+            // Each connection is already subscribed to the key 0, so the server does not announce these spare
+            // subscriptions to the other servers of a NATS cluster.
             spares.push(client.subscribe(subjects.members(TopicKey(0))).await?);
         }
         for mut spare in spares {

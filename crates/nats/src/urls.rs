@@ -8,7 +8,7 @@ use wingbeat_engine::{Fault, parse_urls};
 /// Where and how a node connects.
 #[derive(Clone)]
 pub(crate) struct Urls {
-    /// They have no credentials, because the NATS client logs addresses.
+    /// The addresses of the servers. They contain no credentials, because the NATS client logs addresses.
     pub(crate) addresses: Vec<ServerAddr>,
     pub(crate) options: ConnectOptions,
     /// The JetStream domain that has the log.

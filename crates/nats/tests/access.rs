@@ -72,7 +72,8 @@ async fn pem_in_one_line_is_read_and_read_again_after_a_renewal() {
     assert!(node.adapter.is_connected());
     server.kill();
     eventually_async("the node notices", async || !node.adapter.is_connected()).await;
-    // The node begins its next attempt within 250 ms, and reports nothing of it. The renewal must come after that.
+    // The test must renew the certificate after the node has begun to reconnect, to show that each attempt reads the
+    // file. The node begins within 250 ms, but the test has no event to wait for.
     tokio::time::sleep(Duration::from_millis(500)).await;
     renew_in_one_line(&folder);
     server.start();
@@ -109,7 +110,8 @@ async fn a_server_can_expect_the_tls_handshake_first() {
     a_log_keeps_its_order(|| Nats::connect(&url).with_root_certificates(&certificate)).await;
 }
 
-/// The nodes connect to a leaf node, which has a JetStream of its own.
+/// The Wingbeat nodes connect to a NATS leaf node with its own JetStream, but keep the shared log in the domain of the
+/// hub.
 #[tokio::test]
 async fn the_log_can_be_in_another_domain() {
     let (folder, port) = (Folder::new("domain"), HeldPort::take());

@@ -50,7 +50,7 @@ async fn messages_are_no_larger_than_the_server_accepts() {
     let connect = |bytes| Node::start(Nats::connect(server.url()).with_max_envelope_bytes(bytes));
     let (one, other) = (connect(4_096), connect(4_096));
     let mut subscription = other.handle.subscribe("room:1");
-    // They are queued faster than they are sent, so several share a message.
+    // The broadcasts are queued faster than they are sent, so the adapter packs several into one NATS message.
     for n in 0..100 {
         let payload = json!({ "n": n, "text": "x".repeat(3_000) });
         one.handle.broadcast("room:1", "said", payload).expect("a broadcast");

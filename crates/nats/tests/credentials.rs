@@ -21,7 +21,7 @@ fn token(issuer: &KeyPair, subject: &KeyPair, claims: Value) -> String {
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
-/// The configuration of a server that knows only this account, and that of the system.
+/// The configuration of a server that knows only this account and the system account.
 fn config(account: &KeyPair) -> String {
     let (operator, system) = (KeyPair::new_operator(), KeyPair::new_account());
     let limits = json!({ "subs": -1, "conn": -1, "data": -1, "payload": -1, "wildcards": true });
@@ -55,7 +55,8 @@ async fn a_node_that_is_refused_after_a_restart_reads_its_credentials_again() {
     fs::write(&included, config(&new)).expect("it can be written");
     server.start();
     assert!(!Node::start(Nats::connect(server.url()).with_credentials_file(&file)).adapter.is_connected());
-    // As Windows PowerShell 5 saves it, and without the last line end.
+    // The file is saved as Windows PowerShell 5 does it (UTF-16 with a byte order mark and CRLF), and lacks its last
+    // line end.
     let saved = format!("\u{FEFF}{}", credentials(&new).trim_end().replace('\n', "\r\n"));
     fs::write(&file, saved.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).expect("it can be written");
     node.reaches(&Node::start(Nats::connect(server.url()).with_credentials_file(&file))).await;

@@ -1,5 +1,5 @@
-//! Tests the stored form of leases, their permissions, and a NATS that loses them. The suite for all adapters has their
-//! other rules.
+//! Tests the stored form of leases, their permissions, and a NATS that loses them. The suite that all adapters share
+//! tests the other rules of leases.
 
 use std::fs;
 use std::path::Path;
@@ -45,7 +45,7 @@ impl Owner {
         Self { generation: take(&*leases, 1, TOPIC).await, leases, epoch, node }
     }
 
-    /// Checks that the lease has ended with its epoch, and that the generations of the next one are greater.
+    /// Checks that lease 1 has ended, and that the next lease gets a new epoch and a greater generation.
     async fn expect_new_epoch(&self) {
         assert!(!eventually_async("NATS answers", async || self.leases.renew(1).await.ok()).await);
         assert_ne!(self.leases.begin(2).await.expect("a lease"), self.epoch);
@@ -82,7 +82,8 @@ async fn records_of(server: &Server, filter: &str) -> usize {
     info["state"]["subjects"].as_object().map_or(0, serde_json::Map::len)
 }
 
-/// Settings that replace all those of JetStream, so they need a folder, too.
+/// Returns a `jetstream` block with this `limit`. The block replaces all of the server's JetStream settings, so it must
+/// name a folder, too.
 fn jetstream(folder: &Folder, limit: &str) -> String {
     format!("jetstream {{ store_dir: {:?}\n{limit}\n}}", folder.join("store"))
 }
@@ -98,7 +99,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Runs `writes`, and then takes them from the server's files, as a power failure can.
+/// Runs `writes`, and then restores the server's earlier files, so that the writes are lost as in a power failure.
 async fn lose(server: &mut Server, test: &str, writes: impl Future) {
     let folder = Folder::new(test);
     server.stop();
@@ -131,7 +132,8 @@ async fn the_records_keep_their_form() {
     ] {
         assert_eq!(read(subject).await.payload, expected);
     }
-    // Earlier releases take the time of the topic's record as the generation, so both kinds must be in one order.
+    // Earlier releases use the time of the topic's record as the generation. To be in order with theirs, a generation
+    // must be later than the record of its claim, and earlier than the record of its release.
     let micros = async || {
         let time = SystemTime::from(read(topic).await.time).duration_since(SystemTime::UNIX_EPOCH);
         time.expect("a time").as_micros()
@@ -262,7 +264,8 @@ async fn a_lost_claim_ends_its_lease_and_no_other() {
         lose(&mut server, "lost-claim", claim).await;
         let Claim::Granted { generation } = lost else { panic!("expected a grant, got {lost:?}") };
 
-        // The other node gets the sequence number of the lost record, and the stream grows beyond it.
+        // The other node's claim reuses the sequence number of the lost record, and its further claims add later
+        // records.
         let claim = eventually_async("NATS answers", async || others.claim(2, "lost").await.ok()).await;
         assert!(matches!(claim, Claim::Granted { generation: new } if new > generation), "{claim:?}");
         join_all((0..10).map(async |number| take(&*others, 2, &format!("later:{number}")).await)).await;
@@ -272,7 +275,8 @@ async fn a_lost_claim_ends_its_lease_and_no_other() {
                 assert_eq!(claim, Claim::NoLease);
             }
             "release" => {
-                // A power failure takes longer than this.
+                // The node checks for lost writes only after `TRUST_WRITE` (1.5 s). A real power failure takes longer
+                // than that.
                 sleep(Duration::from_millis(1_500)).await;
                 eventually_async("NATS answers", async || leases.release("lost", generation).await.ok()).await;
             }
@@ -295,7 +299,8 @@ async fn a_renewal_whose_caller_has_gone_is_no_loss() {
     owner.expect_same_epoch().await;
 }
 
-/// A node keeps 256 claims or 64 releases in flight, and renews every second.
+/// Imitates the load of a real node, which keeps 256 claims or 64 releases in flight, and renews its lease every
+/// second.
 #[tokio::test]
 async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_real_time() {
     const ROOMS: usize = 2_000;
@@ -307,7 +312,8 @@ async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_real_time(
     let watcher = async_nats::connect(server.url()).await.expect("a connection");
     let mut requests = watcher.subscribe(">").await.expect("a subscription");
     watcher.flush().await.expect("NATS has it");
-    // The renewals, and the writes of the lease that claims share, add a little to the numbers for each room.
+    // Checks the number of writes and reads for each room. The numbers are rounded, because renewals and the shared
+    // writes of the lease add a few requests.
     let mut expect = async |step: &str, writes_and_reads: [usize; 2]| {
         watcher.publish("end", "".into()).await.expect("it is sent");
         let mut counts = [0, 0];
@@ -337,7 +343,8 @@ async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_real_time(
         loop {
             let sent_at = Instant::now();
             assert!(leases.renew(lease).await.expect("an answer"));
-            // A room survives 6 s without a renewal. On a busy machine, the requests before one can take 2 s.
+            // A room survives 6 s without a renewal. On a busy machine, the requests that are queued before a renewal
+            // can take 2 s.
             assert!(sent_at.elapsed() < Duration::from_secs(5), "a renewal has taken {:?}", sent_at.elapsed());
             sleep(Duration::from_millis(200)).await;
         }
@@ -391,7 +398,8 @@ async fn a_node_removes_the_records_of_its_releases() {
     let node = Node::start(Nats::connect(server.url()));
     let leases = node.leases(Duration::from_secs(5));
     leases.begin(1).await.expect("a lease");
-    // The sweep that this starts ends before the later records.
+    // The first renewal starts a sweep. That sweep covers only the records so far, so it cannot remove the records that
+    // this test writes next.
     assert!(leases.renew(1).await.expect("an answer"));
     for topic in ["released", "taken again"] {
         leases.release(topic, take(&*leases, 1, topic).await).await.expect("an answer");
@@ -413,7 +421,8 @@ async fn killed_nodes_leave_no_records() {
     owner.leases.release("released", take(&*owner.leases, 1, "released").await).await.expect("an answer");
     owner.leases.begin(3).await.expect("a lease");
     join_all((0..20).map(async |number| take(&*owner.leases, 3, &format!("left:{number}")).await)).await;
-    // This replaces the duration, so the lease cannot end before it has its topics, and is overdue afterwards.
+    // Beginning lease 3 again shortens it to 1 µs. So the lease cannot expire before it has claimed its topics, but is
+    // expired from now on.
     owner.node.leases(Duration::from_micros(1)).begin(3).await.expect("a lease");
     let mut lease = 10;
     eventually_async("the records are removed", async || {

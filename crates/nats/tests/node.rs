@@ -30,7 +30,7 @@ impl Node {
         Ok(Self { adapter, handle, _running: endpoint.start(not_found()).map_err(|error| error.to_string())? })
     }
 
-    /// The log, as histories of this age would use it.
+    /// Returns the shared log, with the limits for histories that keep messages for `max_age`.
     pub(crate) fn log(&self, max_age: Duration) -> Arc<dyn SharedLog> {
         self.adapter.log(LogLimits::new(max_age, 1 << 20)).expect("it has a log")
     }
@@ -39,7 +39,7 @@ impl Node {
         self.adapter.leases(duration).expect("it has leases")
     }
 
-    /// Broadcasts until `other` hears it.
+    /// Broadcasts repeatedly until `other` receives a broadcast.
     pub(crate) async fn reaches(&self, other: &Self) {
         let mut subscription = other.handle.subscribe("room:1");
         eventually_async("a broadcast reaches the other node", async || {

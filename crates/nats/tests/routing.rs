@@ -70,7 +70,7 @@ async fn a_node_without_the_rights_for_topics_is_not_connected() {
 const LOW_LIMIT: &str = "max_subscriptions: 20";
 const MAX_TOPICS: usize = 15;
 
-/// Subscribes to all topics at once, as joins do. Returns those that NATS has confirmed.
+/// Subscribes to all topics at once, as concurrent joins do. Returns the topics whose subscriptions NATS has confirmed.
 async fn join<'a>(node: &Node, topics: &'a [String]) -> Vec<&'a String> {
     let joins = Vec::from_iter(topics.iter().map(|topic| (topic, node.adapter.subscribe(topic))));
     let mut confirmed = Vec::new();

@@ -29,8 +29,8 @@ pub(crate) fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
     Some([start(0)?, start(1)?, start(2)?])
 }
 
-/// The certificate has the name `localhost`, and the servers tell each other's addresses. So a client must also keep
-/// the name under which it has learnt of a server.
+/// The certificate is for the name `localhost`, but the servers list each other by IP address. So a node must check a
+/// learnt server's certificate against the host name in its own URL.
 #[tokio::test]
 async fn a_node_moves_to_a_server_that_it_has_learnt_of() {
     let folder = Folder::new("learnt");
@@ -40,12 +40,13 @@ async fn a_node_moves_to_a_server_that_it_has_learnt_of() {
         let url = server.url().replace("nats://127.0.0.1", "tls://localhost");
         Node::start(Nats::connect(url).with_root_certificates(&certificate))
     };
-    // Before 2.12, NATS lists its servers within TLS only when they change.
+    // With TLS, NATS before 2.12 lists its servers only when they change. So the second server restarts after the node
+    // has connected.
     second.kill();
     let node = connect(&seed);
     second.start();
     let other = connect(&second);
-    // The servers know each other by then.
+    // Once a broadcast from the second server has arrived, the seed server knows the second server.
     other.reaches(&node).await;
     seed.kill();
     node.reaches(&other).await;
@@ -56,16 +57,17 @@ async fn a_node_moves_to_a_server_that_it_has_learnt_of() {
 async fn a_node_leaves_a_server_in_lame_duck_mode() {
     let folder = Folder::new("lame-duck");
     let pid_files = ["0", "1", "2"].map(|name| folder.write(name, ""));
-    // The server closes no connection while the test runs.
+    // With these long times, a server in lame duck mode closes no connection while the test runs.
     let config = |index: usize| {
         format!("pid_file: {:?}\nlame_duck_grace_period: \"5m\"\nlame_duck_duration: \"10m\"", pid_files[index])
     };
     let Some([seed, second, mut third]) = cluster(config) else { return };
-    // So the node can only move to the second server, where the test sees it.
+    // Without the third server, the node can only move to the second one, which the test observes.
     third.kill();
     let [node, other] = [&seed, &second].map(|server| Node::start(Nats::connect(server.url())));
     other.reaches(&node).await;
-    // A node checks each new connection with a request, and the seed accepts no more connections.
+    // A node checks each new connection with a request, and the seed server accepts no connections in lame duck mode.
+    // So such a request shows that the node has moved.
     let observer = async_nats::connect(second.url()).await.expect("a connection");
     let mut checks = observer.subscribe("wingbeat.default.nobody").await.expect("a subscription");
     observer.request("nowhere", "".into()).await.expect_err("the server has the subscription when it answers");
@@ -105,7 +107,8 @@ async fn a_node_adds_replicas_and_removes_none() {
     assert_eq!(replicas().await, 3);
 }
 
-/// Such a tool takes away the answers to requests that nobody should get.
+/// While a tool subscribes to all subjects, NATS no longer answers a request with "no responders". The node must not
+/// take the missing answer for a dead connection.
 #[tokio::test]
 async fn an_idle_node_stays_connected_while_a_tool_watches_all_subjects_in_real_time() {
     let Some(server) = Server::nats("") else { return };

@@ -24,7 +24,7 @@ async fn settings(operator: &Context) -> Value {
     info["config"].take()
 }
 
-/// Changes these settings, and returns all.
+/// Applies `changes` to the settings of the log's stream, and returns all its settings.
 async fn edit(operator: &Context, changes: Value) -> Value {
     let mut config = settings(operator).await;
     config.as_object_mut().expect("a stream").extend(changes.as_object().cloned().expect("an object"));
@@ -48,7 +48,8 @@ async fn a_setting_stays_that_the_client_of_the_adapter_does_not_know() {
     only_the_limits_change(&server, json!({ "compression": "s2" })).await;
 }
 
-/// An operator makes these changes, and then a node needs other limits.
+/// Applies `changes` as an operator. Then checks that a node that needs other limits changes only `max_age` and the
+/// description.
 async fn only_the_limits_change(server: &Server, changes: Value) {
     let (node, operator) = (Node::start(Nats::connect(server.url())), operator(server).await);
     node.log(HOUR).bounds().await.expect("a log");
@@ -150,7 +151,7 @@ async fn a_stream_without_files_gets_no_more_entries_until_it_is_deleted() {
     assert!(error.contains("NATS cannot read it"), "{error}");
     assert_eq!(log.bounds().await.expect("a log").first, 1, "a node removes nothing");
     assert_eq!(log.append(2, "kept".into()).await.expect_err("no files").to_string(), error);
-    // NATS reports the missing folder, but forgets the stream.
+    // The deletion fails because the folder is missing, but NATS still forgets the stream.
     let _ = operator.delete_stream("wingbeat-default").await;
     log.bounds().await.expect("a new log");
     log.append(2, "kept".into()).await.expect("it is appended");

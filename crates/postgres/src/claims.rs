@@ -1,5 +1,6 @@
-//! Sends claims and releases in batches. Each statement waits for the disk, so thousands of rooms could not move one by
-//! one. A renewal shares their connection, and waits for at most one batch of each.
+//! Sends the claims and releases of rooms in batches. Each statement waits for the disk, so one statement for each room
+//! would be too slow when thousands of rooms move to another node. The renewal of a lease uses the same connection, and
+//! waits for at most one batch of claims and one of releases.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,18 +16,18 @@ use crate::connection::Connection;
 
 const MAX_BATCH: usize = 256;
 
-/// How long nodes claim nothing after a restart or a failover, which may have lost the newest claims. In this time
-/// their owners reconnect, notice that at their next renewal, and end these rooms.
+/// How long nodes claim no rooms after a restart or a failover of PostgreSQL, which may have lost the newest claims. In
+/// this time, the nodes that made those claims reconnect, notice the loss at their next renewal, and stop their rooms.
 const CLAIM_PAUSE: Duration = Duration::from_secs(2);
 
-/// The queues of one session.
+/// The queues of claims and of releases of one session.
 #[derive(Debug)]
 pub(crate) struct Claims {
     claims: mpsc::Sender<Request<Claim>>,
     releases: mpsc::Sender<Request<()>>,
 }
 
-/// The last generation that each lease of this node has got.
+/// For each lease of this node, the generation of its last granted claim.
 #[derive(Debug, Default)]
 pub(crate) struct Granted(Mutex<HashMap<u64, u64>>);
 
@@ -38,7 +39,8 @@ struct Request<T> {
 }
 
 impl Claims {
-    /// Starts the tasks that send. `restarted_for` is the time since the server has started with old leases.
+    /// Starts the tasks that send claims and releases. `restarted_for` is how long ago PostgreSQL restarted, if it
+    /// still had live leases then. Claims wait until `CLAIM_PAUSE` after that restart.
     pub(crate) fn start(connection: Connection, granted: Arc<Granted>, restarted_for: Option<Duration>) -> Self {
         let ((claims, claim_queue), (releases, release_queue)) = (mpsc::channel(MAX_BATCH), mpsc::channel(MAX_BATCH));
         tokio::spawn(send_releases(connection.clone(), release_queue));
@@ -90,7 +92,8 @@ async fn send_claims(connection: &Connection, granted: &Granted, mut queue: mpsc
     }
 }
 
-/// Returns the answer for each key, or none if the lease has ended.
+/// Claims the topics with these `keys` in one statement. Returns the result for each key, or an empty list if the lease
+/// has ended.
 async fn claim_all(
     connection: &Connection,
     granted: &Granted,

@@ -1,7 +1,7 @@
 //! One connection to the server, on which a node calls the functions of the schema.
 //!
-//! A pooler in transaction mode may give each statement to another server process. So a statement has no name, and the
-//! next one is sent only after the answer.
+//! A pooler in transaction mode may give each statement to another server process. So the node prepares no named
+//! statements, and sends a statement only after the answer to the previous one.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -19,18 +19,21 @@ use wingbeat_engine::{ConnectError, Fault, Session};
 use crate::dial::{Dialer, describe};
 use crate::schema::Schema;
 
-/// What each request of a session names, for `check_request` in `schema/session.sql`.
+/// A run of the server: the time from its last start, crash or promotion. Each request sends `began_at` and a deadline
+/// on the server's clock, which `check_request` in `schema/session.sql` checks.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) schema: Schema,
     pub(crate) began_at: SystemTime,
     /// When the node last asked for the server's time, and the answer.
     pub(crate) clock: Mutex<(Instant, SystemTime)>,
-    /// All connections measure it, so that a slow disk does not look like a distant server.
+    /// The round trip to the server. All connections of the session measure it. The statements for leases wait for the
+    /// disk, so with only their times a slow disk would look like a distant server.
     pub(crate) round_trip: RoundTrip,
 }
 
-/// See the [module](self).
+/// One connection to the server, with one statement running at a time. Clones share the connection. See the
+/// [module](self).
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     client: Arc<tokio::sync::Mutex<Client>>,
@@ -43,14 +46,14 @@ pub(crate) struct Connection {
 pub(crate) struct Answer(pub(crate) Vec<Row>);
 
 impl Answer {
-    /// A column of the first row.
+    /// Returns the value of `column` in the first row.
     pub(crate) fn get<'a, T: FromSql<'a>>(&'a self, column: &str) -> Result<T, Fault> {
         let row = self.0.first().ok_or_else(|| format!("expected a row with {column}, got none"))?;
         Ok(row.try_get(column)?)
     }
 }
 
-/// An argument of a function in the schema, with its type there.
+/// An argument of a function in the schema, with its SQL type.
 pub(crate) struct Argument(Box<dyn ToSql + Send + Sync>, Type);
 
 macro_rules! argument_types {
@@ -76,7 +79,8 @@ impl From<u64> for Argument {
     }
 }
 
-/// In milliseconds, and at most about 100 years, so that the server can subtract it from its time.
+/// Passes a duration in milliseconds. It is capped at about 100 years, so that the server can subtract it from the
+/// current time without an overflow.
 impl From<Duration> for Argument {
     fn from(duration: Duration) -> Self {
         (duration.as_millis().min(3_000_000_000_000) as i64).into()
@@ -93,7 +97,7 @@ impl Connection {
         Self { is_for_leases: true, ..self }
     }
 
-    /// Takes the connection, so that all other statements wait.
+    /// Locks the connection. All other statements on it wait until the guard is dropped.
     pub(crate) async fn take(&self) -> OwnedMutexGuard<Client> {
         self.client.clone().lock_owned().await
     }
@@ -102,17 +106,19 @@ impl Connection {
         &self.run
     }
 
-    /// Calls a function that takes no turn.
+    /// Calls a function of the schema that does not take the lock for writers (`take_turn` in `schema/session.sql`).
     pub(crate) async fn call(&self, function: &str, arguments: Vec<Argument>) -> Result<Answer, Fault> {
         self.query(format!("SELECT * FROM {}.{function}", self.run.schema), arguments).await
     }
 
-    /// Calls a function that takes a turn, through its procedure. See `take_turn` in `schema/session.sql`.
+    /// Calls a function of the schema that takes the lock for writers. The call goes through the procedure
+    /// `commit_FUNCTION`, which commits and so releases the lock at once. See `take_turn` in `schema/session.sql`.
     pub(crate) async fn commit(&self, function: &str, arguments: Vec<Argument>) -> Result<Answer, Fault> {
         self.query(format!("CALL {}.commit_{function}", self.run.schema), arguments).await
     }
 
-    /// Runs `call`, after those that wait for the connection already. The run and the deadline come before `arguments`.
+    /// Runs the statement `call`, after the statements that already wait for the connection. Before `arguments`, it
+    /// passes the start time of the server's run and the deadline of this request.
     async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<Answer, Fault> {
         let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
         let statement = format!("{call}({})", places.join(", "));
@@ -155,14 +161,16 @@ pub(crate) async fn open(
     Ok(client)
 }
 
-/// Waits for the server, at most for `limit`.
+/// Waits for an `answer` of the server, and fails after `limit`.
 pub(crate) async fn in_time<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Fault> {
     timeout(limit, answer).await.map_err(|_| no_answer(limit).into())
 }
 
-/// Tells an error that lasts until somebody mends it from one that passes.
+/// Classifies an error as `Refused` if it lasts until an operator fixes its cause, and as `Unreachable` if it may go
+/// away by itself.
 pub(crate) fn classify(error: tokio_postgres::Error) -> ConnectError {
-    // Class 42 has missing rights and objects; the schema itself raises P0.
+    // The SQLSTATE class 42 covers missing privileges and missing objects. The functions of the schema raise errors of
+    // the class P0.
     match error.code().and_then(|code| code.code().get(..2)) {
         Some("42" | "P0") => ConnectError::Refused(describe(&error)),
         _ => ConnectError::Unreachable(describe(&error)),

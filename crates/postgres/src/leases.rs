@@ -1,6 +1,6 @@
-//! The leases of the cluster, in the tables of `schema/leases.sql`. They outlast a restart and a crash. A failover can
-//! lose the last claims: so each renewal names the last generation that the node has got, and the lease ends if the
-//! database has an earlier one.
+//! The leases of the cluster, in the tables of `schema/leases.sql`. They outlast a restart and a crash, but a failover
+//! can lose the last claims. So each renewal sends the generation of the node's last granted claim, and the lease ends
+//! if the database has only an earlier generation.
 
 use std::time::Duration;
 

@@ -161,7 +161,7 @@ impl fmt::Debug for Postgres {
 impl AdapterWrapper for Postgres {
     type Inner = dyn Adapter;
 
-    // Inlined, this would compile the whole adapter again in each application.
+    // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
     fn inner(&self) -> &dyn Adapter {
         &self.adapter

@@ -13,14 +13,16 @@ use crate::connection::in_time;
 use crate::dial::describe;
 use crate::schema::Schema;
 
-/// See the [module](self).
+/// Receives PostgreSQL's notifications from other nodes, and wakes the task that polls. See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Listener {
     node: Vec<u8>,
-    /// The server processes of the connections that notify. Set once the node listens.
+    /// The ids of the server processes behind this node's two connections, so that the node can ignore its own
+    /// notifications. Set once `LISTEN` has succeeded.
     own_processes: OnceLock<[i32; 2]>,
     for_all_nodes: Notify,
-    /// Only this node polls then, so it keeps no gap. The calls of rooms come this way.
+    /// Signals a packet that is only for this node, such as a call to a room. No other node polls for that packet, so
+    /// this node polls without the usual pause between polls.
     for_this_node: Notify,
 }
 
@@ -29,8 +31,9 @@ impl Listener {
         Self { node, own_processes: OnceLock::new(), for_all_nodes: Notify::new(), for_this_node: Notify::new() }
     }
 
-    /// Listens on `packets`, unless the connections share or change their server processes, as behind a pooler in
-    /// transaction mode. A `LISTEN` or `SET` would stay with the process there, and affect other programs.
+    /// Runs `LISTEN` on the connection `packets`, unless the two connections share or change their server processes, as
+    /// behind a pooler in transaction mode. There, a `LISTEN` or `SET` would stay with the server process, and affect
+    /// other programs.
     pub(crate) async fn listen(
         self: Arc<Self>,
         schema: Schema,
@@ -39,8 +42,9 @@ impl Listener {
     ) -> Result<(), Fault> {
         let processes = in_time(TIMEOUT, own_processes([&packets, &log])).await?;
         let Some(processes) = processes.map_err(|error| describe(&error))? else { return Ok(()) };
-        // A server process that cannot send its answer keeps its locks, which would hold up a restore and all nodes
-        // behind it. So the server ends a connection whose network is dead. The node gives up earlier.
+        // These settings make the server end a connection whose network is dead, some time after the node has given it
+        // up. Otherwise a server process that cannot send its answer would keep its locks. That would block a restore,
+        // and all nodes that wait behind the restore.
         let (dead_after, idle) = (LEASE_DURATION.as_millis(), TIMEOUT.as_secs());
         let set = format!(
             "SET tcp_user_timeout = {dead_after}; SET tcp_keepalives_idle = {idle}; SET tcp_keepalives_interval = 1"
@@ -50,7 +54,7 @@ impl Listener {
             let _ = tokio::join!(packets.batch_execute(&set), log.batch_execute(&set));
             packets.batch_execute(&listen).await
         };
-        // Some proxies refuse these commands.
+        // Some proxies refuse `SET` or `LISTEN`. If `LISTEN` fails, the node only polls.
         if in_time(TIMEOUT, commands).await?.is_ok() {
             self.own_processes.get_or_init(|| processes);
         }
@@ -70,18 +74,20 @@ impl Listener {
         }
     }
 
-    /// Without notifications, a packet of this node ends the wait, because answers to it may come soon.
+    /// Called after this node has sent packets. A node without notifications then polls early, because other nodes may
+    /// soon answer.
     pub(crate) fn handle_sent(&self) {
         if !self.is_listening() {
             self.for_all_nodes.notify_one();
         }
     }
 
-    /// Waits for a reason to poll. One that all nodes have counts only from `gap_ends_at`.
+    /// Waits for a notification that there is something to poll. If the notification is for all nodes, it also waits
+    /// until `gap_ends_at`, the end of the minimum pause between two polls.
     pub(crate) async fn wait(&self, gap_ends_at: Instant) {
         let for_all_nodes = async {
             self.for_all_nodes.notified().await;
-            // Even a timer that is due can take a millisecond.
+            // The check avoids a needless timer: even a timer that is already due can take a millisecond.
             if Instant::now() < gap_ends_at {
                 sleep_until(gap_ends_at).await;
             }
@@ -93,7 +99,8 @@ impl Listener {
     }
 }
 
-/// The server processes of the two connections, if each has its own and keeps it.
+/// Returns the ids of the server processes behind the two connections. Returns `None` if the connections share a
+/// process or change processes, as behind a pooler.
 async fn own_processes(clients: [&Client; 2]) -> Result<Option<[i32; 2]>, Error> {
     let mut processes = [0; 2];
     for index in [0, 0, 1, 1, 0, 1] {

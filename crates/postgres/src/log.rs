@@ -1,5 +1,5 @@
-//! The shared log, in the table of `schema/log.sql`. It also carries the messages of applications: before a node reads
-//! the log, it moves some of them there from the outbox.
+//! The shared log, in the table of `schema/log.sql`. It also carries the messages that applications broadcast in SQL.
+//! These wait in the table `outbox`, and a node moves some of them to the log before it reads the log.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,23 +22,24 @@ use crate::server::Database;
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The least and the most that one read asks for.
+/// The least and the most bytes that one read of the shared log asks for.
 const MIN_READ_BYTES: u64 = 256 << 10;
 const MAX_READ_BYTES: u64 = 4 << 20;
 
-/// If a read takes less than this and entries are left, the next one asks for twice as much. After an error it asks for
-/// the least, because on a slow link more never arrives in time.
+/// If a read takes less than this and entries are left, the next read asks for twice as many bytes. After an error, the
+/// next read asks for `MIN_READ_BYTES`, because on a slow link a larger answer might never arrive in time.
 const FAST_READ: Duration = Duration::from_secs(1);
 
-/// The values of the column `kind`.
+/// The values of the log's column `kind`: an entry that a node has appended, or messages that were moved from the
+/// outbox.
 const OF_NODE: i32 = 0;
 const OF_OUTBOX: i32 = 1;
 
-/// One node's access to the log.
+/// One node's access to the shared log.
 pub(crate) struct PostgresLog {
     calls: Calls<Database>,
     limits: Mutex<LogLimits>,
-    /// How much the next read asks for.
+    /// How many bytes the next read asks for.
     read_bytes: AtomicU64,
     /// The offset and the time of the last entry that was read.
     newest: Mutex<Option<(u64, SystemTime)>>,
@@ -51,8 +52,9 @@ pub(crate) struct LogSession {
     connection: Connection,
     news: watch::Sender<News>,
     mover: Mutex<Mover>,
-    /// The id of the next entry from the outbox. Its mark comes from this id, and nodes remember consecutive marks in
-    /// little memory.
+    /// The id of the next entry that this node moves from the outbox. The ids are consecutive, because an entry's mark
+    /// (the number by which nodes check a client's position) comes from its id, and nodes need little memory for
+    /// consecutive marks.
     move_id: AtomicU64,
     nodes: AtomicU64,
 }
@@ -107,7 +109,8 @@ impl SharedLog for PostgresLog {
                 let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
                 Ok((entries, if is_behind { MAX_READ_BYTES.min(factor * bytes) } else { MIN_READ_BYTES }))
             });
-            // After an error, the caller compares the log by itself.
+            // After an error, the next read skips the check that the log still has the last entry read. The caller then
+            // makes that check itself.
             let (entries, bytes) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
             self.read_bytes.store(bytes, Ordering::Relaxed);
             *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
@@ -126,12 +129,14 @@ impl LogSession {
         Self { connection, news, mover, move_id: random_u64().into(), nodes: 1.into() }
     }
 
-    /// The number of nodes that have reported lately. It is 1 in the first seconds of a session.
+    /// The number of nodes that have recently reported how far they have read. It is 1 in the first seconds of a
+    /// session.
     pub(crate) fn nodes(&self) -> u32 {
         self.nodes.load(Ordering::Relaxed).try_into().unwrap_or(u32::MAX)
     }
 
-    /// Returns whether another node has added an entry.
+    /// Records the result of a poll: the log's last entry, and whether the outbox has messages to move. Returns whether
+    /// another node has added an entry.
     pub(crate) fn handle_poll(&self, last_entry: i64, has_messages: bool) -> bool {
         let has_grown = last_entry > self.news.borrow().last_entry;
         self.news.send_if_modified(|news| {
@@ -185,7 +190,7 @@ impl LogSession {
         let answer = self.connection.commit(function, arguments).await?;
         if let Some(added) = answer.get("last_entry")? {
             self.news.send_modify(|news| news.last_entry = news.last_entry.max(added));
-            // If this fails, the others find the entry with their next poll.
+            // If this notification fails, the other nodes find the entry with their next poll.
             let _ = self.connection.call("wake_nodes", Vec::new()).await;
         }
         Ok(answer)
@@ -198,7 +203,8 @@ fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
     let entry = match row.try_get("kind")? {
         OF_NODE => Bytes::copy_from_slice(body),
         kind => {
-            // A kind of a later version becomes one malformed message, so clients are told of a gap.
+            // An unknown `kind`, from a later version of the schema, becomes one malformed message, so that clients get
+            // the notice of a gap.
             let body = if kind == OF_OUTBOX { body } else { &[0; 3] };
             let fields = Vec::from_iter(body.split(|byte| *byte == 0));
             log_entry(row.try_get::<_, i64>("id")?.cast_unsigned(), added_at, fields.as_chunks().0)

@@ -1,41 +1,44 @@
-//! Decides when a node calls `move_outbox` of `schema/moving.sql`: to move messages, or to report how far it has read.
+//! Decides when a node calls `move_outbox` of `schema/moving.sql`. The call moves messages from the outbox to the
+//! shared log, and can also report how far the node has read the log.
 //!
-//! A node moves again only after it has read its last move, so the log grows no faster than the fastest node reads. The
-//! reports make a backlog wait for the slower ones.
+//! A node moves again only after it has read the entry of its last move, so the log grows no faster than the fastest
+//! node reads. With the reports, `move_outbox` holds a backlog back until the slower nodes have caught up.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_base::random_u64;
 
-/// The least time between two moves of a node, except in a backlog. Each move wakes the other nodes, so without it they
-/// would take turns to move a busy application's messages one by one.
+/// The least time between two moves of a node from the outbox to the log, except in a backlog. Each move wakes the
+/// other nodes, so without this interval the nodes would take turns to move a busy application's messages one by one.
 const MOVE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// For so long after it has connected, a node keeps the interval in a backlog, too. After an outage, the other nodes need
-/// this time to come back and report.
+/// For this time after it has connected, a node waits `MOVE_INTERVAL` between moves even in a backlog. After an
+/// outage, the other nodes need this time to reconnect and report how far they have read.
 const SLOW_START: Duration = Duration::from_secs(3);
 
-/// A node reports after this time, or when it has read this much and reached the end of the log.
+/// A node reports how far it has read after `REPORT_INTERVAL`, or earlier if it has read `REPORT_BYTES` and reached the
+/// end of the log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_BYTES: usize = 2 << 20;
 
-/// `move_outbox` counts the nodes that have reported within this time.
+/// `move_outbox` takes the number of nodes from the reports of reading progress that it has received within this time.
 const COUNTED_FOR: Duration = Duration::from_secs(6);
 
-/// The moves of one session.
+/// Decides when a node next moves messages from the outbox to the shared log. Each session has its own.
 #[derive(Debug)]
 pub(crate) struct Mover {
     connected_at: Instant,
     moved_at: Instant,
-    /// The last entry that this node has moved.
+    /// The offset of the entry that this node's last move has added to the log, or 0 if that move has added none.
     entry: u64,
     has_more: bool,
-    /// The number of polls that had found messages before the last move.
+    /// How many polls had found messages in the outbox before the last move. A higher count means that there are new
+    /// messages.
     finds: u64,
 }
 
-/// The reports of one node, through all its sessions.
+/// Decides when a node reports how far it has read the shared log. It outlasts the node's sessions.
 #[derive(Debug)]
 pub(crate) struct Reporter {
     reader: i64,
@@ -49,7 +52,8 @@ impl Mover {
         Self { connected_at: now, moved_at: now, entry: 0, has_more: false, finds: 0 }
     }
 
-    /// When a node that has read the entry `read` moves next. `None` if it waits for its reading, or for messages.
+    /// Returns the time of the next move, for a node that has read the log up to the offset `read`. Returns `None` if
+    /// the node has not yet read the entry of its last move, or if the outbox has no new messages.
     pub(crate) fn next_move(&self, read: u64, finds: u64) -> Option<Instant> {
         if read < self.entry {
             None
@@ -60,7 +64,8 @@ impl Mover {
         }
     }
 
-    /// Whether the count of nodes is free of those that had left before this session, such as the node that it replaces.
+    /// Whether the number of nodes from `move_outbox` can be trusted. Early in a session, it may still include nodes
+    /// that have left, such as the node that this one replaces.
     pub(crate) fn trusts_count(&self, now: Instant) -> bool {
         now >= self.connected_at + COUNTED_FOR
     }
@@ -86,8 +91,9 @@ impl Reporter {
         }
     }
 
-    /// The arguments `_reader` and `_read`, if a report is due. A node that starts has yet to read the old entries, but
-    /// its clients need only the new ones.
+    /// Returns the arguments `_reader` and `_read` of `move_outbox`, if a report is due. The first report has no
+    /// `_read`, which counts as the end of the log: a new node still has to read the old entries, but its clients need
+    /// only the new ones.
     pub(crate) fn report(&self, read: u64, now: Instant) -> Option<(i64, Option<i64>)> {
         (self.due <= now).then(|| (self.reader, self.has_reported.then_some(read.cast_signed())))
     }

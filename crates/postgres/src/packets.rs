@@ -1,4 +1,5 @@
-//! The packets of nodes, in the table of `schema/packets.sql`: how a node sends them, and where it reads on.
+//! The packets that nodes send each other outside the shared log, in the table of `schema/packets.sql`: how a node
+//! sends them, and where it continues to read after a reconnect.
 
 use std::time::SystemTime;
 
@@ -16,8 +17,12 @@ pub(crate) struct PacketCursor {
 }
 
 impl PacketCursor {
-    /// A node that starts skips all packets so far. One that reconnects reads those that it has missed, as far as they
-    /// are of this run of the server. Another run that is not newer than the last poll belongs to a copied database.
+    /// Chooses where the node continues to read when it connects. `run` is the time at which the server last started,
+    /// crashed or was promoted.
+    ///
+    /// A new node skips all existing packets. A node that reconnects reads the packets that it has missed, but only
+    /// those since `run`. If `run` has changed but is not later than the node's last poll, the database is a copy, and
+    /// the node skips all packets, too.
     pub(crate) fn resume(&mut self, run: SystemTime, last_of_earlier_run: i64, last: i64) {
         self.after = match self.run.replace(run) {
             Some(known) if known == run => self.after,
@@ -31,7 +36,7 @@ impl PacketCursor {
     }
 }
 
-/// Adds `packets` to the table, and drops its old ones.
+/// Adds `packets` to the table, and deletes the table's old packets.
 pub(crate) async fn send(connection: &Connection, node: &[u8], packets: &[Packet]) -> Result<(), Fault> {
     let receivers = Vec::from_iter(packets.iter().map(|packet| packet.node.as_deref().map(Vec::from)));
     let bodies = Vec::from_iter(packets.iter().map(|packet| packet.payload.to_vec()));

@@ -1,7 +1,8 @@
-//! Asks the server for all news in one statement: packets, entries of the log, and messages in the outbox.
+//! Polls the server with one statement for everything new: packets, entries of the shared log, and messages in the
+//! outbox.
 //!
-//! Only the rows count. A notification of another node just ends the wait for the next poll early, so nothing is lost
-//! without notifications.
+//! All data travels in rows. A notification from another node only ends the wait for the next poll early, so nothing is
+//! lost without notifications.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,19 +18,21 @@ use crate::listener::Listener;
 use crate::log::LogSession;
 use crate::packets::PacketCursor;
 
-/// The longest wait between two polls. Transactions of applications notify nobody, so their messages wait for half of
-/// it on average.
+/// The longest wait between two polls. Transactions of applications send no notification, so their messages wait for
+/// half of this time on average.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// Without notifications, the wait after a packet or an entry. It doubles with each poll that brings none.
+/// For a node that gets no notifications: the wait after a poll that has brought a packet or an entry. The wait doubles
+/// with each poll that brings nothing.
 const BUSY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// All nodes poll for each broadcast. So the least time between two polls grows by this for each node after the second,
-/// up to [`MAX_GAP`].
+/// Each broadcast makes all nodes poll. To limit that load, the minimum pause between two polls of a node grows by this
+/// much for each node after the second, up to [`MAX_GAP`].
 const GAP_PER_NODE: Duration = Duration::from_micros(2500);
 const MAX_GAP: Duration = Duration::from_millis(20);
 
-/// See the [module](self).
+/// The task that polls the server for packets, new entries of the shared log, and messages in the outbox. See the
+/// [module](self).
 pub(crate) struct Poller {
     pub(crate) connection: Connection,
     pub(crate) session: Session,
@@ -43,7 +46,7 @@ pub(crate) struct Poller {
 enum Polled {
     None,
     All,
-    /// More wait.
+    /// The poll has brought only some of the packets. More are waiting on the server.
     Part,
 }
 

@@ -19,8 +19,8 @@ use crate::packets::{self, PacketCursor};
 use crate::poller::Poller;
 use crate::schema::{Installer, Schema, VERSION};
 
-/// The least time between two statements that send, for each pair of nodes, up to [`MAX_SEND_INTERVAL`]. Broadcasts
-/// gather meanwhile, so busy nodes do not fill the database with small transactions.
+/// The least time between two statements that send packets is this interval times half the number of nodes, up to
+/// [`MAX_SEND_INTERVAL`]. Broadcasts gather meanwhile, so busy nodes do not fill the database with small transactions.
 const SEND_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_SEND_INTERVAL: Duration = Duration::from_millis(4);
 
@@ -35,8 +35,8 @@ pub(crate) struct Database {
     cursor: Arc<Mutex<PacketCursor>>,
 }
 
-/// The connections of one session. Writes to the log wait for the disk, and must not delay packets. Neither may delay
-/// the renewal of a lease.
+/// The connections of one session. They are separate because writes to the shared log wait for the disk, and must not
+/// delay packets. Neither those writes nor packets may delay the renewal of a lease.
 #[derive(Debug)]
 pub(crate) struct Connections {
     packets: Connection,
@@ -51,7 +51,7 @@ struct Beginning {
     run: Run,
     old_packet: i64,
     last_packet: i64,
-    /// For how long the run has lasted, if it began with leases of an earlier one.
+    /// How long ago the server restarted or was promoted, if it still had live leases then.
     restarted_for: Option<Duration>,
 }
 
@@ -113,7 +113,8 @@ impl Engine for Database {
         let connection = |client| Connection::new(client, run.clone(), session.clone());
         let (packets, log) = (connection(packets), connection(log));
         let leases = leases.map_or_else(|| log.clone(), |client| connection(client).for_leases());
-        // This takes many round trips, for which the renewal of the lease must not wait.
+        // `listen` takes many round trips, so the poller's task awaits it. Waiting here would delay the renewal of the
+        // lease.
         let listening = listener.clone().listen(self.schema.clone(), packets.take().await, log.take().await);
         let log = Arc::new(LogSession::new(log));
         let poller = Poller {
@@ -137,7 +138,7 @@ impl Engine for Database {
         Ok(())
     }
 
-    /// `send` has waited for the commit.
+    /// There is nothing left to confirm, because `send` has already waited for the commit.
     async fn confirm(&self, _: &Arc<Connections>) -> Result<(), Fault> {
         Ok(())
     }

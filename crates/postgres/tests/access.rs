@@ -26,7 +26,7 @@ fn start(text: &str) -> Result<bool, String> {
     Ok(adapter.is_connected())
 }
 
-/// A connection string for the server under the name `db.test`. In the parameters, `~` stands for its folder.
+/// A connection string for the server under the name `db.test`. In `parameters`, `~` stands for the server's folder.
 fn string(server: &Server, parameters: &str) -> String {
     let parameters = parameters.replace('~', &server.folder().to_string_lossy());
     format!("user=postgres host=db.test hostaddr={} {parameters}", server.address().replace(':', " port="))
@@ -43,10 +43,11 @@ fn write(server: &Server, name: &str, text: &str) {
     fs::write(server.folder().join(name), text).unwrap();
 }
 
-/// Restarts the server with this certificate, and these rules for clients.
+/// Restarts the server with this certificate, and with `rules` as its `pg_hba.conf`.
 fn serve(server: &mut Server, identity: &Identity, rules: &str) {
     server.stop();
-    // The server demands that only its own user can read the key. This file, which it does not need, is such a file.
+    // PostgreSQL requires a key file that only its own user can read. `postmaster.opts` has these permissions and is
+    // not needed, so it becomes the key file.
     let key = server.folder().join("server.key");
     if !key.exists() {
         fs::rename(server.folder().join("postmaster.opts"), key).unwrap();
@@ -78,7 +79,7 @@ impl Identity {
         Self { params, key, der: certificate.unwrap().der().to_vec() }
     }
 
-    /// As `openssl x509 -req` makes it before OpenSSL 3.2.
+    /// Creates a certificate of X.509 version 1, as `openssl x509 -req` does before OpenSSL 3.2.
     fn version_1(common_name: &str, issuer: &Self, change: fn(&mut CertificateParams)) -> Self {
         let identity = Self::new(common_name, Some(issuer), change);
         let mut certificate = x509_cert::Certificate::from_der(&identity.der).unwrap();

@@ -10,12 +10,13 @@ use wingbeat_testkit::eventually_async;
 use crate::link;
 use crate::node::{Node, Sql, User, connect, expect, expect_close};
 
-/// Five times the 64 MiB of the log. Each entry has one of the numbers.
+/// Broadcasts five times the 64 MiB that the shared log keeps. Each entry of the log gets one numbered message on the
+/// topic `t`, so a missing number shows a lost entry.
 const BULK: &str = "SELECT count(wingbeat.broadcast('t', 'said', json_build_object('n', n))), count(wingbeat.broadcast('bulk', 'e', big))
     FROM generate_series(1, 1000) n, json_build_object('text', repeat('x', 336000)) big";
 
 async fn send_bulk(server: &Server) {
-    // This can take longer than a test waits for other answers.
+    // The statement bypasses `Sql::run`, because it can take longer than that method's timeout.
     Sql::connect(&server.url()).await.0.batch_execute(BULK).await.unwrap();
 }
 
@@ -78,7 +79,8 @@ impl Outbox {
         Self(sql)
     }
 
-    /// Returns the topics of the moved messages, and whether the node should move again at once.
+    /// Calls `move_outbox` once, with `report` as its arguments `_reader` and `_read`. Returns the topics of the moved
+    /// messages, and whether a node should move again at once.
     async fn take(&self, report: &str) -> (Vec<String>, bool) {
         let call = format!("wingbeat.move_outbox(began_at, 'infinity', 600000, 1 << 30, 1, {report})");
         let moved =
@@ -100,7 +102,7 @@ impl Outbox {
         }
     }
 
-    /// Moves the last move into the past.
+    /// Makes the last move and the start of the backlog look one second older.
     async fn age(&self) {
         let earlier = "backlog_since = backlog_since - interval '1 s', moved_at = moved_at - interval '1 s'";
         self.0.run(&format!("UPDATE wingbeat.progress SET {earlier}")).await;
@@ -153,14 +155,14 @@ async fn each_committed_message_is_moved_once_and_after_those_that_committed_bef
     for _ in 0..4 {
         writers.push((Sql::connect(&server.url()).await, Vec::new()));
     }
-    // For each message, the number of those that had committed when it was sent.
+    // For each message, `committed_before` has the number of messages that had committed when it was sent.
     let (mut committed_before, mut committed, mut moved) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..400 {
         let (sql, open) = &mut writers[random.usize(..4)];
         match random.u8(..10) {
             0..4 => {
                 let numbers = committed_before.len()..committed_before.len() + [1, 1, 3, 1100][random.usize(..4)];
-                // Sequences have holes.
+                // A real sequence can skip numbers, so the test makes the ids of the outbox jump.
                 let skip = "SELECT setval('wingbeat.outbox_id_seq', nextval('wingbeat.outbox_id_seq') + 15000);";
                 let begin = if open.is_empty() { "BEGIN;" } else { skip };
                 sql.run(&format!("{begin} {}", broadcasts("", numbers.clone()))).await;

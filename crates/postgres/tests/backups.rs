@@ -58,7 +58,7 @@ impl Databases {
     }
 }
 
-/// Sends the number 0 until it arrives, as the first message.
+/// Broadcasts the number 0 until a message arrives, and checks that this first message is the 0 and not an older one.
 async fn expect_only_new_messages(sql: &Sql, heard: &mut Subscription) {
     let first = eventually_async("a message arrives", async || {
         sql.say(0).await;
@@ -100,7 +100,7 @@ async fn a_restored_copy_with_all_rows_sends_no_old_message() {
     expect_only_new_messages(&databases.as_shop("copy").await, &mut heard).await;
     assert_eq!(staging.handle.history("kept").len(), 0);
 
-    // A message that is sent after the restore waits for the first node.
+    // A message that is sent after the restore, while no node runs, is kept until a node starts.
     databases.run(guide("pg_restore "), "live").await;
     sql.run(r#"SELECT wingbeat.broadcast('kept', 'said', '{"n": 5}')"#).await;
     let live = databases.node("live");

@@ -21,7 +21,8 @@ use wingbeat_testkit::{PATIENCE, eventually_async};
 use crate::link;
 use crate::node::{Node, Sql, expect};
 
-/// An adapter whose endpoint leaves the shared log alone, so that it has only the entries of a test.
+/// Wraps the adapter so that its endpoint does not use the shared log by itself. The log then has only the entries of
+/// the test.
 struct QuietLog(Postgres);
 
 impl Adapter for QuietLog {
@@ -102,7 +103,8 @@ async fn a_node_serves_alone_while_postgres_is_away() {
     a_node_serves_alone_and_comes_back(&mut server, || Postgres::connect(&url)).await;
 }
 
-/// With these settings, a crash loses the last seconds of other transactions.
+/// With `synchronous_commit = off`, a crash loses the last seconds of ordinary transactions. The entries of the shared
+/// log must survive it anyway.
 #[tokio::test]
 async fn the_log_outlives_a_crash() {
     let Some(mut server) = Server::postgres("synchronous_commit = off\nwal_writer_delay = 10s") else { return };
@@ -242,7 +244,7 @@ async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
 
     let sql = Sql::connect(&server.url()).await;
     assert_eq!(sql.run("SELECT now() - began_at >= '2 s' FROM wingbeat.run").await, "t", "claims pause");
-    // This is what a replica has that was behind.
+    // These rows imitate a failover to a replica that had not yet received the claim.
     sql.run("DELETE FROM wingbeat.owners; UPDATE wingbeat.leases SET last_generation = 0").await;
     assert_eq!([leases.renew(1).await.unwrap(), leases.renew(2).await.unwrap()], [false, true]);
 }

@@ -9,10 +9,10 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 use wingbeat_engine::testing::Server;
 
-/// The message that ends a request with parameters.
+/// PostgreSQL's message `Sync`, which ends a request with parameters.
 const SYNC: &[u8] = b"S\0\0\0\x04";
 
-/// Returns a URL of the server, whose answers come at no more than 16 MiB a second.
+/// Returns the URL of a proxy that passes on the server's answers at no more than 16 MiB a second.
 pub(crate) async fn slow(server: &Server) -> String {
     start(server, |mut node, mut database| async move {
         let ((mut requests, mut to_node), (mut answers, mut to_database)) = (node.split(), database.split());
@@ -29,8 +29,8 @@ pub(crate) async fn slow(server: &Server) -> String {
     .await
 }
 
-/// Returns a URL of the server, whose network dies just before the end of the first request that names `function`. The
-/// server's side of that connection stays open.
+/// Returns the URL of a proxy that stops forwarding just before the end of the first request that names `function`, as
+/// if the network had died. The server's side of that connection stays open.
 pub(crate) async fn dying(server: &Server, function: &'static str, died: Arc<Notify>) -> String {
     start(server, move |mut node, mut database| {
         let died = died.clone();

@@ -95,7 +95,8 @@ pub(crate) async fn expect(subscription: &mut Subscription, numbers: impl IntoIt
     }
 }
 
-/// With the parameter `slow`, its `connect` waits for the test.
+/// A socket with the id `users:7`. If the client sends the parameter `slow`, `connect` waits until the test signals
+/// `MAY_CONNECT`.
 pub(crate) struct User;
 
 pub(crate) static CONNECTING: Notify = Notify::const_new();

@@ -69,7 +69,7 @@ async fn no_other_role_may_create_in_a_new_an_empty_an_upgraded_or_a_restored_sc
     let Some(server) = Server::postgres("") else { return };
     let [_, migrator, shop] = roles(&server).await;
     migrator.run(GENEROUS_DEFAULTS).await;
-    // A restore applies the default privileges again.
+    // These grants imitate a restore, which applies the default privileges again.
     let restored =
         schema() + "GRANT ALL ON SCHEMA wingbeat TO shop; GRANT ALL ON ALL TABLES IN SCHEMA wingbeat TO shop;";
     for before in ["", "CREATE SCHEMA wingbeat;", VERSION_1, &restored] {

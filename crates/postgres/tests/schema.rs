@@ -131,7 +131,7 @@ async fn old_rows_are_removed() {
     for table in ["log", "appended", "packets"] {
         sql.run(&format!("UPDATE wingbeat.{table} SET added_at = added_at - interval '1 day'")).await;
     }
-    // The first round keeps the newest of the old packets.
+    // The test sends twice, because the first send keeps the newest of the old packets, and only the second deletes it.
     send().await;
     send().await;
     for (table, expected) in [("log", "1"), ("appended", "0"), ("packets", "0")] {

@@ -14,7 +14,7 @@ use crate::node::{CONNECTING, MAY_CONNECT, Node, Sql, User, connect, expect, exp
 #[path = "../../channels/src/api/request.rs"]
 mod http_api;
 
-/// Starts a node that keeps the topic `t`.
+/// Starts a node with a history for the topic `t`.
 fn with_history(url: &str) -> Node {
     let history = History::new().with_max_messages(100_000);
     Node::start_with(Postgres::connect(url), |endpoint| endpoint.with_history("t", history))
@@ -107,7 +107,8 @@ async fn a_node_that_reads_the_log_from_its_start_delivers_the_new_messages_with
     sql.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'away'").await;
     eventually_async("the node has lost its connection", async || !away.adapter.is_connected()).await;
     say(3).await;
-    // With other marks, the log looks like that of a replica that was behind.
+    // Changing the ids of the entries makes the log look like another one, as after a failover to a replica that was
+    // behind.
     sql.run("UPDATE wingbeat.log SET id = ~id; ALTER USER away LOGIN").await;
     expect(&mut heard, [3]).await;
 }

@@ -13,7 +13,8 @@ use wingbeat_engine::silence::no_answer;
 
 use crate::dial::listen;
 
-/// The two connections to a shard. Valkey 9.1 garbles the answers of a connection that gets its own large messages.
+/// The two connections to a shard: one publishes, and one subscribes. They are separate because Valkey 9.1 garbles the
+/// answers on a connection that receives a large message that it has published itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Connections {
     pub(crate) publisher: MultiplexedConnection,
@@ -51,14 +52,16 @@ impl Connections {
         error.unwrap_or_else(|| failure("the connection was lost".into()))
     }
 
-    /// Checks the shard, and returns whether it has slots. A connection can be lost without an error, and a server that
-    /// is cut off from the others keeps its subscribers while another one takes its slots.
+    /// Checks that both connections answer, and returns whether the server has slots. The check is needed because a
+    /// connection can be lost without an error, and because a server that is cut off from the Redis Cluster keeps its
+    /// subscribers while another server takes its slots.
     pub(crate) async fn check(&self) -> RedisResult<bool> {
         let ask = |mut connection: MultiplexedConnection, subject: &'static str| async move {
             redis::cmd("CLUSTER").arg(subject).query_async::<String>(&mut connection).await
         };
         let (info, nodes) = (pin!(ask(self.subscriber.clone(), "INFO")), pin!(ask(self.publisher.clone(), "NODES")));
-        // One of the answers may be behind a large message.
+        // Only the first of the two answers must arrive in time, because the other may be queued behind a large
+        // message.
         let (info, nodes) = match timeout(self.patience, select(info, nodes)).await {
             Ok(Either::Left((info, nodes))) => (info?, nodes.await?),
             Ok(Either::Right((nodes, info))) => (info.await?, nodes?),
@@ -70,10 +73,12 @@ impl Connections {
         }
     }
 
-    /// Ends all subscriptions. The session subscribes again to each topic that the server confirms here.
+    /// Ends all subscriptions on this server. The server confirms each of them, and that makes the session subscribe to
+    /// the topic again, on the server that has it now.
     pub(crate) async fn unsubscribe_all(&self) -> RedisResult<()> {
         let mut pipeline = Pipeline::new();
-        // Only `PING` counts as an answer.
+        // The Redis library does not count the confirmations of `SUNSUBSCRIBE` as answers, so `PING` gives it an answer
+        // to wait for.
         pipeline.cmd("SUNSUBSCRIBE").cmd("PING");
         Value::Array(self.subscriber.clone().send_packed_commands(&pipeline, 0, 1).await?).extract_error().map(drop)
     }
@@ -87,8 +92,8 @@ fn silence(patience: Duration) -> RedisError {
     failure(no_answer(patience))
 }
 
-/// Whether the server that gave this answer to `CLUSTER NODES` has slots. They follow the eighth field of its own line,
-/// and those in brackets are only on their way.
+/// Whether the server that gave this answer to `CLUSTER NODES` has slots. The slots follow the eighth field of the
+/// server's own line. Entries in brackets only mark a migration in progress, and do not count.
 fn has_slots(nodes: &str) -> bool {
     let is_own = |line: &&str| line.split(' ').nth(2).is_some_and(|flags| flags.contains("myself"));
     let mut slots = nodes.lines().filter(is_own).flat_map(|line| line.split_whitespace().skip(8));

@@ -1,4 +1,4 @@
-//! Opens a connection to one server, and asks the server what it is.
+//! Opens a connection to one server, and asks the server for its mode, role and version.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use wingbeat_engine::{ConnectError, Session};
 use crate::names::key_of;
 use crate::phoenix::PhoenixBridge;
 
-/// Connects to one server. `session` gets its published messages, and `phoenix` those of its channel. `observe` learns of
-/// each of them, and of the end of the connection.
+/// Connects to one server, and passes the published messages on: those on the channel of Phoenix to `phoenix`, and all
+/// others to `session`. `observe` is called for each message that the server pushes, and when the connection ends.
 pub(crate) async fn listen(
     address: &ConnectionInfo,
     session: &Session,
@@ -34,7 +34,8 @@ pub(crate) async fn listen(
                     None => session.deliver(payload),
                 }
             }
-            // A shard also sends this by itself, when the slot of the channel moves to another one.
+            // A shard also sends this confirmation without a request, when the slot of the channel moves to another
+            // shard.
             (PushKind::SUnsubscribe, [Value::BulkString(channel), ..]) => {
                 if let Some(key) = key_of(channel) {
                     session.handle_unsubscribed(key);
@@ -93,12 +94,13 @@ impl Hello {
     }
 }
 
-/// Tells a server that refuses this node from one that cannot be reached.
+/// Classifies an error as `Refused` if the server rejects this node or is too old, and otherwise as `Unreachable`.
 pub(crate) fn connect_error(error: RedisError) -> ConnectError {
     if error.kind() == ErrorKind::RESP3NotSupported {
         return ConnectError::Refused(format!("expected Redis 6.2 or later, or Valkey: {error}").into());
     }
-    // The answer to an unknown command repeats its arguments, and those of `HELLO` include the password.
+    // This error must not be shown: the answer to an unknown command repeats its arguments, and those of `HELLO`
+    // include the password.
     if error.detail().is_some_and(|detail| detail.contains("with args beginning with")) {
         let error = "expected Redis 6.2 or later, or Valkey: the server does not know a command, such as HELLO";
         return ConnectError::Refused(error.into());

@@ -1,6 +1,7 @@
 //! The leases of the cluster and the owners of its topics. The script `leases.lua` keeps them in one hash, so Redis can
 //! only evict all of them together, and the epoch with them. A restart or a failover can lose the last writes. So each
-//! claim and renewal names the last generation that the node has got, and the lease ends if Redis has an earlier one.
+//! claim and renewal sends the generation of the node's last granted claim, and the lease ends if Redis has only an
+//! earlier generation.
 //!
 //! Nodes of different releases run their own version of the script on this hash, so its fields must keep their form.
 //! Leases are 16 hexadecimal digits, and times are microseconds since 1970 by the clock of Redis.
@@ -13,7 +14,7 @@
 //! | `generation` | the last generation |
 //! | `cursor` | where the search for the fields of ended leases continues |
 //! | `lease:LEASE` | `DEADLINE NODE` |
-//! | `lease:LEASE:generation` | the last generation of this lease. With this name, the sweeps of all releases remove it |
+//! | `lease:LEASE:generation` | the last generation of this lease. With this name, earlier releases also remove it when the lease has ended |
 //! | `topic:TOPIC` | `LEASE GENERATION` |
 
 use std::collections::HashMap;
@@ -30,16 +31,16 @@ use crate::server::Servers;
 
 const SCRIPT: &str = include_str!("leases.lua");
 
-/// How long a node claims nothing after it has reconnected. Redis may have lost the newest claims of other nodes. In
-/// this time they reconnect, notice that at their next renewal, and end these rooms.
+/// How long a node claims no rooms after it has reconnected, because Redis may have lost the newest claims of other
+/// nodes. In this time, those nodes reconnect, notice the loss at their next renewal, and stop their rooms.
 const CLAIM_PAUSE: Duration = Duration::from_secs(2);
 
 /// One node's access to the leases.
 pub(crate) struct RedisLeases {
     calls: Calls<Servers>,
-    /// The duration of a lease, as the script takes it.
+    /// The duration of a lease in microseconds, as text for the script.
     micros: String,
-    /// The last generation that each lease of this node has got.
+    /// For each lease of this node, the generation of its last granted claim.
     granted: Mutex<HashMap<u64, Arc<AtomicU64>>>,
 }
 
@@ -48,13 +49,14 @@ impl RedisLeases {
         Self { calls, micros: duration.as_micros().to_string(), granted: Mutex::default() }
     }
 
-    /// Runs the script for a lease of this node.
+    /// Runs a `method` of `leases.lua` for a lease of this node, with the generation of the lease's last granted claim.
     async fn run_for(&self, method: &str, lease: u64, argument: &str) -> Result<(String, String), AdapterError> {
         let granted = self.granted().get(&lease).cloned().unwrap_or_default();
         self.run(method, &name(lease), argument, granted).await
     }
 
-    /// Runs the script, and returns its word and its value.
+    /// Runs a `method` of `leases.lua`. Returns the script's status, such as `granted` or `held`, and the value that
+    /// belongs to it.
     async fn run(
         &self,
         method: &str,
@@ -66,15 +68,16 @@ impl RedisLeases {
         let mut command = redis::cmd("EVAL");
         command.arg(SCRIPT).arg(1).arg(names.leases()).arg(method).arg(subject).arg(argument).arg(node);
         let is_claim = method == "claim";
-        // `granted` is read and raised on the connection's thread. So the first request on a new connection names all
-        // that the last one has granted, and no later claim can hide a lost one.
+        // `granted` is read and raised on the connection's thread. So the first request on a new connection sends the
+        // last generation that was granted on the previous connection. If Redis has lost that claim, the script notices
+        // the loss before a newer claim can hide it.
         let call = self.calls.call(move |connection| async move {
             if let Some(reconnected_at) = connection.reconnected_at.filter(|at| is_claim && at.elapsed() < CLAIM_PAUSE)
             {
                 sleep_until(reconnected_at + CLAIM_PAUSE).await;
             }
             command.arg(granted.load(Ordering::Relaxed));
-            // A task waits for the answer even if the caller gives up, so that the line notices its silence.
+            // A task waits for the answer even if the caller gives up, so that a silent connection is still noticed.
             let mut line = connection.lines.leases.clone();
             let answer = tokio::spawn(async move { command.query_async::<(String, String)>(&mut line).await }).await?;
             let (word, value) = answer.map_err(|error| connection.handle_error(error))?;

@@ -228,7 +228,7 @@ impl Redis {
 impl AdapterWrapper for Redis {
     type Inner = dyn Adapter;
 
-    // Inlined, this would compile the whole adapter again in each application.
+    // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
     fn inner(&self) -> &dyn Adapter {
         &self.adapter

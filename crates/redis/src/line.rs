@@ -1,5 +1,5 @@
-//! One connection to the primary, which is given up when it is silent. Every answer counts, and so does a backlog of
-//! published messages, because a command may wait behind many large ones.
+//! One connection to the primary, which is given up when it is silent. Every answer shows that the connection is alive.
+//! So does a backlog of published messages, because the answer to a command may be queued behind many large messages.
 
 use std::io;
 use std::sync::Arc;
@@ -17,23 +17,29 @@ use wingbeat_engine::silence::{RoundTrip, TIMEOUT, no_answer};
 use crate::dial::listen;
 use crate::phoenix::PhoenixBridge;
 
-/// How long a command may wait while other input arrives. By default, Redis closes a subscriber that is behind for longer.
+/// The longest wait for the answer to a command, even while other input arrives. By default, Redis closes the
+/// connection of a subscriber that is behind for longer.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
-/// Published messages extend a wait once for this many bytes. A trickle delays no answer, and must not hide lost output.
+/// Each time this many bytes of published messages have arrived, the timeout of the waiting commands starts again.
+/// Fewer bytes do not restart it: they cannot delay an answer, and must not hide that the node's commands no longer
+/// reach Redis.
 const BACKLOG_BYTES: usize = 64 << 10;
 
-/// The connections to the primary. They do not end the session themselves, because the server may be the wrong one.
+/// The connections to the primary. Their failure does not end the session by itself, because the node also opens them
+/// to servers that turn out not to be the primary.
 #[derive(Clone, Debug)]
 pub(crate) struct Lines {
     pub(crate) commands: Line,
-    /// Valkey 9.1 garbles the answers of a connection that gets a large message of its own.
+    /// The connection that subscribes. It is separate from `commands`, because Valkey 9.1 garbles the answers on a
+    /// connection that receives a large message that it has published itself.
     pub(crate) subscriber: Line,
-    /// The same as `commands` if the node keeps no leases.
+    /// The connection for the leases. It is the same as `commands` if the node keeps no leases.
     pub(crate) leases: Line,
 }
 
-/// See the [module](self). Clones share it.
+/// One connection to the primary, which reports a failure when it is silent for too long. Clones share the connection.
+/// See the [module](self).
 #[derive(Clone, Debug)]
 pub(crate) struct Line {
     connection: MultiplexedConnection,
@@ -42,24 +48,25 @@ pub(crate) struct Line {
     health: Arc<Health>,
 }
 
-/// The last input of a line that has extended its waits.
+/// When a connection last received input that restarts the timeout of its waiting commands.
 #[derive(Debug)]
 struct Heard {
     at: Instant,
-    /// The bytes of the published messages since then.
+    /// The bytes of the published messages that have arrived since `at`.
     published_bytes: usize,
 }
 
-/// The round trip and the first failure, which the connections of a session share.
+/// The measured round trip to Redis, and the first failure. All connections of a session share them.
 #[derive(Debug, Default)]
 struct Health {
     round_trip: RoundTrip,
-    /// Why one of them has failed.
+    /// The reason for the first failure of any of the session's connections.
     failure: watch::Sender<Option<String>>,
 }
 
 impl Lines {
-    /// `session` gets the published messages, and `phoenix` those of its channel.
+    /// Opens the connections to one server. Messages on the channel of Phoenix go to `phoenix`, and all other published
+    /// messages to `session`.
     pub(crate) async fn open(
         address: &ConnectionInfo,
         session: &Session,
@@ -83,7 +90,7 @@ impl Lines {
         Ok(Self { leases: leases.unwrap_or_else(|| commands.clone()), commands, subscriber })
     }
 
-    /// Waits until a line is lost or silent, and returns the reason.
+    /// Waits until one of the connections is lost or silent, and returns the reason.
     pub(crate) async fn failed(&self) -> String {
         let mut failure = self.commands.health.failure.subscribe();
         let reason = failure.wait_for(Option::is_some).await.map(|reason| reason.clone());

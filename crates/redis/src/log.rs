@@ -24,11 +24,12 @@ const APPEND: &str = include_str!("append.lua");
 static APPEND_HASH: LazyLock<String> =
     LazyLock::new(|| Sha1::digest(APPEND).iter().map(|byte| format!("{byte:02x}")).collect());
 
-/// How long the script recognises an entry that is appended again.
+/// How long `append.lua` recognises an entry that is appended again as a duplicate.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 
-/// How long an append may be under way. The script refuses it later, for example after Redis was frozen, because it may
-/// no longer recognise an earlier attempt. A node repeats an append for 45 s; together that is within the window.
+/// How long an append may take to reach the script. The script refuses an append that arrives later, for example after
+/// Redis was frozen, because it may no longer recognise the append as a duplicate. A node retries an append for 45 s,
+/// and both times together are within `DUPLICATE_WINDOW`.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// The number of entries that a read asks for without knowing their size.
@@ -48,21 +49,23 @@ const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// An entry as Redis returns it: its id, and the field with its value.
 type Entry = (String, (Value, Vec<u8>));
 
-/// An item of the index: the id of an entry, the time at which it was appended, and the number of bytes before it.
-/// Another log has other items.
+/// An item of the index, a second stream that describes each entry of the log: the entry's id, the time at which it was
+/// appended, and the number of bytes before it. If Redis has lost the log and begun another, the same ids have other
+/// items.
 type Indexed = (String, Vec<String>);
 
 /// What `XREAD` returns: the entries of each stream.
 type Streams = Option<Vec<(Value, Vec<Entry>)>>;
 
-/// One node's access to the log.
+/// One node's access to the shared log.
 #[derive(Debug)]
 pub(crate) struct RedisLog {
     calls: Calls<Servers>,
     limits: Mutex<LogLimits>,
-    /// Whether the user may run `EVAL`, but not `EVALSHA`.
+    /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
     needs_script: Arc<AtomicBool>,
-    /// The newest item of the index at the last read.
+    /// The newest item that the log's index had at the last read. The next read looks for it, to notice if Redis has
+    /// lost the log.
     newest: Arc<Mutex<Option<Indexed>>>,
     /// The number of entries that the next read asks for.
     batch: Arc<AtomicU32>,
@@ -80,8 +83,9 @@ impl RedisLog {
         self.calls.engine().names.log(part)
     }
 
-    /// Runs the script. Returns whether the id is new, or `None` if the script has refused the entry as late, as it
-    /// does until the clock is known.
+    /// Runs `append.lua`. Returns whether the id is new, or `None` if the script has refused the entry because its
+    /// deadline has passed. Until the node knows the clock of Redis, the deadline is 0, so the script refuses every
+    /// entry.
     async fn try_append(&self, id: u64, entry: Bytes) -> Result<Option<bool>, AdapterError> {
         let deadline = self.clock.lock().map_or(0, |(since, time)| time + millis(since.elapsed() + MAX_DELAY));
         let keys = [&format!("id:{id:x}"), "state", "entries", "index"].map(|part| self.key(part));
@@ -110,7 +114,7 @@ impl SharedLog for RedisLog {
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
         Box::pin(async move {
             if self.clock.lock().is_none() {
-                // This only asks for the time.
+                // This call only fetches the time of Redis: the script refuses the entry, but its answer has the time.
                 self.try_append(id, Bytes::new()).await?;
             }
             let is_new = self.try_append(id, entry).await?;
@@ -137,7 +141,7 @@ impl SharedLog for RedisLog {
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         let (newest, next_batch) = (self.newest.clone(), self.batch.clone());
         let batch = next_batch.swap(1, Ordering::Relaxed);
-        // A read from the start continues nothing.
+        // A read from the start needs no check that Redis still has the log of the previous read.
         let known = newest.lock().clone().filter(|_| after > 0);
         let (entries, index) = (self.key("entries"), self.key("index"));
         Box::pin(self.calls.call(move |connection| async move {
@@ -149,17 +153,21 @@ impl SharedLog for RedisLog {
             let mut commands = redis::pipe();
             commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(count);
             commands.arg("STREAMS").arg(entries).arg(format!("{after}-0"));
-            // Redis runs these right after the read. A log that was emptied starts at 1 again, and the connection stays.
+            // These two commands check that the log is still the one of the previous read, and Redis runs them right
+            // after `XREAD`. Nothing else would show a loss: an emptied log starts at offset 1 again, and the
+            // connection stays open.
             commands.cmd("XREVRANGE").arg(&index).arg("+").arg("-").arg("COUNT").arg(1);
             commands.add_command(first_item(&index, known.as_ref().map_or("-", |(id, _)| id)));
             let (streams, mut last, found): (Streams, Vec<Indexed>, Vec<Indexed>) =
                 commands.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
-            // A cancelled read never gets here. That drops its connection, on which the response may still arrive.
+            // Only a completed read keeps its connection. A cancelled read drops it, because the response may still
+            // arrive there.
             connection.keep_reader(reader);
             let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
             next_batch.store(MAX_BATCH.min(factor * batch), Ordering::Relaxed);
             *newest.lock() = last.pop();
-            // An item with a later id only means that the known one has expired.
+            // Redis has lost the log if the index has no item from the known id on, or a different item with that id.
+            // An item with a later id only means that the known item has expired.
             if let Some(known) =
                 known.filter(|known| found.first().is_none_or(|found| found.0 == known.0 && found != known))
             {
@@ -195,8 +203,8 @@ async fn run_script(
     Ok(answer)
 }
 
-/// How many of the `most` entries after the offset `after` fit into one read. `None` if that is no more than [`BATCH`].
-/// `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
+/// How many entries after the offset `after`, up to `most`, fit into one read of `MAX_BATCH_BYTES`. `None` if that is
+/// no more than [`BATCH`]. `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
 async fn count_that_fits(
     connection: &mut MultiplexedConnection,
     index: &str,

@@ -1,10 +1,11 @@
-//! The names of a cluster's keys and channels. Nodes of different releases meet on them, and users have allowed exactly
-//! their prefix in Redis (docs/guide/redis.md), so they must stay the same. The braces put all keys into one hash slot.
+//! The names of a cluster's keys and channels. They must never change: nodes of different releases communicate through
+//! them, and users have allowed exactly their prefix in Redis (docs/guide/redis.md). The braces put all keys into one
+//! hash slot.
 
 use wingbeat_engine::{Cluster, TopicKey};
 
-/// The number of hash slots that the channels of topics use in a Redis Cluster. With few slots, few moves of a
-/// resharding interrupt a topic.
+/// The number of groups into which topics are divided in a Redis Cluster. The channels of one group share a hash slot.
+/// With few slots in use, only few of the slots that move in a resharding interrupt a topic.
 pub(crate) const GROUPS: usize = 256;
 
 /// Builds the names of one cluster.
@@ -32,12 +33,13 @@ impl Names {
         format!("{}:topic:{key}", self.prefix)
     }
 
-    /// The channel of a topic in a Redis Cluster. Its group is in braces, so that the topics spread over the shards.
+    /// The channel of a topic in a Redis Cluster. The braces contain the topic's `group` and not the cluster's name, so
+    /// that the topics spread over the shards.
     pub(crate) fn sharded_topic(&self, key: TopicKey) -> String {
         format!("wingbeat:{}:{{{:02x}}}:{key}", self.cluster, group(key))
     }
 
-    /// A channel without subscribers, in the slot of a group.
+    /// A channel without subscribers, in the hash slot of a group of topics.
     pub(crate) fn sharded_probe(&self, group: usize) -> String {
         format!("wingbeat:{}:{{{group:02x}}}:nobody", self.cluster)
     }

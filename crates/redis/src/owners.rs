@@ -1,11 +1,13 @@
-//! Knows the shard of each group of topics in a Redis Cluster, and keeps the connections to these shards.
+//! Tracks which shard of a Redis Cluster serves each group of topics, and keeps the connections to these shards. A
+//! group is the topics whose channels share a hash slot.
 //!
-//! A replica answers no `MOVED` for the slots of its primary. So a server that has no slots loses its groups at the
-//! next check. The connections to a server without groups close.
+//! A server that has become a replica does not answer `MOVED` for the slots of its new primary. So the node checks each
+//! server regularly, and takes the groups from a server that has no slots. It closes the connections to a server
+//! without groups.
 //!
-//! A failure of the primary, which has the shared log and the leases, ends the session. So does a refusal. Any other
-//! shard that fails is *down*: it gets no commands until it answers again, or the primary names another server for its
-//! groups. Then the session subscribes to their topics again.
+//! "The primary" below is the server that has the shared log and the leases. Its failure ends the session, and so does
+//! any server that refuses this node. Any other shard that fails is *down*: it gets no commands until it answers again,
+//! or the primary names another server for its groups. Then the session subscribes to their topics again.
 
 use std::array;
 use std::convert::Infallible;
@@ -26,10 +28,10 @@ use crate::dial::connect_error;
 use crate::names::{GROUPS, Names, group};
 use crate::slots;
 
-/// The time between two attempts to reach the groups of a shard that is down.
+/// The time between two attempts to reach a shard that is down, or to find another server for its topics.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The shards that one session has needed so far.
+/// The shard of each group of topics, as far as one session knows it. A group starts on the primary.
 #[derive(Debug)]
 pub(crate) struct Owners {
     pub(crate) names: Names,
@@ -38,7 +40,7 @@ pub(crate) struct Owners {
     of_group: Mutex<[Shard; GROUPS]>,
 }
 
-/// A server with groups. Its [`Tender`] ends when the last clone is dropped.
+/// A handle to a server that serves groups of topics. The server's [`Tender`] ends when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Shard {
     pub(crate) server: Arc<Server>,
@@ -48,11 +50,13 @@ pub(crate) struct Shard {
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) address: ConnectionInfo,
-    /// The groups that may have subscriptions on this server. A group keeps them for a while after it has moved.
+    /// The groups of topics that may have subscriptions on this server. After a group has moved to another server, its
+    /// subscriptions remain here for a while.
     subscribed: [AtomicBool; GROUPS],
 }
 
-/// `None` until the first attempt to connect has ended.
+/// The connections to a shard, or the reason why the shard is down. `None` until the first attempt to connect has
+/// ended.
 type State = Option<RedisResult<Connections>>;
 
 impl Owners {
@@ -68,7 +72,7 @@ impl Owners {
         self.of_group.lock()
     }
 
-    /// Gives a group to the server with this address.
+    /// Records that the server at `address` serves this group of topics, and connects to that server if it is new.
     pub(crate) fn set(self: &Arc<Self>, group: usize, address: ConnectionInfo) {
         let mut of_group = self.lock();
         let known = of_group.iter().chain([&self.primary]).find(|shard| shard.server.address.addr() == address.addr());
@@ -84,7 +88,7 @@ impl Owners {
         self.primary.is(server) || matches!(connect_error(error.clone()), ConnectError::Refused(_))
     }
 
-    /// Makes the session subscribe again to the topics of these groups.
+    /// Makes the session subscribe again to the topics of each group whose flag in `groups` is set.
     fn subscribe_again(&self, groups: [bool; GROUPS]) {
         if groups.contains(&true) {
             self.session.handle_unsubscribed_if(|key| groups[group(key)]);
@@ -107,7 +111,8 @@ impl Shard {
         matches!(*self.state.borrow(), Some(Err(_)))
     }
 
-    /// Waits only for the first attempt to connect.
+    /// Returns the connections to the shard, or an error if the shard is down. It waits for the first attempt to
+    /// connect, but not for a reconnect.
     pub(crate) async fn connections(&self) -> RedisResult<Connections> {
         let mut state = self.state.clone();
         let state = state.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
@@ -163,19 +168,22 @@ impl Tender {
             };
             tracing::warn!(%shard, away = ?since.elapsed(), "the topics of a shard of Redis can be reached again");
             let Some(connections) = connections else { return };
-            // The session runs on this thread, so the shard is no longer down when it subscribes.
+            // The session subscribes only after `serve` has marked the shard as up again: both run on this thread, and
+            // this task does not yield before that.
             self.owners.subscribe_again(self.groups());
             opened = Ok(connections);
         }
     }
 
     async fn open(&self) -> RedisResult<Connections> {
-        // All broadcasts of the node wait for a silent shard, so one that the session can do without gets less time.
+        // All broadcasts of the node wait while a shard is silent. So the shards other than the primary, whose failure
+        // does not end the session, get a shorter timeout.
         let patience = if self.owners.primary.is(&self.server) { TIMEOUT } else { MIN_TIMEOUT };
         Connections::open(&self.server.address, &self.owners.session, patience).await
     }
 
-    /// Offers the connections until they fail, or no group and no running command needs them.
+    /// Makes the connections available for commands until they fail, or until no group of topics and no running command
+    /// needs this server.
     async fn serve(&self, connections: Connections) -> RedisResult<()> {
         self.state.send_replace(Some(Ok(connections.clone())));
         tokio::select! {
@@ -185,12 +193,14 @@ impl Tender {
         }
     }
 
-    /// Checks the server again and again.
+    /// Checks the server regularly until a check fails. If the server has lost all its slots, it loses its groups of
+    /// topics.
     async fn check(&self, connections: &Connections) -> RedisResult<()> {
         loop {
             sleep(CHECK_INTERVAL).await;
             if !connections.check().await? {
-                // The primary knows the new owners.
+                // The server has no slots, so its groups of topics return to the primary, whose `MOVED` answers will
+                // name their new servers.
                 for shard in self.owners.lock().iter_mut().filter(|shard| shard.is(&self.server)) {
                     shard.clone_from(&self.owners.primary);
                 }
@@ -224,11 +234,12 @@ impl Tender {
         }
     }
 
-    /// Asks the primary again and again who has the groups of the server, and moves them there.
+    /// While this server is down, regularly asks the primary which servers now have this server's groups of topics, and
+    /// assigns the groups to them.
     async fn relocate(&self) -> Infallible {
         loop {
             sleep(RETRY_DELAY).await;
-            // The task of the primary notices its failures.
+            // Errors can be ignored here, because the task that checks the primary notices when the primary fails.
             let _ = self.ask_primary().await;
         }
     }
@@ -259,13 +270,14 @@ impl Tender {
         Ok(())
     }
 
-    /// Which groups the server has.
+    /// For each group of topics, whether it is assigned to this server.
     fn groups(&self) -> [bool; GROUPS] {
         self.owners.lock().each_ref().map(|shard| shard.is(&self.server))
     }
 }
 
-/// The server that an answer `MOVED` of the server `from` names. An empty host is that of `from`.
+/// Returns the address in a `MOVED` error from the server `from`, or `None` for any other error. An empty host in the
+/// error stands for the host of `from`.
 pub(crate) fn redirect(from: &ConnectionInfo, error: &RedisError) -> Option<ConnectionInfo> {
     let (address, _) = error.redirect_node().filter(|_| error.code() == Some("MOVED"))?;
     let (host, port) = address.rsplit_once(':')?;

@@ -14,7 +14,7 @@ pub(crate) struct Directory {
     pub(crate) addresses: Vec<ConnectionInfo>,
     /// The name of the primary, if the addresses are those of Sentinels.
     pub(crate) sentinel: Option<String>,
-    /// The servers of a Redis Cluster, as the last one that answered has listed them.
+    /// The servers of a Redis Cluster, from the list in the latest answer to `CLUSTER SLOTS`.
     pub(crate) learnt: Mutex<Vec<ConnectionInfo>>,
 }
 
@@ -26,8 +26,9 @@ pub(crate) struct Primary {
 }
 
 impl Directory {
-    /// Asks one server after the other for the primary that has `key`, and connects to it with `open`. The error has
-    /// the reason of each, and is a refusal if one has refused.
+    /// Asks one server after the other for the primary that has `key`, and connects to that primary with `open`. If all
+    /// fail, the error lists the reason for each server. It is `ConnectError::Refused` if any server has refused the
+    /// node.
     pub(crate) async fn primary(
         &self,
         key: &str,
@@ -58,14 +59,15 @@ impl Directory {
     ) -> Result<Primary, ConnectError> {
         let address = self.locate(address, key).await?;
         let mut lines = open(&address).await.map_err(connect_error)?;
-        // A server that is cut off from the others names a former primary. Then the next server may know better.
+        // The node verifies the answer, because a server that is cut off from the others names a former primary. After
+        // the error, the node asks the next server.
         let hello = check(&mut lines.commands, key).await.map_err(|error| {
             ConnectError::Unreachable(format!("it names {} as the primary: {error}", address.addr()).into())
         })?;
         Ok(Primary { address, lines, hello })
     }
 
-    /// Returns the server that the one at `address` takes for the primary.
+    /// Asks the server at `address` which server is the primary.
     async fn locate(&self, address: &ConnectionInfo, key: &str) -> Result<ConnectionInfo, ConnectError> {
         if let Some(name) = &self.sentinel {
             return sentinel::primary(address, name).await;
@@ -106,7 +108,7 @@ pub(crate) async fn check(connection: &mut Line, key: &str) -> Result<Hello, Fau
 }
 
 /// Whether the error says that the server is no longer the primary. `ASK` and `TRYAGAIN` do not: while a slot moves,
-/// its old server is still the one where the nodes meet.
+/// all nodes keep using its old server.
 pub(crate) fn is_elsewhere(error: &RedisError) -> bool {
     error.code().is_some_and(|code| ["READONLY", "MOVED", "CLUSTERDOWN"].contains(&code))
 }

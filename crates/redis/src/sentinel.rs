@@ -11,8 +11,8 @@ use wingbeat_engine::{ConnectError, Session};
 use crate::dial::{connect_error, dial};
 use crate::slots::moved;
 
-/// Returns the primary that the Sentinel at `address` knows by this name. It has the credentials, the database and the
-/// TLS settings of `address`.
+/// Returns the primary that the Sentinel at `address` knows by this name. The result has the credentials, the database
+/// and the TLS settings of `address`.
 pub(crate) async fn primary(address: &ConnectionInfo, name: &str) -> Result<ConnectionInfo, ConnectError> {
     let answer = redis::cmd("SENTINEL").arg("MASTERS").query_async(&mut log_in(address, drop).await?).await;
     let primaries: Vec<HashMap<String, String>> = answer.map_err(connect_error)?;
@@ -46,7 +46,8 @@ pub(crate) async fn watch(address: ConnectionInfo, name: String, primary: Connec
     }
 }
 
-/// Returns the new primary if a message of `+switch-master` replaces ours. It is `NAME OLD-HOST PORT NEW-HOST PORT`.
+/// Returns the new primary if a message of `+switch-master` replaces this node's `primary`. The message has the form
+/// `NAME OLD-HOST PORT NEW-HOST PORT`.
 fn replacement(message: &str, name: &str, primary: &ConnectionAddr) -> Option<String> {
     let [switched, _, _, host, port] = message.split(' ').collect::<Vec<_>>()[..] else { return None };
     let (ConnectionAddr::Tcp(our_host, our_port) | ConnectionAddr::TcpTls { host: our_host, port: our_port, .. }) =
@@ -67,7 +68,8 @@ async fn log_in(
     };
     let anonymous = RedisConnectionInfo::default().set_protocol(ProtocolVersion::RESP3).set_skip_set_lib_name();
     match attempt(anonymous).await {
-        // A Sentinel has no databases.
+        // The second attempt uses the credentials of the URL, but not its database number, because a Sentinel has no
+        // databases.
         Err(ConnectError::Refused(_)) => attempt(address.redis_settings().clone().set_db(0)).await,
         attempted => attempted,
     }

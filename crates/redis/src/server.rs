@@ -1,6 +1,6 @@
 //! The connection to Redis: it sends the broadcasts of this node through one connection to the primary, and delivers
-//! those of other nodes through another. So both keep their order. Only in a Redis Cluster, broadcasts that are routed
-//! by topic take the way of `shards`.
+//! those of other nodes through another. So broadcasts keep their order in both directions. The exception is routing by
+//! topic in a Redis Cluster, where the broadcasts of topics go through `shards.rs`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,7 +23,8 @@ use crate::sentinel;
 use crate::settings::{Warnings, is_before};
 use crate::shards::Shards;
 
-/// The number of topics in one request that subscribes or unsubscribes. Redis serves nobody else during a command.
+/// The most topics in one command that subscribes or unsubscribes. The limit keeps commands short, because Redis serves
+/// no other client during a command.
 const BATCH_TOPICS: usize = 2_000;
 
 /// The first version with `SSUBSCRIBE`.
@@ -61,7 +62,8 @@ impl Engine for Servers {
             let error = format!("expected Redis 7.0 or later to route by topic in a Cluster, got {}", hello.version);
             return Err(ConnectError::Refused(error.into()));
         }
-        // The lease is waiting, so these share their round trip.
+        // The three requests run concurrently, to save round trips: the renewal of the node's lease waits for this
+        // connection.
         let mut commands = lines.commands.clone();
         let ((), subscribed, probed) =
             tokio::join!(self.warnings.check(&mut commands, &hello.version), self.listen(&lines), self.probe(&lines));
@@ -157,7 +159,8 @@ impl Servers {
         Ok(())
     }
 
-    /// Publishes a message that nobody gets.
+    /// Publishes an empty message on a channel without subscribers. The answer shows that the node may publish, and
+    /// that Redis has handled the earlier commands on this connection.
     async fn probe(&self, lines: &Lines) -> RedisResult<()> {
         redis::cmd("PUBLISH").arg(self.names.probe_channel()).arg("").exec_async(&mut lines.commands.clone()).await
     }
@@ -187,9 +190,9 @@ impl Servers {
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) lines: Lines,
-    /// When it was opened, unless it is the first one.
+    /// When this connection was opened, if it replaces an earlier one. `None` for the node's first connection.
     pub(crate) reconnected_at: Option<Instant>,
-    /// The way of topics, if they are routed in a Redis Cluster.
+    /// The shards that carry the broadcasts of topics. `Some` only with routing by topic in a Redis Cluster.
     shards: Option<Arc<Shards>>,
     address: ConnectionInfo,
     session: Session,
@@ -221,8 +224,9 @@ impl Connection {
     }
 }
 
-/// Checks the server again and again. A connection can be lost without an error, and a primary that becomes a replica
-/// keeps its connections and accepts `PUBLISH`.
+/// Checks the primary regularly, and ends the session when a check or a connection fails. The checks are needed because
+/// a connection can be lost without an error, and because a primary that becomes a replica keeps its connections and
+/// accepts `PUBLISH`.
 async fn watch(lines: Lines, key: String, session: Session) {
     let Lines { mut commands, mut subscriber, .. } = lines.clone();
     let check = async {

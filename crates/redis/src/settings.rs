@@ -1,4 +1,4 @@
-//! Warns of a server on which the log of topics with history is not safe.
+//! Logs a warning if the server's version or settings put the shared log at risk.
 
 use parking_lot::Mutex;
 use redis::InfoDict;
@@ -8,14 +8,14 @@ use crate::line::Line;
 /// The first version with `XTRIM MINID`, which `append.lua` uses.
 const MIN_VERSION: [u32; 2] = [6, 2];
 
-/// What a node has warned of. It does not repeat that when it reconnects.
+/// The warnings about the server that a node has logged. The node does not repeat them when it reconnects.
 #[derive(Debug, Default)]
 pub(crate) struct Warnings(Mutex<Vec<String>>);
 
 impl Warnings {
     /// Checks the server at the other end of `connection`.
     pub(crate) async fn check(&self, connection: &mut Line, version: &str) {
-        // A user that may not run `INFO` can still do all the rest.
+        // An error is ignored, because the adapter also works for a Redis user that may not run `INFO`.
         let memory = redis::cmd("INFO").arg("memory").query_async(connection).await.ok();
         let warnings: Vec<_> = too_old(version).into_iter().chain(memory.as_ref().and_then(evicts)).collect();
         let mut warned = self.0.lock();
@@ -26,7 +26,7 @@ impl Warnings {
     }
 }
 
-/// Whether `version` is older than `least`. A version that cannot be read is not.
+/// Whether `version` is older than `least`. Returns `false` for a version that cannot be parsed.
 pub(crate) fn is_before(version: &str, least: [u32; 2]) -> bool {
     let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
     numbers.next().zip(numbers.next()).is_some_and(|(major, minor)| [major, minor] < least)

@@ -1,8 +1,9 @@
 //! Carries the broadcasts of topics through the shards of a Redis Cluster, with `SPUBLISH` and `SSUBSCRIBE`.
 //!
-//! The channels of all topics are in 256 groups, each in one hash slot. A group is first looked for on the primary, and
-//! then where the answer `MOVED` points to. A server that answers so has not run the command, so repeating it duplicates
-//! nothing. The commands for a shard that is down are dropped; `owners.rs` says when it is, and what follows.
+//! The channels of all topics are in 256 groups, each in one hash slot. The node sends a group's commands first to the
+//! primary, and then to the server that a `MOVED` answer names. A server that answers `MOVED` has not run the command,
+//! so repeating it duplicates nothing. The commands for a shard that is down are dropped; `owners.rs` explains when a
+//! shard is down, and how the node recovers.
 
 use std::sync::Arc;
 
@@ -14,10 +15,11 @@ use crate::connections::{Connections, failure};
 use crate::names::{GROUPS, Names, group};
 use crate::owners::{Owners, Shard, redirect};
 
-/// How often a command follows `MOVED`. Servers that disagree about a slot would pass it back and forth.
+/// How many `MOVED` answers a command follows at most. Without a limit, servers that disagree about a slot would pass
+/// the command back and forth.
 const MAX_REDIRECTS: usize = 5;
 
-/// The way of topics in one session.
+/// Publishes and subscribes to topics on the shards of a Redis Cluster, for one session.
 #[derive(Debug)]
 pub(crate) struct Shards {
     owners: Arc<Owners>,
@@ -43,14 +45,14 @@ impl Shards {
         self.run(keys.iter().map(|key| (*key, None)).collect()).await
     }
 
-    /// Ignores the errors that a shard answers. After `MOVED` the subscription is gone anyway, and one that remains costs
-    /// only traffic.
+    /// Unsubscribes from topics, and ignores the errors that a shard answers. After `MOVED` the subscription is gone
+    /// anyway, and a subscription that remains only costs traffic.
     pub(crate) async fn unsubscribe(&self, keys: &[TopicKey]) -> RedisResult<()> {
         let unsubscribe = async |(shard, commands): (Shard, Vec<Command<'_>>)| {
             let mut pipeline = Pipeline::with_capacity(3 * commands.len());
             for (key, _) in commands {
-                // The library takes an error of `SUNSUBSCRIBE` for an answer, but not its confirmation. In a
-                // transaction, each command has exactly one answer.
+                // The Redis library counts an error of `SUNSUBSCRIBE` as an answer, but not its confirmation, so the
+                // number of answers would be unknown. Between `MULTI` and `EXEC`, each command has exactly one answer.
                 pipeline.cmd("MULTI").cmd("SUNSUBSCRIBE").arg(self.owners.names.sharded_topic(key)).cmd("EXEC");
             }
             self.unless_down(&shard, async |Connections { mut subscriber, .. }: Connections| {
@@ -86,7 +88,8 @@ impl Shards {
             match work(connections.clone()).await {
                 Err(error) if !self.owners.is_fatal(&shard.server, &error) => {
                     connections.handle_error(error);
-                    // A flush must not end before the shard counts as down.
+                    // The call does not return here, but through `shard.down()` below. Otherwise a flush of the adapter
+                    // could end before the shard counts as down.
                     std::future::pending().await
                 }
                 result => result,
@@ -103,7 +106,8 @@ impl Shards {
         }
     }
 
-    /// Runs commands of one kind on a shard. Returns those that belong to another one.
+    /// Runs commands on a shard, either all `SPUBLISH` or all `SSUBSCRIBE`. Returns the commands that the shard has
+    /// answered with `MOVED`.
     async fn run_on<'a>(
         &self,
         shard: &Shard,
@@ -124,7 +128,8 @@ impl Shards {
         let (mut moved, mut has_moved) = (Vec::new(), [false; GROUPS]);
         for (command @ (key, _), answer) in commands.into_iter().zip(answers) {
             match answer.extract_error() {
-                // The commands that would be repeated must not come after this one.
+                // An earlier command of the same group got `MOVED`, but this command has run. Repeating the earlier
+                // command would now reverse their order, so the batch fails.
                 Ok(_) if has_moved[group(key)] => return Err(failure("a slot has moved during a batch".into())),
                 Ok(_) => {}
                 Err(error) if error.code() == Some("NOPERM") => return Err(name_the_rule(&error, names)),
@@ -152,7 +157,7 @@ impl Shards {
     }
 }
 
-/// Adds the missing rule to the error `NOPERM`, which names no channel.
+/// Adds the missing ACL rule to the error `NOPERM`, which names no channel.
 fn name_the_rule(error: &RedisError, names: &Names) -> RedisError {
     let (reason, pattern) = (error.detail().unwrap_or_default(), names.sharded_topics());
     let detail = format!("{reason}; routing by topic in a Redis Cluster needs the ACL rule &{pattern}");

@@ -1,6 +1,6 @@
-//! Asks a Redis Cluster which of its servers has a key. All keys of the nodes are in one hash slot, so they need only
-//! this server. They connect to it directly: the library's connection to a Cluster repeats commands and subscribes
-//! again without a word, which would duplicate broadcasts and hide that some were missed.
+//! Asks a Redis Cluster which of its servers has a key. All keys of Wingbeat are in one hash slot, so the nodes need
+//! only this server. They connect to it directly, because the Redis library's Cluster connection silently repeats
+//! commands and subscribes again. That would duplicate broadcasts, and hide that some were missed.
 
 use std::net::IpAddr;
 
@@ -11,8 +11,8 @@ use wingbeat_engine::ConnectError;
 
 use crate::dial::connect_error;
 
-/// Returns the primary that has `key`, and all servers of the Cluster. `connection` leads to `address`, whose credentials
-/// and TLS settings they get.
+/// Returns the primary that has `key`, and all servers of the Cluster. `connection` is connected to `address`. All
+/// returned addresses get the credentials and TLS settings of `address`.
 pub(crate) async fn owner(
     connection: &mut MultiplexedConnection,
     address: &ConnectionInfo,
@@ -36,7 +36,8 @@ pub(crate) async fn owner(
     Ok((owner, all))
 }
 
-/// Reads a server in the answer of `from` to `CLUSTER SLOTS`. The host `?` says that it is unknown.
+/// Reads the address of one server in the answer of `from` to `CLUSTER SLOTS`. Returns `None` for the host `?`, which
+/// means that the address is unknown.
 fn server(from: &ConnectionInfo, listed: &Value) -> Option<ConnectionInfo> {
     let (host, port) = match listed.as_sequence()? {
         [Value::BulkString(host), Value::Int(port), ..] => (str::from_utf8(host).ok()?, port),
@@ -46,7 +47,8 @@ fn server(from: &ConnectionInfo, listed: &Value) -> Option<ConnectionInfo> {
     u16::try_from(*port).ok().filter(|_| host != "?").map(|port| moved(from, host, port))
 }
 
-/// Returns `address` with another host and port. An empty or unspecified host is that of `address`.
+/// Returns `address` with another host and port. If `new_host` is empty or an unspecified address such as `0.0.0.0`,
+/// the host stays the same.
 pub(crate) fn moved(address: &ConnectionInfo, new_host: &str, new_port: u16) -> ConnectionInfo {
     let mut moved = address.addr().clone();
     if let ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } = &mut moved {

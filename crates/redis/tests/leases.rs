@@ -1,5 +1,5 @@
-//! Tests the stored form of leases, their permissions, and a Redis that loses them. The suite for all adapters has
-//! their other rules.
+//! Tests the stored form of leases, their permissions, and a Redis that loses them. The suite that all adapters share
+//! tests the other rules of leases.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Owner {
         Self { generation: take(&*leases, 1, TOPIC).await, leases, epoch, _node: node }
     }
 
-    /// Checks that the lease has ended with its epoch, and that the generations of the next one are greater.
+    /// Checks that lease 1 has ended, and that the next lease gets a new epoch and a greater generation.
     async fn expect_new_epoch(&self) {
         let claim = eventually_async("Redis answers", async || self.leases.claim(1, "room:2").await.ok()).await;
         assert_eq!(claim, Claim::NoLease);
@@ -64,7 +64,8 @@ fn fields(server: &Server) -> HashMap<String, String> {
     run(server, &format!("HGETALL {KEY}")).expect("a hash")
 }
 
-/// Runs a method as a node of c077ef25 with the name `old`. Returns its word and its value.
+/// Runs a `method` of the old script, as a node with the name `old`. Returns the script's status, such as `held`, and
+/// its value.
 fn old(server: &Server, method: &str, subject: &str, argument: &str) -> (String, String) {
     let mut connection = redis::Client::open(server.url()).and_then(|client| client.get_connection()).expect("open");
     let mut command = redis::cmd("EVAL");
@@ -228,7 +229,8 @@ async fn an_earlier_release_shares_the_leases_whoever_starts() {
         assert!(generations.is_sorted_by(|earlier, later| earlier < later), "{generations:?}");
 
         old(&server, "end", "0000000000000001", "");
-        // The first sweep may begin in the middle of the hash.
+        // Each renewal scans the hash for the fields of ended leases. The test renews twice, because the first scan may
+        // begin in the middle of the hash.
         for _ in 0..2 {
             old(&server, "renew", "00000000000000aa", "600000000");
         }

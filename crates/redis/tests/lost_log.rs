@@ -41,7 +41,8 @@ async fn an_append_expires_before_redis_forgets_its_earlier_attempts() {
     let mut words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
     let deadline: u64 = words.pop().expect("arguments").parse().expect("a time");
     let (seconds, _): (u64, u64) = run(&server, "TIME").expect("the time");
-    // Redis knows an id for 120 s, and a node repeats an append for 45 s.
+    // Redis remembers an entry's id for 120 s, and a node retries an append for 45 s. So the deadline must be less than
+    // 75 s away.
     assert!(deadline / 1_000 < seconds + 120 - 45, "{deadline} at {seconds}");
 
     run::<()>(&server, &format!("DEL {}", words[3])).expect("Redis forgets the id");

@@ -50,7 +50,7 @@ impl Node {
         eventually_async("the log answers", async || self.log().bounds().await.ok()).await.last
     }
 
-    /// Broadcasts until `other` hears it.
+    /// Broadcasts repeatedly until `other` receives a broadcast.
     pub(crate) async fn reaches(&self, other: &Self) {
         let mut subscription = other.handle.subscribe("room:1");
         eventually_async("a broadcast reaches the other node", async || {
@@ -62,7 +62,7 @@ impl Node {
     }
 }
 
-/// Runs a command as the operator of a server. Its words have spaces between them.
+/// Runs a command on the server, as an operator would. `command` is split into arguments at its spaces.
 pub(crate) fn run<T: FromRedisValue>(server: &Server, command: &str) -> RedisResult<T> {
     let words: Vec<_> = command.split(' ').collect();
     redis::cmd(words[0]).arg(&words[1..]).query(&mut redis::Client::open(server.url())?.get_connection()?)

@@ -39,7 +39,8 @@ fn channel_of(topic: &str) -> String {
 fn move_slot(name: &str, primaries: [&Server; 3]) {
     let slot: u16 = run(primaries[0], &format!("CLUSTER KEYSLOT {name}")).expect("a slot");
     let owner = id(primaries[0]);
-    // This comes first: a heartbeat of the old owner with a greater epoch would take the slot back.
+    // The new owner raises its epoch first. Otherwise a heartbeat of the old owner, with a greater epoch, would take
+    // the slot back.
     run::<String>(primaries[0], "CLUSTER BUMPEPOCH").expect("its claim is the newest");
     for server in primaries {
         run::<()>(server, &format!("CLUSTER SETSLOT {slot} NODE {owner}")).expect("the slot has moved");
@@ -206,7 +207,7 @@ async fn a_shard_that_hangs_delays_other_broadcasts_once_in_real_time() {
     other.reaches(&node).await;
     let (before, mut direct) = (subscribers(&primary), node.handle.subscribe("direct"));
     shard.signal("STOP");
-    // A wait for the shard takes 2 s. The first round may have one, and the others none.
+    // A wait for the frozen shard takes 2 s. Only the first round may include such a wait.
     for (limit, is_accepted) in [(4_000, true), (2_000, false), (2_000, false)] {
         let since = Instant::now();
         assert_eq!(other.handle.broadcast("room:1", "lost", json!({})).is_ok(), is_accepted);
@@ -266,7 +267,8 @@ async fn nodes_leave_a_server_without_slots_without_a_reconnect() {
     let before = subscribers(&primary);
     // The primary must know the epoch of the last move, to choose a greater one.
     says(&primary, "CLUSTER INFO", "cluster_current_epoch:4").await;
-    // The empty name is in slot 0. The other node sends nothing meanwhile, so it gets no `MOVED`.
+    // The server `emptied` loses both its slots: the slot of the topic, and slot 0, which the empty name hashes to. The
+    // node `other` sends nothing meanwhile, so no `MOVED` tells it of the move.
     for name in [&sharded_channel(), ""] {
         move_slot(name, [&primary, &emptied, &third]);
     }

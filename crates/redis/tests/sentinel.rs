@@ -53,7 +53,7 @@ async fn nodes_follow_when_the_primary_dies() {
     says(&replica, "XLEN wingbeat:{default}:log:entries", "1").await;
     says(&sentinel, "SENTINEL REPLICAS shop", "\"ok\"").await;
     primary.kill();
-    // Any earlier, the Sentinel could take a slow primary for a dead one.
+    // The short timeout is set only after the kill. Before that, the Sentinel could take a slow primary for a dead one.
     run::<()>(&sentinel, "SENTINEL SET shop down-after-milliseconds 2000").expect("it is allowed");
     node.append(2).await;
     node.reaches(&other).await;

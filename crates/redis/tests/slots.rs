@@ -65,7 +65,8 @@ pub(crate) async fn cluster<const N: usize>() -> Option<[Server; N]> {
     for server in &servers {
         says(server, "CLUSTER INFO", "cluster_state:ok").await;
     }
-    // A short timeout makes the servers meet sooner. From now on, none may take a slow server for a dead one.
+    // The short node timeout was only needed to make the servers meet sooner. From now on it is long, so that no server
+    // takes a slow server for a dead one.
     servers.iter().for_each(|server| set_node_timeout(server, 60_000));
     servers.try_into().ok()
 }
@@ -124,7 +125,7 @@ async fn nodes_follow_a_slot_that_moves() {
     }
     assert_eq!(node.last_offset().await, 2);
     room.expect_same_epoch().await;
-    // The idle node uses no key, and still moves.
+    // All three nodes move to the new server, even the idle node, which uses no key.
     says(&new, "PUBSUB NUMSUB wingbeat:{default}:all", "int(3)").await;
 }
 

@@ -149,7 +149,7 @@ fn config() -> Config {
     config.with_secret_key_base("a secret of the tests, long enough")
 }
 
-/// This takes the 45 s for which a node tries to append a broadcast.
+/// This check takes 45 s, because a node tries for that long to append a broadcast.
 async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(server: &Server) {
     let endpoint = Endpoint::new(config()).with_history("chat:*", History::new());
     let endpoint = endpoint.with_adapter(Redis::connect(server.url()));
@@ -163,7 +163,8 @@ async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(serv
 
     run::<()>(server, "CONFIG SET maxmemory 0").expect("it is allowed");
     handle.broadcast_confirmed("chat:1", "said", json!({})).await.expect("there is space again");
-    // A full Redis refuses some reads, too, and the outage ends with the next one.
+    // A full Redis also refuses some reads, so the node logs the end of the outage only after its next read. The test
+    // waits for that line.
     let log = take_log_until("accepts the shared log again").await;
     let [refused, given_up, _] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
     assert!(refused.contains("the broker refuses the shared log") && refused.contains("maxmemory"), "{log}");

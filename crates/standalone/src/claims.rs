@@ -10,14 +10,15 @@ use crate::rules::{Rights, Rule};
 
 const MAX_PATTERNS: usize = 100;
 
-/// The limits of a presence's key and meta, in bytes.
+/// The limits of the claims `sub` and `info`, in bytes. They become the key and the meta of the user's presence.
 const MAX_SUB_BYTES: usize = 255;
 const MAX_INFO_BYTES: usize = 4 << 10;
 
-/// How far the signer's clock may be ahead. No revocation would apply to a token with a much later `iat`.
+/// How far a token's `iat` may be in the future, because the signer's clock may be ahead. It needs a limit, because a
+/// revocation applies only to the tokens that were issued before it.
 pub(crate) const MAX_AHEAD: Duration = Duration::from_secs(60);
 
-/// A later `exp` is in milliseconds by mistake, and its token would never expire.
+/// The latest accepted `exp`. A later value must be in milliseconds by mistake, and its token would never expire.
 const LATEST_EXPIRY: Duration = Duration::from_secs(100_000_000_000);
 
 /// The claims as the token has them. `null` counts as missing.
@@ -29,17 +30,18 @@ pub(crate) struct RawClaims {
     topics: Option<Box<RawValue>>,
 }
 
-/// The user of a token, and the rules that it brings.
+/// The checked claims of a token: its user, its expiry, and the rules that give the user rights in topics.
 pub(crate) struct Claims {
     pub(crate) sub: Box<str>,
     pub(crate) expires_at: SystemTime,
-    /// A JSON object.
+    /// The claim `info`: a JSON object, which becomes the meta of the user's presence.
     pub(crate) info: Option<Box<RawValue>>,
     pub(crate) rules: Box<[Rule]>,
 }
 
 impl RawClaims {
-    /// Only the check of a token needs this time, so a connection does not keep it.
+    /// Parses the claim `iat`. It is not a field of `Claims`, because only the check for revocations needs it, so a
+    /// connection need not keep it.
     pub(crate) fn issued_at(&self) -> Result<Option<SystemTime>, String> {
         self.iat.as_ref().map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))
     }
@@ -64,7 +66,8 @@ impl Claims {
     }
 }
 
-/// A number keeps its digits: as a float, two large ids could become the same.
+/// Parses the claim `sub`, a string or a number. A number keeps its digits as text: as floats, two large ids could
+/// become the same.
 fn sub(json: &str) -> Result<Box<str>, String> {
     let sub: Box<str> = match json {
         "" => return Err("expected the id of the user, found none".into()),

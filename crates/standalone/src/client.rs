@@ -17,7 +17,8 @@ use crate::member::{CLIENT_EVENT, MAX_PUSH_BYTES, Member};
 /// How often a connection may push to one topic.
 const PUSHES: Rate = Rate::per_second(20).with_burst(100);
 
-/// See the [module](self).
+/// The socket of the standalone server: one connected client, with the claims of its newest token. See the
+/// [module](self).
 pub(crate) struct Client {
     /// `None` if the client has no token.
     pub(crate) claims: Mutex<Option<Claims>>,
@@ -30,7 +31,8 @@ impl Client {
             .with_auth_token(true)
             .with_longpoll(LongPollOptions::new())
             .with_sse()
-            // Above the limit of a push, so that one that is a little too large gets an error, and ends no connection.
+            // The frame limit is above the limit of a push, so that a push that is a little too large gets an error
+            // reply and does not end the connection.
             .with_max_frame_size(4 * MAX_PUSH_BYTES)
             .with_log(Some(Level::DEBUG))
             .with_error_handler(explain)
@@ -42,7 +44,8 @@ impl Socket for Client {
 
     fn channels(routes: &mut Routes<Self>) {
         let route = routes.channel::<Member>("*").with_rate_limit(PUSHES);
-        // Otherwise one sender could make the server close the connections of all members with a slow network.
+        // A slow member loses the oldest pushes of other clients. Otherwise one sender could make the server close the
+        // connections of all members with a slow network.
         route.with_when_slow(WhenSlow::DropOldest).with_only_dropped([CLIENT_EVENT]);
     }
 
@@ -62,7 +65,8 @@ impl Socket for Client {
         self.claims.lock().as_ref().map(|claims| claims.expires_at)
     }
 
-    /// The channels then check their rights, in [`Member::handle_socket_renewal`].
+    /// Replaces the claims by those of the new token. The client's channels then check their rights again, in
+    /// [`Member::handle_socket_renewal`].
     fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
         *self.claims.lock() = renewed.claims.into_inner();
         Ok(())

@@ -10,14 +10,15 @@ use wingbeat::prelude::*;
 use crate::claims::{Claims, MAX_AHEAD, RawClaims};
 use crate::rules::{Rights, Rule};
 
-/// No rule opens the topics with these prefixes: those of the nodes, and those of Supabase's clients.
+/// No rule gives rights in the topics with these prefixes: the internal topics of the nodes, and the topics of
+/// Supabase's clients.
 const RESERVED_PREFIXES: [&str; 3] = ["phx_", "realtime:", "private/realtime:"];
 
 /// The keys and the rules of the server.
 pub(crate) struct Gate {
-    /// `None` if all topics are public.
+    /// Verifies tokens. `None` if the server has only public topics, and so needs no key.
     pub(crate) verifier: Option<Verifier>,
-    /// How long a revocation lasts; `None` if there are none.
+    /// How long a revocation lasts; `None` if revocations are turned off.
     pub(crate) revoke_for: Option<Duration>,
     /// The rules for everybody.
     pub(crate) public: Vec<Rule>,
@@ -47,7 +48,7 @@ impl Gate {
         self.rules(of_socket, of_join).fold(Rights::default(), |rights, rule| rights | rule.rights_in(topic, sub))
     }
 
-    /// Tells a client why it may not join `topic`.
+    /// Builds the refusal that tells a client why it may not join `topic`.
     pub(crate) fn refuse_join(&self, topic: &str, of_socket: Option<&Claims>, of_join: Option<&Claims>) -> Refusal {
         let rules = || self.rules(of_socket, of_join).filter(|rule| rule.has_rights());
         let why = match rules().find_map(|rule| rule.obstacle(topic, sub_of(of_socket))) {

@@ -18,11 +18,12 @@ pub(crate) const CLIENT_EVENT: &str = "client";
 /// The limit for the event and the payload of a push together.
 pub(crate) const MAX_PUSH_BYTES: usize = 64 << 10;
 
-/// A logout is a broadcast to the topic that has the name of the user's id. Members of such a topic must not see it.
+/// The events that members do not receive. A logout is a `disconnect` broadcast to the topic that is named like the
+/// user's id, and members of such a topic must not see it.
 const HIDDEN: &[&str] = &[events::DISCONNECT];
 const HIDDEN_WITHOUT_PRESENCE: &[&str] = &[events::DISCONNECT, PRESENCE_STATE, PRESENCE_DIFF];
 
-/// See the [module](self).
+/// The channel of the standalone server: one client in one topic. See the [module](self).
 pub(crate) struct Member {
     /// The claims of the token in the join, if it had one.
     claims: Option<Box<Claims>>,
@@ -54,7 +55,8 @@ impl Channel for Member {
         let mut member = Self { claims: None, meta: None };
         if let Some(token) = token_in(&payload)? {
             match Box::pin(member.accept(&token, cx)).await {
-                // Clients send the same token with each rejoin. After its expiry, the rights of the socket remain.
+                // Clients send the same token with each rejoin. If that token has expired, the join still succeeds if
+                // the client has the right to join without it.
                 Err(refusal) if is_expiry(&refusal) && member.rights(cx).join => {}
                 accepted => accepted?,
             }
@@ -69,7 +71,8 @@ impl Channel for Member {
     }
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
-        // Only a channel with an expiry gets this event in `reauth`. Its payload has a token, which nobody else may see.
+        // The event `reauth` arrives here only if the channel has no expiry, and otherwise goes to the callback
+        // `reauth`. It must not be relayed, because its payload has a token, which nobody else may see.
         if event == events::REAUTH {
             return Outcome::reason(
                 "reauth is reserved for a channel with a token of its own; join again with the token",
@@ -112,7 +115,8 @@ impl Member {
         cx.state().rights(cx.topic(), cx.socket().claims.lock().as_ref(), self.claims.as_deref())
     }
 
-    /// The meta with which the current tokens list the user. The `info` of the join's token comes first.
+    /// Returns the meta of the user's presence under the current tokens, or `None` without the right `presence`. The
+    /// `info` of the join's token takes precedence over that of the socket's token.
     fn due_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
         self.rights(cx).presence.then(|| {
             let of_socket = cx.socket().claims.lock();
@@ -121,8 +125,9 @@ impl Member {
         })
     }
 
-    /// Applies a new token. Returns `false` if the client has to join again: it has lost the topic, or its right
-    /// `presence` has changed. Only a join can choose the broadcasts that a member gets.
+    /// Applies a new token. Returns `false` if the client has to join again: it has lost the right `join`, or has
+    /// gained or lost the right `presence`. That right needs a new join, because only a join can choose the broadcasts
+    /// that a member gets.
     fn follow_claims(&mut self, cx: &mut Context<Self>) -> bool {
         match (&self.meta, self.due_meta(cx)) {
             (None, None) => self.rights(cx).join,
@@ -143,7 +148,7 @@ fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Str
     if bytes > MAX_PUSH_BYTES {
         return Err(format!("expected at most {MAX_PUSH_BYTES} bytes in event and payload, found {bytes}"));
     }
-    // The log has the cause, which may tell how the server is set up.
+    // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
     let sent = cx.try_broadcast_from(CLIENT_EVENT, Relayed { from: sub(cx), event, payload });
     sent.map_err(|_| "the push has not reached all members".into())
 }

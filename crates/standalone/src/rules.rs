@@ -38,7 +38,7 @@ impl BitOr for Rights {
     }
 }
 
-/// See the [module](self).
+/// A pattern of topics, and the rights that it gives in the topics that match. See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Rule {
     pattern: Box<str>,
@@ -46,7 +46,8 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
-    /// `pattern` is that of a route, and may have `{sub}` between colons.
+    /// Creates a rule. `pattern` has the syntax of a route's pattern, and may also have `{sub}` as a whole segment
+    /// between colons.
     pub(crate) fn new(pattern: &str, rights: Rights) -> Result<Self, String> {
         let expected = if pattern.is_empty() || TopicPattern::parse(pattern).is_err() {
             "a topic, or a prefix with a star at its end, such as doc:*"
@@ -73,20 +74,22 @@ impl Rule {
         if self.matches(topic, sub) { self.rights } else { Rights::default() }
     }
 
-    /// Says why the rule cannot apply, whatever the rest of its pattern is.
+    /// Returns the reason if the rule must not apply to this `sub` or `topic`, even if its pattern matches the text of
+    /// the topic.
     pub(crate) fn obstacle(&self, topic: &str, sub: &str) -> Option<&'static str> {
         if (sub.is_empty() || sub.contains(':')) && self.pattern.contains(SUB) {
             // In `inbox:{sub}:*`, the user `a:b` would otherwise own topics of the user `a`.
             Some("a sub that is empty or has a colon gets no right from a pattern with {sub}")
         } else if &*self.pattern == "*" && !topic.contains(':') {
-            // Such a topic could be the id of a user.
+            // A topic without a colon could be the id of a user, on which the server sends that user's logout.
             Some("the pattern * matches only topics with a colon")
         } else {
             None
         }
     }
 
-    /// Compares `sub` as plain text, so that a star in it is no wildcard.
+    /// Whether the rule applies to `topic` for the user `sub`. It compares `sub` as plain text, so that a star in it is
+    /// no wildcard.
     fn matches(&self, topic: &str, sub: &str) -> bool {
         let prefix = self.pattern.strip_suffix('*');
         let mut pieces = prefix.unwrap_or(&self.pattern).split(SUB).flat_map(|piece| [sub, piece]).skip(1);

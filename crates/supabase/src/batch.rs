@@ -45,7 +45,7 @@ pub(crate) fn read(body: &[u8], limits: &Limits) -> Result<Vec<Addressed>, (Stat
     Ok(read.into_iter().flatten().collect())
 }
 
-/// The members of an object as unparsed JSON, so that a payload is forwarded unchanged.
+/// The fields of a JSON object, with their values unparsed, so that a payload is forwarded unchanged.
 type Members<'a> = HashMap<Cow<'a, str>, &'a RawValue>;
 
 /// Parses one message, or returns the errors by field.

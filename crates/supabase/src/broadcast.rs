@@ -25,12 +25,12 @@ pub(crate) struct Broadcaster {
 
 /// Why the server refuses a broadcast.
 enum Fault {
-    /// The policy does not allow it.
+    /// The policy does not allow this client to send broadcasts.
     Unauthorized,
     TooLarge,
     /// The payload is malformed, so that no client could read it.
     Unreadable,
-    /// The client wants it stored, but the server keeps no broadcasts of this channel.
+    /// The client wants the broadcast stored, but the server keeps no broadcasts of this channel.
     Persist,
 }
 
@@ -72,7 +72,8 @@ impl Broadcaster {
         };
         tracing::debug!(topic = ?cx.topic(), reason = fault.reason(), "a broadcast is refused");
         if self.acks {
-            // Clients read `reason`, but `error` for messages with `persist`.
+            // The reply has the text twice: clients read the field `reason`, except after a broadcast with `persist`,
+            // when they read `error`.
             return Outcome::error(json!({ "reason": fault.reason(), "error": fault.reason() }));
         }
         push_error(cx, BROADCAST, fault.reason());

@@ -43,7 +43,8 @@ pub struct RealtimeChannel<A> {
     token_hash: u64,
     /// Ends the channel when the token expires.
     expiry: Option<ExpiryTimer>,
-    /// Set if the client requested older broadcasts. Then this channel sends it all broadcasts, old and new.
+    /// Set if the client requested older broadcasts. This channel then pushes all broadcasts to the client itself, the
+    /// old and the new.
     replay: Option<Box<Replay>>,
     _state: PhantomData<fn() -> A>,
 }
@@ -123,7 +124,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
     }
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Cx<A>) -> Outcome {
-        // Events that have waited for a callback come before the timer's info.
+        // The expiry is checked here, too, because pushes that have waited in the mailbox are handled before the
+        // timer's `Expired`.
         if self.expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
             return shut_down_expired(cx);
         }
@@ -161,7 +163,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
                 self.presence.show_state(cx).await;
                 Outcome::NoReply
             }
-            // The token was renewed in time.
+            // The check above has found no expiry, so the client has renewed its token in time.
             Ok(ChannelInfo::Expired) => Outcome::NoReply,
             Err(info) => {
                 if let (Some(replay), Ok(broadcast)) = (&mut self.replay, info.take()) {
@@ -182,7 +184,8 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
         }
         let token = payload.parse().ok().and_then(|Renewal { access_token }| access_token);
         let Some(token) = token else { return Outcome::NoReply };
-        // Clients repeat the token with every heartbeat. It was verified when it was new.
+        // Clients repeat the token with every heartbeat. An unchanged token is ignored, because it was verified when it
+        // was new.
         let hash = own_token(&token).map_or(cx.socket().key_hash, |token| cx.socket().dialect.hash(token));
         if hash == self.token_hash {
             return Outcome::NoReply;
@@ -195,7 +198,8 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
             Err(error) => return shut_down(cx, &error.to_string()),
         };
         if is_private(cx.topic()) {
-            // The timer's info would wait for this callback, and the client would get broadcasts meanwhile.
+            // The policy must answer before the old token expires. The timer's `Expired` cannot end the channel while
+            // this callback runs, so the client would otherwise get broadcasts beyond the expiry.
             let left = self.expiry.as_ref().map_or(Duration::MAX, |expiry| expiry.at.duration_since(Instant::now()));
             let Ok(grants) = timeout(left, authorize(&claims, cx)).await else { return shut_down_expired(cx) };
             if grants.lost_reading(self.grants) {
@@ -225,7 +229,8 @@ fn own_token(token: &str) -> Option<&str> {
     Some(token.trim()).filter(|token| !token.is_empty() && !token.starts_with("sb_"))
 }
 
-/// Returns the claims and the hash of the channel's token. Without one, those that the client connected with apply.
+/// Verifies the channel's token, and returns its claims and its hash. If the channel has no token, the token or API key
+/// that the client connected with applies.
 fn bearer<A: Send + Sync + 'static>(token: Option<&str>, cx: &Cx<A>) -> Result<(Claims, u64), TokenError> {
     let socket = cx.socket();
     let own = token.and_then(own_token);

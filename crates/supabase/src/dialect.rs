@@ -217,7 +217,7 @@ impl Dialect {
         nanos(self.started.elapsed())
     }
 
-    /// Whether `bucket` allows one more event now. If so, counts it.
+    /// Whether `bucket` allows one more event now. If so, counts the event.
     pub(crate) fn allows(&self, bucket: &SharedBucket, rate: Refill) -> bool {
         bucket.take(rate, 1, self.now())
     }
@@ -256,7 +256,7 @@ impl Dialect {
     }
 }
 
-/// One of the `max_concurrent_users` connections. Dropping it frees the place.
+/// Counts one connection toward `max_concurrent_users`, until it is dropped.
 pub(crate) struct ConnectionPermit(Arc<Dialect>);
 
 impl Drop for ConnectionPermit {

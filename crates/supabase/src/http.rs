@@ -73,7 +73,8 @@ impl BroadcastHandler {
             None => batch::read(&body, limits)?,
         };
         let too_many = || (StatusCode::TOO_MANY_REQUESTS, message("You have exceeded your rate limit"));
-        // The client's own limit comes first, so that refused messages do not count for all clients.
+        // The client's own limit is checked first, and the limit of all clients last, so that refused messages do not
+        // use up the shared limit.
         if !self.dialect.allows_http_from(&claims, request.peer_addr, messages.len()) {
             return Err(too_many());
         }
@@ -100,8 +101,8 @@ impl BroadcastHandler {
         self.dialect.keys.current().verify(token).map_err(|error| unauthorized(&error.to_string()))
     }
 
-    /// Checks the access to all topics before anything is sent. A client could not repeat a request that was sent in
-    /// part.
+    /// Checks the access to all topics before anything is sent. If only some messages were sent, the client could not
+    /// repeat its request without duplicating them.
     async fn authorize(&self, claims: &Claims, messages: &[Addressed]) -> Result<(), RefusedRequest> {
         let mut granted: Vec<&Topic> = Vec::new();
         for Addressed { topic, .. } in messages {
@@ -131,7 +132,8 @@ struct SingleMessage {
 }
 
 impl SingleMessage {
-    /// Reads the path and the query. Returns `None` if the path names no topic, because the body then does.
+    /// Reads the path and the query. Returns `None` if the path names no topic: the body is then a batch, whose
+    /// messages name their topics.
     fn of(request: &Request, dialect: &Dialect) -> Result<Option<Self>, RefusedRequest> {
         let (Some(name), Some(event)) = (request.path_param("topic"), request.path_param("event")) else {
             return Ok(None);

@@ -7,7 +7,7 @@ use wingbeat_phoenix::events;
 
 use crate::flag::{flag, privacy};
 
-/// The payload of a join. It holds a token, so only tests can print it.
+/// The payload of a join. It holds a token, so it implements `Debug` only in tests.
 #[derive(Clone, Default, PartialEq)]
 #[cfg_attr(test, derive(Debug))]
 pub(crate) struct Join {

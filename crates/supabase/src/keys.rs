@@ -29,8 +29,8 @@ pub struct Keys {
     /// API keys that are no tokens, with their claims.
     api_keys: Vec<(String, Claims)>,
     leeway: Duration,
-    /// Made of `secret`, `set` and `leeway`. The wrapper keeps `Keys` usable in `catch_unwind`: a verifier of fixed
-    /// keys that logs nothing never changes.
+    /// The verifier for `secret`, `set` and `leeway`. `AssertUnwindSafe` keeps `Keys` usable in `catch_unwind`. That is
+    /// sound, because a verifier with fixed keys that logs nothing never changes.
     verifier: Arc<AssertUnwindSafe<Verifier>>,
 }
 
@@ -147,7 +147,7 @@ impl Keys {
 }
 
 fn verifier(keys: impl IntoIterator<Item = Key>, leeway: Duration) -> Arc<AssertUnwindSafe<Verifier>> {
-    // A verifier rounds its leeway up.
+    // `Keys::with_leeway` promises to round down, but a `Verifier` would round up.
     let leeway = Duration::from_secs(leeway.as_secs());
     Arc::new(AssertUnwindSafe(Verifier::from_keys(keys, "role").with_leeway(leeway)))
 }
@@ -250,7 +250,7 @@ fn of_key(name: &Option<String>) -> String {
 }
 
 impl TokenError {
-    /// `kid` returns that of the token.
+    /// Converts the verifier's error to that of Realtime. The closure `kid` returns the token's `kid`.
     fn from_cause(cause: &Cause, kid: impl FnOnce() -> Option<String>) -> Self {
         match cause {
             Cause::Missing | Cause::Malformed(_) | Cause::UnknownAlgorithm(_) | Cause::Claims(_) | Cause::Kind(_) => {

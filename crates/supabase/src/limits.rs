@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use wingbeat_base::bucket::{Refill, nanos};
 
-/// For how long a client saves the events that it does not send. A connection that stalls for longer is closed anyway,
-/// because its heartbeats are missing.
+/// A client's unused allowance of events accumulates for at most this long, so that its events can arrive together
+/// after a network stall. A connection that stalls for longer is closed anyway, because its heartbeats are missing.
 const MAX_STALL: Duration = Duration::from_secs(60);
 
-/// The time between two sweeps of a full table of buckets.
+/// How often, at most, a full table of rate-limit buckets is searched for buckets that it can drop.
 pub(crate) const SWEEP_EVERY: Duration = Duration::from_millis(100);
 
 /// The limits on clients. The defaults suit a public server.
@@ -184,15 +184,16 @@ impl Limits {
         per_second(self.max_http_messages_per_client_per_second)
     }
 
-    /// The rate of new tokens of one client. A client renews the tokens of all its channels at once, so it is at least
-    /// `max_channels_per_client`.
+    /// The rate at which one client may send new tokens. A client renews the tokens of all its channels at once, so the
+    /// rate is at least `max_channels_per_client` a second.
     pub(crate) fn renewals(&self) -> Refill {
         let channels = u32::try_from(self.max_channels_per_client).unwrap_or(u32::MAX);
         per_second(self.max_joins_per_second.max(channels))
     }
 }
 
-/// `count` events, at once or spread, within a time. A full bucket goes on filling for the time `saved`.
+/// The rate limit that allows `count` events in the time `within`, at once or spread out. Beyond that, unused allowance
+/// accumulates for the time `saved`.
 fn refill(count: u32, within: Duration, saved: Duration) -> Refill {
     match nanos(within).checked_div(count.into()) {
         Some(interval) => Refill { interval, capacity: nanos(within), saved: nanos(saved) },

@@ -48,7 +48,7 @@ impl Grants {
         self.broadcast_read || self.presence_read
     }
 
-    /// Whether `before` allowed to read something that these grants do not.
+    /// Whether these grants lack a right to read that the grants `before` had.
     pub(crate) const fn lost_reading(self, before: Self) -> bool {
         (before.broadcast_read && !self.broadcast_read) || (before.presence_read && !self.presence_read)
     }

@@ -12,7 +12,7 @@ use crate::join::Join;
 use crate::limits::Limits;
 use crate::policy::Grants;
 
-/// The space for refs in a presence besides the client's data, in bytes.
+/// The bytes that a presence's meta may have for `phx_ref` and `phx_ref_prev`, in addition to the client's data.
 const REF_BYTES: usize = 128;
 
 /// The presence options of all channels.

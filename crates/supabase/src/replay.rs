@@ -74,8 +74,8 @@ pub(crate) enum Replay {
     Live { replayed: Vec<Option<KeptAt>> },
 }
 
-// `RealtimeChannel` is public and has implemented both since version 0.1.0. A panic ends the channel, so nobody sees a
-// replay that one has interrupted.
+// `RealtimeChannel` is public, contains a `Replay`, and has implemented `UnwindSafe` and `RefUnwindSafe` since version
+// 0.1.0. A panic ends the channel, so no code sees a replay that a panic has interrupted.
 impl UnwindSafe for Replay {}
 impl RefUnwindSafe for Replay {}
 

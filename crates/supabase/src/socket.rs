@@ -30,7 +30,7 @@ pub struct RealtimeSocket<A> {
     /// The claims of the key or token that the client connected with. They also apply to channels without a token of
     /// their own.
     pub(crate) claims: Claims,
-    /// The hash of that key or token.
+    /// The hash of the API key or token that the client connected with.
     pub(crate) key_hash: u64,
     /// Whether the client speaks version 1 of the protocol.
     pub(crate) is_v1: bool,

@@ -2,14 +2,15 @@
 
 use serde::Serialize;
 
-/// The event of these messages.
+/// The event name of the `system` messages.
 pub(crate) const SYSTEM: &str = "system";
 
 /// The status of a message after which the channel ends, and in protocol 2 of every error.
 pub(crate) const ERROR: &str = "error";
 
-/// The status in protocol 1 of an error after which the channel continues. After [`ERROR`], the Python client (PyPI
-/// `realtime` 2.34) joins again, and takes the `phx_close` of its old join for the end of the channel.
+/// The status in protocol 1 of an error after which the channel continues. It cannot be [`ERROR`]: after that status,
+/// the Python client (PyPI `realtime` 2.34) joins again, and takes the `phx_close` of its old join for the end of the
+/// channel.
 pub(crate) const WARNING: &str = "warning";
 
 /// The payload of a `system` message.

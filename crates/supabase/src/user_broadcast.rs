@@ -16,7 +16,8 @@ use wingbeat_phoenix::{Payload, PayloadError};
 /// The channel's event for all broadcasts; each payload names the application's own event.
 pub const BROADCAST: &str = "broadcast";
 
-/// The length of the head, in bytes.
+/// The length in bytes of the head of a binary broadcast: the length of the event, that of the metadata, and the
+/// encoding.
 const HEAD: usize = 3;
 
 const BINARY: u8 = 0;

@@ -329,7 +329,7 @@ async fn an_event_that_has_waited_beyond_the_expiry_is_not_handled() {
     let (one, other) = (connect(&endpoint, "sb_publishable_1").await, connect(&endpoint, "sb_publishable_1").await);
     let (_, ada) = one.join("realtime:a", params(json!({}), Some(&token("7", 60)))).await.expect("admitted");
     let bob = join(&other, "a", json!({})).await;
-    // The worker does not run meanwhile, and then finds the event before the timer's info.
+    // The worker does not run while the clock advances, so it then finds the push ahead of the expiry timer's message.
     ada.push(BROADCAST, broadcast(1));
     tokio::time::advance(Duration::from_secs(61)).await;
     assert_push!(ada, "phx_close", {});
@@ -378,7 +378,7 @@ async fn messages_that_arrive_together_after_a_stall_do_not_end_the_channel() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_stays_over_the_rate_loses_its_channel() {
     let endpoint = serve(supabase().with_limits(Limits::new().with_max_events_per_second(10)));
-    // A new client has saved nothing, however old the server is.
+    // A new client has no accumulated allowance, however long the server has been running.
     endpoint.run(tokio::time::sleep(Duration::from_secs(100))).await;
     let socket = connect(&endpoint, "sb_publishable_1").await;
     let channel = join(&socket, "a", json!({})).await;

@@ -113,7 +113,7 @@ fn an_expiry_out_of_range_counts_as_expired() {
 
 #[test]
 fn a_short_secret_in_a_set_is_refused() {
-    // 31 and 32 bytes in base64url.
+    // The two secrets below have 31 and 32 bytes, in base64url.
     let of = |k: &str| json!({ "keys": [{ "kty": "oct", "kid": "k1", "alg": "HS256", "k": k }] }).to_string();
     assert!(matches!(Keys::new().with_jwks(&of(&format!("{}eA", "eHh4".repeat(10)))), Err(KeyError::Short(31))));
     assert!(Keys::new().with_jwks(&of(&format!("{}eHg", "eHh4".repeat(10)))).is_ok());

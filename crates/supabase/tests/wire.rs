@@ -193,7 +193,7 @@ fn a_broadcast_in_bytes_reaches_both_versions() {
         let answer = new.recv().unwrap();
         assert_eq!((&answer[4]["status"], &answer[4]["response"]["reason"]), (&json!("error"), &json!(reason)));
     }
-    // Other fields of the client's message are not passed on.
+    // The metadata of the client's frame is not passed on.
     new.send_binary(b"\x03\x01\x01\x0a\x01\x11\x0115realtime:ae{\"persist\":false}[]");
     assert_eq!(new.recv(), Err(b"\x04\x0a\x01\0\x01realtime:ae[]".to_vec()));
 }
@@ -220,7 +220,7 @@ fn bytes_are_replayed_as_bytes_and_followed_by_their_position() {
     assert_eq!(say(b"1"), 202);
     assert_eq!(client.recv(), Err(b"\x04\x0f\x04\0\0realtime:kept:1said1".to_vec()));
 
-    // A client with a history request of Wingbeat gets the messages that it missed instead.
+    // A client that also sends Wingbeat's `phx_history` gets the messages that it missed, instead of the replay.
     let mut client = Client::connect(address, "2.0.0");
     let config = private(json!({ "replay": { "since": 0 } }));
     let topic = "realtime:kept:1";
@@ -326,7 +326,7 @@ fn broadcasts_by_http() {
 #[test]
 fn any_page_may_send_requests_within_the_rate_limit() {
     let running = serve(Limits::new().with_http_messages(3, 2));
-    // Time would refill the bucket.
+    // The clock is paused, because passing time would refill the rate limit's bucket.
     Clock::pause(running.workers());
     let address = running.local_addr();
     let (status, head, _) =

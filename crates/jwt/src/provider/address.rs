@@ -136,7 +136,8 @@ impl Jwks {
 
 fn explain(error: RequestError) -> String {
     match error {
-        // The `Debug` form is a sentence with all sources, such as the fault of a certificate.
+        // The `Debug` form of this error is a sentence that includes all its causes, such as what is wrong with a
+        // certificate.
         RequestError::Over(Some(error)) => format!("{error:?}"),
         error => error.to_string(),
     }

@@ -1,4 +1,5 @@
-//! Decides whether a token with an unknown key may cause a fetch. Anybody can send such tokens.
+//! Decides whether a token with an unknown key may cause a fetch of the provider's keys. The fetches need a rate limit,
+//! because anybody can send such tokens.
 
 use std::time::{Duration, Instant};
 
@@ -11,23 +12,23 @@ const BURST: u32 = 3;
 pub(super) struct Demand {
     /// The number of the newest fetch that has begun, counted from 1.
     begun: u64,
-    /// Whether the next fetch was asked for, and has not begun.
+    /// Whether a fetch has been requested, but has not begun yet.
     is_asked: bool,
-    /// When the whole burst is allowed again.
+    /// The time from which `BURST` fetches in a row are allowed again.
     rested_at: Instant,
 }
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Decision {
-    /// A fetch is running or about to begin.
+    /// A fetch is running or about to begin, and the caller can wait for its result.
     Share,
     Fetch,
-    /// Holds the time until a fetch is allowed.
+    /// The rate limit allows no fetch now. Holds the time until it allows one.
     TooSoon(Duration),
 }
 
 impl Demand {
-    /// The first fetch begins without being asked for.
+    /// Creates the state in which the first fetch is already requested, because the thread begins it by itself.
     pub(super) fn new(now: Instant) -> Self {
         Self { begun: 0, is_asked: true, rested_at: now }
     }
@@ -37,13 +38,14 @@ impl Demand {
         self.begun + 1
     }
 
-    /// Returns the number of the fetch that begins.
+    /// Records that a fetch begins, and returns its number.
     pub(super) fn handle_begin(&mut self) -> u64 {
         (self.begun, self.is_asked) = (self.next(), false);
         self.begun
     }
 
-    /// Asks for newer keys than those of the fetch with the number `seen`.
+    /// Decides how a caller gets keys that are newer than those of the fetch with the number `seen`: by a fetch that is
+    /// under way, by a new fetch, or not yet.
     pub(super) fn ask(&mut self, seen: u64, now: Instant) -> Decision {
         if self.is_asked || self.begun > seen {
             return Decision::Share;
@@ -66,7 +68,7 @@ mod tests {
         let start = Instant::now();
         let mut demand = Demand::new(start);
         let mut seen = demand.handle_begin();
-        // A long rest earns no more than the burst.
+        // Even after an hour without fetches, no more than `BURST` fetches are allowed in a row.
         let start = start + Duration::from_secs(3600);
         let mut fetched_at = Vec::new();
         for millis in (0..16_000).step_by(100) {

@@ -1,7 +1,8 @@
 //! Keeps the keys of a provider current.
 //!
-//! A thread of its own does all fetches. A task would belong to the runtime of one worker and end with it, a future
-//! would end with the `connect` that polls it, and loading the authorities of the system would block that worker.
+//! A separate thread does all fetches. A task would not do, because it would end with the runtime of its worker.
+//! Neither would a future, which would end with the `Socket::connect` that polls it. Both would also block a worker
+//! while they load the system's certificate authorities.
 
 mod address;
 mod demand;
@@ -23,7 +24,7 @@ use crate::published;
 /// The longest time from a failed fetch to the next.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The verifier's side of the thread. The thread ends when this is dropped.
+/// The verifier's handle to the thread that fetches keys. The thread ends when the handle is dropped.
 pub(crate) struct Provider {
     fetched: watch::Receiver<Fetched>,
     demand: Arc<Mutex<Demand>>,
@@ -34,7 +35,7 @@ pub(crate) struct Provider {
 #[derive(Clone, Default)]
 struct Fetched {
     number: u64,
-    /// After a failure, the keys of the last fetch that succeeded.
+    /// The current keys. After a failed fetch, they are those of the last fetch that succeeded.
     keys: Arc<[Key]>,
     failure: Option<String>,
 }
@@ -54,8 +55,9 @@ impl Provider {
         self.fetched.borrow().keys.clone()
     }
 
-    /// Returns keys that are enough, or else those of a fetch that began after this call. An earlier fetch proves
-    /// nothing: the provider may have added the key since.
+    /// Returns the keys as soon as `are_enough` accepts them. Otherwise it returns the keys of a fetch that began after
+    /// this call. An earlier fetch cannot prove that a key is missing, because the provider may have added the key
+    /// since.
     pub(crate) async fn fetch_until(&self, are_enough: impl Fn(&[Key]) -> bool) -> Result<Arc<[Key]>, Cause> {
         let unavailable = |why, retry_after| Cause::Unavailable { why, retry_after };
         let (mut fetched, fresh) = (self.fetched.clone(), self.demand.lock().next());
@@ -86,7 +88,8 @@ impl Provider {
         let mut demand = self.demand.lock();
         match demand.ask(seen, Instant::now()) {
             Decision::Share => {}
-            // If the thread has ended, the caller learns that when it waits.
+            // A failed send can be ignored: if the thread has ended, the caller learns that when it waits for the
+            // result.
             Decision::Fetch => _ = self.wake.send(()),
             Decision::TooSoon(wait) => return Err(wait),
         }
@@ -94,13 +97,13 @@ impl Provider {
     }
 }
 
-/// The state of the thread.
+/// The state of the thread that fetches a provider's keys.
 struct Fetcher {
     jwks: Jwks,
     results: watch::Sender<Fetched>,
     demand: Arc<Mutex<Demand>>,
     woken: mpsc::Receiver<()>,
-    /// The warnings about the last set, which are not repeated.
+    /// The warnings about the last key set. The next fetch does not log them again.
     warnings: Vec<String>,
 }
 
@@ -120,7 +123,8 @@ impl Fetcher {
 
     fn begin(&self) -> u64 {
         let mut demand = self.demand.lock();
-        // This fetch also serves a call that came just after the pause was over.
+        // A request for a fetch may have arrived just after the pause ended. This fetch serves it, so the request is
+        // discarded.
         _ = self.woken.try_recv();
         demand.handle_begin()
     }

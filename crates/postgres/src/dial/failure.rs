@@ -10,8 +10,8 @@ use wingbeat_engine::{ConnectError, Fault};
 
 use super::verifier::RootOutOfDate;
 
-/// Returns one line with the server's message and hint, or with all causes. It leaves out the server's detail, which
-/// can quote a row.
+/// Describes an error in one line: with the server's message and hint, or, if the error is not from the server, with
+/// all its causes. It leaves out the server's field `DETAIL`, which can quote a row.
 pub(crate) fn describe(error: &Error) -> Fault {
     let (mut text, hint) = match error.as_db_error() {
         Some(error) => (error.message().to_owned(), error.hint()),
@@ -65,9 +65,11 @@ fn is_refusal(error: &Error) -> bool {
             let refusals = ["authentication failed", "no such ", "does not exist", "unsupported", "SSL required"];
             refusals.iter().any(|words| error.message().contains(words))
         }
-        // The classes for a wrong value in `options`, a failed login, an unknown database, and missing rights.
+        // These SQLSTATE classes mean a wrong value in `options`, a failed login, an unknown database, and missing
+        // privileges.
         Some(error) => ["22", "28", "3D", "42"].iter().any(|class| error.code().code().starts_with(class)),
-        // A cause that is no IO error is a demand of one side that the other cannot meet, such as TLS or a password.
+        // A cause other than an IO error means that the client or the server requires something that the other lacks,
+        // such as TLS or a password.
         None => tls_error(error).is_some() || error.source().is_some_and(|cause| !cause.is::<io::Error>()),
     }
 }

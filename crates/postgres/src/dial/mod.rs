@@ -30,7 +30,8 @@ use tokio_postgres::{Client, Config, Connection, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use wingbeat_engine::{ConnectError, Fault};
 
-/// The half of a connection that reads and writes. Its client works only while a task polls it.
+/// The part of a tokio-postgres connection that does the IO. The matching `Client` works only while a task polls this
+/// part.
 pub(crate) type Wire = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 /// Opens connections as one connection string says.
@@ -65,8 +66,9 @@ impl Dialer {
         Err(failures.into())
     }
 
-    /// Looks up the host; `None` stands for its Unix socket. If tokio-postgres did this, a silent address would use up
-    /// the time of the others, and the error of the last address would hide a wrong password.
+    /// Returns the IP addresses of the host; `None` stands for its Unix socket. If tokio-postgres resolved the name
+    /// itself, a silent address would use up the timeout of the other addresses, and the error of the last address
+    /// would hide a wrong password.
     async fn addresses(&self, host: &Host) -> Result<Vec<Option<IpAddr>>, Fault> {
         if host.is_unix_socket() || host.address.is_some() {
             return Ok(vec![host.address]);
@@ -99,7 +101,7 @@ impl Dialer {
         passwords::find(&String::from_utf8_lossy(&file), [name, &host.port.to_string(), database, &user])
     }
 
-    /// The modes to try, in order.
+    /// The TLS modes to try for this host, in order.
     fn modes(&self, host: &Host) -> &'static [SslMode] {
         match self.0.tls.mode {
             // PostgreSQL has no TLS on Unix sockets, and libpq ignores `sslmode` there.
@@ -119,8 +121,11 @@ impl fmt::Debug for Dialer {
     }
 }
 
-/// Tries the next mode only if the server's rules refuse the last one. libpq also goes on without TLS after a failed
-/// handshake. That would send plain text to a server that `psql` reaches with TLS, as rustls has fewer algorithms.
+/// Connects and logs in, trying the TLS `modes` in order. It tries the next mode only if the server's rules refuse the
+/// previous one.
+///
+/// libpq also continues without TLS after a failed handshake. This function does not: rustls has fewer algorithms, so
+/// the node could send plain text to a server that `psql` reaches with TLS.
 async fn log_in(
     mut config: Config,
     modes: &[SslMode],

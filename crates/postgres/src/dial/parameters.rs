@@ -1,11 +1,12 @@
-//! Knows the names of the parameters, and the variables that give their defaults. No error shows a value.
+//! The parameters of a connection string, and the environment variables that give their defaults. No error shows a
+//! parameter's value.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use super::syntax;
 
-/// The parameters that have an effect, each with its variable.
+/// The parameters that have an effect, each with its environment variable.
 const SUPPORTED: &[(&str, Option<&str>)] = &[
     ("application_name", Some("PGAPPNAME")),
     ("channel_binding", Some("PGCHANNELBINDING")),
@@ -23,7 +24,7 @@ const SUPPORTED: &[(&str, Option<&str>)] = &[
     ("passfile", Some("PGPASSFILE")),
     ("password", Some("PGPASSWORD")),
     ("port", Some("PGPORT")),
-    // libpq has neither of these names. Ecto has both, and asyncpg has `ssl`.
+    // `socket_dir` and `ssl` are not parameters of libpq. Ecto has both, and asyncpg has `ssl`.
     ("socket_dir", None),
     ("ssl", None),
     ("ssl_max_protocol_version", Some("PGSSLMAXPROTOCOLVERSION")),
@@ -40,7 +41,8 @@ const SUPPORTED: &[(&str, Option<&str>)] = &[
     ("user", Some("PGUSER")),
 ];
 
-/// The parameters that would select another server or add a check, each with its variable and what to do instead.
+/// The parameters that cause an error, because they would select another server or add a check that the adapter lacks.
+/// Each has its environment variable, and advice on what to do instead.
 const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("require_auth", "PGREQUIREAUTH", "use channel_binding=require, which accepts only SCRAM"),
     ("requirepeer", "PGREQUIREPEER", "protect the folder of the Unix socket instead"),
@@ -58,16 +60,16 @@ const IGNORED: &[&str] = &[
     "load_balance_hosts",
     "max_protocol_version",
     "sslcompression",
-    // An encrypted key gets an error of its own.
+    // The password of the key can be ignored, because an encrypted key causes an error when the file is read.
     "sslpassword",
-    // Providers add these for Prisma and node-postgres.
+    // Hosting providers add the following parameters to their URLs, for Prisma and node-postgres.
     "connection_limit",
     "pgbouncer",
     "pool_timeout",
     "schema",
     "supa",
     "uselibpqcompat",
-    // These tune the pool of Ecto, or a driver of SQLAlchemy.
+    // The following parameters configure the pool of Ecto, or a driver of SQLAlchemy.
     "async_fallback",
     "command_timeout",
     "idle_interval",
@@ -82,11 +84,12 @@ const IGNORED: &[&str] = &[
     "timeout",
 ];
 
-/// The values of the supported parameters. It has no `Debug`, because one is the password.
+/// The values of the supported parameters. The type has no `Debug`, because one of the values is the password.
 pub(super) struct Parameters(BTreeMap<String, String>);
 
 impl Parameters {
-    /// Reads a connection string. Of two values for one name the last counts, and `variable` gives the missing ones.
+    /// Reads a connection string. If a parameter appears twice, the last value counts. For a missing parameter,
+    /// `variable` looks up its environment variable.
     pub(super) fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         let mut values = BTreeMap::new();
@@ -110,7 +113,7 @@ impl Parameters {
         Ok(Self(values))
     }
 
-    /// The value, unless it is missing or empty.
+    /// Returns the value of the parameter `name`, unless it is missing or empty.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
@@ -119,13 +122,15 @@ impl Parameters {
         self.text(name).map(|list| list.split(',').collect()).unwrap_or_default()
     }
 
-    /// A number that is not positive counts as 0, which selects a default.
+    /// Parses a parameter as a whole number. A negative number becomes 0, which callers take as "use the default" or
+    /// "off".
     pub(super) fn number(&self, name: &str) -> Result<Option<u32>, String> {
         let number = self.text(name).map(|text| i32::from_str(text.trim())).transpose();
         Ok(number.map_err(|_| expected("a whole number", name))?.map(|number| number.try_into().unwrap_or(0)))
     }
 
-    /// The meaning of the value, which must be one of the `choices`.
+    /// Looks up the parameter's value among the words of `choices`, and returns what that word stands for. Any other
+    /// value is an error.
     pub(super) fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>, String> {
         let Some(value) = self.0.get(name) else { return Ok(None) };
         let words = || choices.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
@@ -134,7 +139,8 @@ impl Parameters {
     }
 }
 
-/// The error for a wrong value. It names the variable, too, because the value may come from there.
+/// The error for a wrong value of the parameter `name`. It also names the parameter's environment variable, because the
+/// value may come from there.
 pub(super) fn expected(what: &str, name: &str) -> String {
     match SUPPORTED.iter().find(|it| it.0 == name) {
         Some((_, Some(variable))) => format!("expected {what} for {name} (or {variable})"),
@@ -142,7 +148,8 @@ pub(super) fn expected(what: &str, name: &str) -> String {
     }
 }
 
-/// Names the parameter, unless it may be the rest of a password that lacks its quotes or its percent-encoding.
+/// The error for an unknown parameter. It leaves out the name if that may be a part of a password that lacks its quotes
+/// or its percent-encoding.
 fn unknown(name: &str, text: &str) -> String {
     let follows_password = text.split_once("password").is_some_and(|(before, _)| !before.contains(&format!("{name}=")));
     if follows_password || text.split_once('?').is_some_and(|(_, query)| query.contains('@')) {

@@ -13,15 +13,15 @@ use super::parameters::{Parameters, expected};
 
 const DEFAULT_PORT: u16 = 5432;
 
-/// All that a connection string says.
+/// The settings from a connection string, parsed and checked.
 pub(super) struct Settings {
-    /// At least one.
+    /// The hosts to try, in order. The list is never empty.
     pub(super) hosts: Vec<Host>,
-    /// What all hosts have in common, except `sslmode`.
+    /// The settings that all hosts have in common, except `sslmode`.
     pub(super) config: Config,
     pub(super) tls: TlsSettings,
     pub(super) password_file: Option<PathBuf>,
-    /// The time for one address to accept the login.
+    /// How long the node waits for one address to accept the connection and the login.
     pub(super) timeout: Duration,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Settings {
 pub(super) struct Host {
     /// A host name, an IP address, or the folder of a Unix socket.
     pub(super) name: String,
-    /// If there is one, the name is not looked up, and is used only for TLS.
+    /// The value of `hostaddr`. If it is set, `name` is not looked up in DNS, and is used only for TLS.
     pub(super) address: Option<IpAddr>,
     pub(super) port: u16,
 }
@@ -75,7 +75,8 @@ impl Settings {
             config,
             tls,
             password_file: parameters.text("passfile").map(PathBuf::from),
-            // For libpq, 0 means no timeout. A node would then never try the next host.
+            // A `connect_timeout` of 0 selects the default. For libpq it means no timeout, but a node would then never
+            // leave a silent host for the next one.
             timeout: seconds(parameters, "connect_timeout")?.unwrap_or(TIMEOUT),
         })
     }
@@ -89,7 +90,7 @@ impl Host {
 
 fn hosts(parameters: &Parameters, default_host: &str) -> Result<Vec<Host>, String> {
     let [mut names, mut addresses, ports] = ["host", "hostaddr", "port"].map(|name| parameters.list(name));
-    // The URL of Ecto must have a host, even if it connects to a Unix socket.
+    // `socket_dir` replaces the hosts, because a URL of Ecto must name a host even if it connects to a Unix socket.
     if let Some(folder) = parameters.text("socket_dir") {
         if !folder.starts_with('/') {
             return Err(expected("an absolute path", "socket_dir"));
@@ -187,9 +188,10 @@ fn tls(parameters: &Parameters) -> Result<TlsSettings, String> {
         Some(file) => (Roots::File(file.into()), Mode::Prefer),
     };
     let ssl = parameters.choice("ssl", &[&[("true", Mode::Require), ("false", Mode::Disable)][..], &modes].concat())?;
-    // The stricter one counts, so that neither parameter turns off a check that the other asks for.
+    // The stricter of `sslmode` and `ssl` counts, so that neither parameter turns off a check that the other asks for.
     let mode = parameters.choice("sslmode", &modes)?.max(ssl).unwrap_or(default_mode);
-    // Anybody can get a certificate for some name from a public authority.
+    // With the system's roots, the host name must be checked: anybody can get a certificate for some name from a public
+    // authority.
     if roots == Roots::System && mode != Mode::VerifyFull {
         return Err("sslrootcert=system needs sslmode=verify-full".to_owned());
     }

@@ -1,8 +1,9 @@
 //! Splits a connection string into its parameters, as libpq does (PostgreSQL's manual, "Connection Strings"). It also
 //! reads the URLs of Ecto and SQLAlchemy, so that a node can share the `DATABASE_URL` of an application.
 //!
-//! In a malformed string, any part may belong to a password. So errors are constant texts, and a string is refused if
-//! libpq would take a part of its password for a host, a user or a database: later errors show those.
+//! In a malformed string, any part may belong to a password. So errors are constant texts. A string is also refused if
+//! libpq would take a part of its password for a host, a user or a database, because later errors show these three
+//! values.
 
 use percent_encoding::percent_decode_str;
 
@@ -14,7 +15,7 @@ const NOT_ENCODED: &str = "expected a URL such as postgres://user:password@host/
 /// The names and values of parameters, in their order.
 pub(super) type Pairs = Vec<(String, String)>;
 
-/// Whose URL it is, by its scheme.
+/// The library for which a URL was written, as its scheme shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Dialect {
     Libpq,
@@ -77,7 +78,7 @@ fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
     Ok(pairs)
 }
 
-/// Reads what follows the scheme.
+/// Reads the part of a URL that follows `SCHEME://`.
 fn split_url(dialect: Dialect, text: &str) -> Result<Pairs, &'static str> {
     let (login, rest) = text.split_once('@').filter(|(login, _)| !login.contains('/')).unwrap_or(("", text));
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -102,11 +103,12 @@ fn split_url(dialect: Dialect, text: &str) -> Result<Pairs, &'static str> {
 }
 
 fn split_query(dialect: Dialect, query: &str) -> Result<Pairs, &'static str> {
-    // Only libpq takes a `+` literally.
+    // libpq takes a `+` in the query literally. The other libraries read it as a space.
     let query = if dialect == Dialect::Libpq { query.to_owned() } else { query.replace('+', " ") };
     let mut pairs = Pairs::new();
     for pair in query.split_terminator('&') {
-        // libpq refuses a second `=`. Other drivers accept it, so people have `options=endpoint=name`.
+        // A value may contain `=`. libpq refuses that, but other drivers accept it, so URLs with
+        // `options=endpoint=name` are in use.
         let (name, value) = pair.split_once('=').ok_or(NOT_ENCODED)?;
         let name = decode(name)?;
         if !is_name(&name) {
@@ -115,22 +117,24 @@ fn split_query(dialect: Dialect, query: &str) -> Result<Pairs, &'static str> {
         pairs.push((name, decode(value)?));
     }
     join_hosts(dialect, &mut pairs)?;
-    // With `ssl=true`, Ecto's driver verifies the server by the system's roots. libpq would accept any certificate.
+    // With `ssl=true`, Ecto's driver verifies the server by the system's roots, so a node does the same for a URL of
+    // Ecto. libpq would accept any certificate.
     let is_on = |(name, value): &(String, String)| name == "ssl" && value.eq_ignore_ascii_case("true");
     if dialect == Dialect::Ecto && pairs.iter().any(is_on) && !has(&pairs, "sslmode") {
-        // Of two values the last counts, so the URL's own `sslrootcert` wins.
+        // The defaults go first, because the last value of a parameter counts. So a `sslrootcert` in the URL overrides
+        // its default.
         let defaults = [("sslmode", "verify-full"), ("sslrootcert", "system")];
         pairs.splice(..0, defaults.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     Ok(pairs)
 }
 
-/// Turns SQLAlchemy's `host=a:1&host=b:2` into libpq's `host=a,b&port=1,2`. For libpq, `host=a&host=b` means only `b`,
-/// so in its URLs the hosts are a list only if one has a port.
+/// Turns SQLAlchemy's `host=a:1&host=b:2` into libpq's `host=a,b&port=1,2`. For libpq, `host=a&host=b` means only `b`.
+/// So in a URL for libpq, repeated `host` parameters become a list only if at least one of them has a port.
 fn join_hosts(dialect: Dialect, query: &mut Pairs) -> Result<(), &'static str> {
     let is_port = |(_, port): &(&str, &str)| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let values = query.iter().filter(|(name, _)| name == "host").map(|(_, value)| value.as_str());
-    // The folder of a Unix socket and an IPv6 address can have colons.
+    // A colon does not always begin a port: the folder of a Unix socket and an IPv6 address can contain colons, too.
     let addresses = values.map(|value| {
         split_address(value).ok().filter(|address| is_port(address) && !value.starts_with('/')).unwrap_or((value, ""))
     });

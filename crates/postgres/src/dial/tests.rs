@@ -36,7 +36,8 @@ fn both_forms_mean_what_they_mean_to_libpq() {
         (r"user = ann password='a \'b\\'dbname=my\ shop host=''", r"/default:5432|ann|a 'b\|my shop|Prefer"),
         ("hostaddr=::1,10.0.0.1 port=,2", "::1:5432,10.0.0.1:2||||Prefer"),
         ("host=db sslrootcert=system", "db:5432||||VerifyFull"),
-        // As from Neon, Supabase, Heroku, RDS, and twice from Cloud SQL.
+        // The following strings have the forms that Neon, Supabase, Heroku, RDS and Cloud SQL (two forms) give to their
+        // users.
         ("postgresql://u:p@ep-1.test/db?sslmode=require&channel_binding=require", "ep-1.test:5432|u|p|db|Require"),
         ("postgres://u.ref:p@pool.test:6543/db?pgbouncer=true&supa=base-pooler.x", "pool.test:6543|u.ref|p|db|Prefer"),
         ("postgres://u:p@ec2-1.test:5432/d1", "ec2-1.test:5432|u|p|d1|Prefer"),
@@ -60,7 +61,7 @@ fn the_urls_of_ecto_and_sqlalchemy_mean_what_they_mean_there() {
         ("postgresql+psycopg2://u@/shop?host=a:1&host=b&host=[::1]:3", "a:1,b:5432,::1:3|u||shop|Prefer"),
         ("postgresql+psycopg2://?host=a&host=b&port=1", "a:1,b:1||||Prefer"),
         ("postgresql://?host=a:1&host=b:2", "a:1,b:2||||Prefer"),
-        // libpq accepts these, so they keep its meaning.
+        // libpq accepts the following URLs, so they keep the meaning that they have for libpq.
         ("postgresql://?host=a&host=b", "b:5432||||Prefer"),
         ("postgresql://?host=::1", "::1:5432||||Prefer"),
         ("postgresql://?host=/run/a:1", "/run/a:1:5432||||Prefer"),

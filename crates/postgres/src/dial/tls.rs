@@ -1,4 +1,4 @@
-//! Reads the files for TLS. libpq goes on without a file that is named but missing; here, that is an error.
+//! Reads the files for TLS. A file that is named but missing is an error, although libpq would continue without it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -37,12 +37,13 @@ pub(super) fn connector(Settings { tls, hosts, .. }: &Settings) -> Result<MakeRu
         None => builder.with_no_client_auth(),
     };
     config.enable_sni = tls.sends_name;
-    // The server demands this with `sslnegotiation=direct`.
+    // With `sslnegotiation=direct`, the server requires this ALPN protocol.
     config.alpn_protocols = vec![b"postgresql".to_vec()];
     Ok(MakeRustlsConnect::new(config))
 }
 
-/// If there is a file with roots, every mode checks the server's certificate against it.
+/// Returns the certificates to trust, or `None` if the server's certificate is not checked. If there is a file with
+/// roots, every `sslmode` that uses TLS checks the certificate against that file.
 fn trust(tls: &TlsSettings) -> Result<Option<Trust>, Fault> {
     let file = match &tls.roots {
         Roots::System => return Ok(Some(Trust::public(rustls_native_certs::load_native_certs().certs))),
@@ -69,7 +70,8 @@ fn identity(tls: &TlsSettings, provider: &CryptoProvider) -> Result<Option<Certi
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| "the key in sslkey is damaged")?;
     let key = provider.key_provider.load_private_key(key).map_err(|error| format!("cannot use sslkey: {error}"))?;
     let identity = CertifiedKey::new(certificates(&certificate)?, key);
-    // Other errors say that rustls cannot read the certificate, as with X.509 version 1. The server can.
+    // Only a mismatch is an error. The other errors of `keys_match` mean that rustls cannot parse the certificate, as
+    // with X.509 version 1, but the server can parse it.
     if identity.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
         return Err("the key in sslkey does not belong to the first certificate in sslcert".into());
     }

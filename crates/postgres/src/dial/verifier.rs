@@ -1,13 +1,13 @@
 //! Checks the server's certificate as `sslmode` demands.
 //!
 //! rustls follows the rules of the web, and refuses the certificates that the recipes in PostgreSQL's manual make. So
-//! with roots from a file, and never with those of the system, this also accepts:
+//! with roots from a file, and never with those of the system, this module also accepts:
 //!
 //! - a certificate that is itself in the file;
 //! - a certificate of X.509 version 1 whose direct issuer is in the file;
 //! - the host in the common name, if the certificate has no alternative names.
 //!
-//! rustls ignores the dates of a root. libpq checks them, and so does this.
+//! rustls ignores the dates of a root. libpq checks them, and so does this module.
 
 use std::sync::Arc;
 use std::{error, fmt};
@@ -26,7 +26,8 @@ use x509_cert::{Certificate, TbsCertificate, Version};
 
 #[derive(Debug)]
 pub(super) struct Verifier {
-    /// Without it, any certificate is accepted. The server must still have its key: channel binding relies on that.
+    /// The trusted certificates. With `None`, any certificate is accepted, but the server must still prove that it has
+    /// the certificate's key: channel binding relies on that.
     pub(super) trust: Option<Trust>,
     pub(super) checks_name: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
@@ -36,11 +37,11 @@ pub(super) struct Verifier {
 #[derive(Debug)]
 pub(super) struct Trust {
     authorities: Vec<CertificateDer<'static>>,
-    /// Empty for the roots of the system.
+    /// All certificates in the user's file of roots. Empty if the roots are those of the system.
     file: Vec<CertificateDer<'static>>,
 }
 
-/// Only a root that has expired, or is not valid yet, vouches for the server's certificate.
+/// The error for a server certificate whose only trusted root has expired, or is not valid yet.
 #[derive(Debug)]
 pub(super) struct RootOutOfDate;
 
@@ -63,7 +64,7 @@ impl Trust {
 }
 
 impl Verifier {
-    /// Checks that one of the `roots` vouches for the certificate. It ignores the dates of the roots.
+    /// Checks that the certificate's chain leads to one of the `roots`. It ignores the dates of the roots.
     fn check_chain(
         &self,
         roots: &[CertificateDer<'_>],
@@ -83,8 +84,8 @@ impl Verifier {
         verify_server_cert_signed_by_trust_anchor(&certificate, &store, intermediates, now, self.algorithms.all)
     }
 
-    /// Whether one of the `roots` has signed the certificate. Only rustls checks name constraints, so a root that has
-    /// them does not count.
+    /// Whether one of the `roots` has signed the certificate. This function cannot check name constraints, so a root
+    /// that has them does not count.
     fn has_issuer_in(&self, roots: &[CertificateDer<'_>], certificate: &Certificate) -> bool {
         let Ok(signed) = certificate.tbs_certificate.to_der() else { return false };
         let mut algorithms = self.algorithms.all.to_vec();
@@ -118,7 +119,8 @@ impl ServerCertVerifier for Verifier {
             }
         }
         if self.checks_name {
-            // rustls does not apply name constraints to the common name.
+            // The host may be in the common name only if no root or intermediate has name constraints, because rustls
+            // does not apply them to the common name.
             let allows_common_name = !file.is_empty() && file.iter().chain(intermediates).all(is_unconstrained);
             check_name(der, name, allows_common_name)?;
         }
@@ -166,7 +168,8 @@ fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
     parse(der).ok().filter(|it| it.tbs_certificate.version == Version::V1 && it.tbs_certificate.extensions.is_none())
 }
 
-/// Whether a certificate from the file is an authority. One that does not say so must be its own issuer.
+/// Whether a certificate from the user's file of roots may issue certificates. Its extension `BasicConstraints`
+/// decides. Without that extension, the certificate must be its own issuer.
 fn may_issue(der: &CertificateDer<'_>) -> bool {
     parse(der).is_ok_and(|Certificate { tbs_certificate: root, .. }| {
         root.get::<BasicConstraints>().is_ok_and(|found| found.map_or(root.subject == root.issuer, |(_, it)| it.ca))
@@ -217,7 +220,7 @@ fn has_signed(
     fitting.any(|it| it.verify_signature(key.subject_public_key.raw_bytes(), message, signature).is_ok())
 }
 
-/// rustls gives an algorithm's `id` as DER without the outer tag and length.
+/// Whether `algorithm` is the one with this `id`. rustls gives the `id` as DER without the outer tag and length.
 fn is_algorithm(algorithm: &AlgorithmIdentifierOwned, id: &[u8]) -> bool {
     let mut encoded = Vec::new();
     algorithm.encode_value(&mut encoded).is_ok() && encoded == id

@@ -10,16 +10,18 @@ use wingbeat_engine::ConnectError;
 use super::{INSPECTION, Schema, VERSION};
 use crate::connection::classify;
 
-/// How long a node leaves the database alone if the schema has vanished, because a restore would fail on a schema that
-/// exists. It waits as long after a failed upgrade, because each attempt makes the other nodes wait for its locks.
+/// How long a node waits before it creates a schema that has vanished: a restore may be running, and would fail if the
+/// schema already existed. The node waits as long after a failed upgrade, because each attempt makes the other nodes
+/// wait for its locks.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Keeps a node from adding tables. A subscriber stops all replication at the first row of a table that it lacks.
+/// Keeps a node from creating tables if the database has a publication `FOR ALL TABLES`. A subscriber of logical
+/// replication stops replicating at the first row of a table that it lacks.
 const CHECK_PUBLICATIONS: &str = "DO $$ BEGIN IF EXISTS (SELECT FROM pg_publication WHERE puballtables) THEN
     RAISE 'a publication FOR ALL TABLES would send its rows to subscribers, which need the tables first';
 END IF; END $$;";
 
-/// See the [module](self).
+/// Checks the schema whenever the node connects, and creates or upgrades it if the node may. See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Installer {
     schema: Schema,
@@ -62,7 +64,8 @@ impl Installer {
     }
 
     async fn inspect(&self, client: &Client) -> Result<Inspection, ConnectError> {
-        // The statements of one batch are one transaction.
+        // The statements of one batch are one transaction, so `SET LOCAL` applies to the inspection and to nothing
+        // else.
         let batch = format!("SET LOCAL search_path = pg_catalog, pg_temp; {}", self.schema.rename(INSPECTION));
         let inspection = client.simple_query(&batch).await.map_err(classify)?.into_iter().find_map(|message| {
             let SimpleQueryMessage::Row(row) = message else { return None };

@@ -1,5 +1,6 @@
 //! The tables and functions of one cluster. Users' databases and migrations have copies of them, so a change needs a
-//! new version, with SQL that upgrades this one and keeps its functions.
+//! new version of the schema. Its SQL must upgrade the current version, and keep the current functions for the nodes
+//! that still call them.
 
 mod installer;
 
@@ -24,22 +25,22 @@ const PARTS: [&str; 8] = [
     include_str!("leases.sql"),
 ];
 
-/// The schema of the cluster `default`, and the name in the files above.
+/// The schema of the cluster `default`. The SQL files use this name, which `rename` replaces for other clusters.
 const DEFAULT: &str = "wingbeat";
 
-/// The oldest version that this release can use.
+/// The oldest version of the schema that this release can use.
 pub(crate) const VERSION: i32 = 2;
 
 /// PostgreSQL cuts names after 63 bytes, so longer cluster names could share a schema.
 const MAX_CLUSTER_BYTES: usize = 63 - "wingbeat_".len();
 
-/// The name of a cluster's schema. It is displayed as SQL needs it.
+/// The name of a cluster's schema. `Display` writes it as an SQL identifier, in quotes where they are needed.
 #[derive(Clone, Debug)]
 pub(crate) struct Schema(String);
 
 impl Schema {
     pub(crate) fn of(cluster: &str) -> Result<Self, Fault> {
-        // This leaves no character that could end the quotes.
+        // A valid cluster name has no character that could end the quotes around the schema's name.
         Cluster::parse(cluster)?;
         match cluster.len() {
             _ if cluster == "default" => Ok(Self(DEFAULT.into())),
@@ -80,7 +81,7 @@ mod tests {
         assert_eq!(rest, ["wingbeat_dropped"]);
     }
 
-    /// Migration tools such as Knex take it for a parameter, even in a string or a comment.
+    /// Migration tools such as Knex take a `?` for a parameter, even in a string or a comment.
     #[test]
     fn the_schema_has_no_question_mark() {
         assert!(!Schema(DEFAULT.into()).sql().contains('?'));

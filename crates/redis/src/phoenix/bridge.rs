@@ -1,4 +1,4 @@
-//! The way of a broadcast between this node and the channel of Phoenix, in both directions.
+//! Passes broadcasts between this node and the Redis channel of Phoenix, in both directions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,16 +17,18 @@ use super::drops::{Drops, shown};
 use super::format::{Broadcast, Mode, Packet, Structs, Unfit, encode_broadcast, open};
 use super::tracker::{self, AtomKeys, Tracker};
 
-/// How many times larger than a broadcast its packet may be. Terms are longer than JSON, and have hidden fields.
+/// How many times larger than the limit for a broadcast a packet from Phoenix may be. Erlang terms are longer than
+/// JSON, and their structs have fields that clients do not get.
 const PACKET_FACTOR: usize = 4;
 
-/// One node among the nodes of a Phoenix application.
+/// Connects this node to the nodes of a Phoenix application, which see it as one of their own.
 #[derive(Debug)]
 pub(crate) struct PhoenixBridge {
     channel: String,
-    /// The name of this node. It is a binary, because Phoenix would keep an atom for ever.
+    /// The name of this node in packets. It is a binary and not an atom, because Phoenix would keep each atom in memory
+    /// for ever.
     name: Term,
-    /// The names of all nodes of the cluster begin with this.
+    /// The prefix of the names of all nodes in this Wingbeat cluster.
     cluster_prefix: String,
     structs: Structs,
     tracker: Option<Tracker>,
@@ -58,12 +60,13 @@ impl PhoenixBridge {
         })
     }
 
-    /// The channel in Redis.
+    /// The name of the Redis channel on which the Phoenix nodes publish.
     pub(crate) fn channel(&self) -> &str {
         &self.channel
     }
 
-    /// Shares presences until the result is dropped, if the application wants that.
+    /// Starts to share presences with Phoenix, until the result is dropped. Returns `None` if the application has not
+    /// called `with_presence`.
     pub(crate) fn share_presences<E: Engine>(
         &self,
         presences: Box<dyn SharedPresences>,
@@ -77,12 +80,13 @@ impl PhoenixBridge {
         self.tracker.iter().for_each(Tracker::handle_subscribed);
     }
 
-    /// Warns once if Phoenix nodes listen only on other channels. A wrong name would otherwise cause only silence.
+    /// Warns once if Phoenix nodes listen only on other Redis channels. Without the warning, a wrong name of the
+    /// `Phoenix.PubSub` would cause no error, but no broadcast would arrive.
     pub(crate) async fn check_name(&self, connection: &mut impl ConnectionLike) {
         if self.has_checked_name.swap(true, Ordering::Relaxed) {
             return;
         }
-        // A user that may not run `PUBSUB` can still do all the rest.
+        // An error is ignored, because the bridge also works for a Redis user that may not run `PUBSUB`.
         let command = redis::cmd("PUBSUB").arg("CHANNELS").arg("phx:*").query_async(connection).await;
         let channels: Vec<String> = command.unwrap_or_default();
         if let Some(other) = channels.first().filter(|_| !channels.contains(&self.channel)) {
@@ -95,7 +99,8 @@ impl PhoenixBridge {
         }
     }
 
-    /// The packet for a broadcast of this node. `None` if Phoenix could not take it.
+    /// Encodes a broadcast of this node as a packet for Phoenix. Returns `None`, with a throttled warning, if Phoenix
+    /// could not handle the broadcast.
     pub(crate) fn packet(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Option<Bytes> {
         let warn = |error: &Unfit| {
             let Some(times) = self.dropped_out.admit(error, Instant::now()) else { return };
@@ -130,7 +135,8 @@ impl PhoenixBridge {
         }
     }
 
-    /// The broadcasts of the own cluster arrive on its own channels.
+    /// Whether this node must handle the packet. It ignores the packets that nodes of its own cluster send to all,
+    /// because their broadcasts also arrive on the cluster's own channels.
     fn is_for_this_node(&self, packet: &Packet<'_>) -> bool {
         match packet.mode {
             Mode::Only => packet.node == self.name,
@@ -141,7 +147,8 @@ impl PhoenixBridge {
     fn deliver(&self, packet: &Packet<'_>, inbound: &Inbound) -> Result<(), Unfit> {
         let Some(broadcast) = Broadcast::read(packet)? else { return Ok(()) };
         let (topic, event) = (&packet.topic, &broadcast.event);
-        // Applications also broadcast to their LiveViews, with any struct. That must cause no work and no warning.
+        // Phoenix applications also broadcast to their LiveViews, with any struct. So a broadcast that nothing on this
+        // node receives is not converted, and causes no warning.
         if !inbound.needs(topic, event) {
             return Ok(());
         }

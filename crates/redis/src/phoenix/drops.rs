@@ -1,5 +1,5 @@
-//! Logs why packets are dropped. Clients and Phoenix nodes can repeat a reason without end, so each is logged once a
-//! minute, and a frequent one hides no other.
+//! Limits the log lines about dropped packets. Clients and Phoenix nodes can cause the same error without end, so each
+//! reason is logged once a minute. Each reason has its own limit, so that a frequent reason does not hide the others.
 
 use std::time::{Duration, Instant};
 
@@ -9,10 +9,11 @@ use super::format::Unfit;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The number of characters of a topic, an event or a module in a log line.
+/// The most characters of a topic, an event or a module that a log line shows.
 const MAX_SHOWN: usize = 128;
 
-/// A throttle for each reason: the text of an error without its sizes, and the struct that it names.
+/// A log throttle for each reason to drop a packet. A reason is the text of an error without its digits, together with
+/// the struct that the error names.
 #[derive(Debug)]
 pub(super) struct Drops(LogThrottles<(String, String)>);
 
@@ -23,7 +24,8 @@ impl Default for Drops {
 }
 
 impl Drops {
-    /// Returns how often `error` has occurred since its last line, this time included. `None`: log no line now.
+    /// Returns how often `error` has occurred since it was last logged, this time included. Returns `None` if it must
+    /// not be logged now.
     pub(super) fn admit(&self, error: &Unfit, now: Instant) -> Option<u64> {
         let reason = (error.to_string().replace(char::is_numeric, ""), error.module().unwrap_or_default().to_owned());
         Some(self.0.admit_at(reason, now)? + 1)

@@ -1,5 +1,6 @@
-//! Exchanges broadcasts with the nodes of a Phoenix application. All of them publish on one channel of Redis. A node of
-//! Wingbeat does that in addition to its own channels, so the cluster works as it does without Phoenix.
+//! Exchanges broadcasts with the nodes of a Phoenix application. Phoenix nodes all publish on one channel of Redis. A
+//! Wingbeat node uses that channel in addition to its own channels, so the Wingbeat cluster works as it does without
+//! Phoenix.
 
 mod bridge;
 mod drops;

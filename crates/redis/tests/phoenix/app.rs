@@ -29,7 +29,7 @@ impl Socket for User {
     }
 }
 
-/// Broadcasts each event as it came.
+/// A channel that broadcasts each push with its event and payload unchanged.
 struct Relay;
 
 impl Channel for Relay {

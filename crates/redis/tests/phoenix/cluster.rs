@@ -1,4 +1,4 @@
-//! Several nodes beside Phoenix: everybody gets a broadcast once, and the cluster keeps its own features. The tests
+//! Several nodes beside Phoenix: each client gets a broadcast once, and the cluster keeps its own features. The tests
 //! of `erlang.rs` run the same steps, and give the packets to a real Erlang.
 
 use serde_json::json;

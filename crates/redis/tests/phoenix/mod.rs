@@ -1,5 +1,5 @@
-//! Nodes beside Phoenix. The tests play its part: they publish packets that real nodes have sent (`packets.json`), and
-//! give the packets of our nodes to a real Erlang.
+//! Tests of nodes beside Phoenix, without a running Phoenix. They publish packets that real Phoenix nodes have sent
+//! (`packets.json`), and give the packets of Wingbeat nodes to a real Erlang.
 
 mod app;
 mod cluster;

@@ -1,5 +1,5 @@
-//! Presence beside Phoenix, through Redis. Recorded packets stand in for a Phoenix node, and so does a node of another
-//! cluster: it is a replica of the same Tracker.
+//! Presence beside Phoenix, through Redis. Recorded packets stand in for a Phoenix node. So does a node of another
+//! Wingbeat cluster, because it is a replica of the same Tracker.
 
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -40,7 +40,8 @@ impl Node {
     async fn start(adapter: Redis) -> Self {
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
         let (sender, diffs) = mpsc::unbounded_channel();
-        // A shard forgets all its removals but the last. No node of these tests crashes, so none may count as down.
+        // With `with_max_delta_size(1)`, a shard of presence forgets all its removals but the last. The down period is
+        // long, because no node of these tests crashes, so none may count as down.
         let replication =
             ReplicationOptions::fast().with_max_delta_size(1).with_down_period(10 * PATIENCE, 20 * PATIENCE);
         let endpoint = Endpoint::new(config.with_secret_key_base("a secret of the tests, long enough"))
@@ -92,7 +93,8 @@ async fn users_of_phoenix_reach_lists_and_diffs_but_not_the_replication_of_the_c
     let _wes = one.handle.track(TOPIC, "wes", json!({})).unwrap();
     one.next_diff().await;
     let late = Node::start(Redis::connect(server.url()).with_cluster("c")).await;
-    // This node sees when the delta with `wes` has been on the channel of Phoenix.
+    // A node of another cluster learns of `wes` only through the channel of Phoenix. Once it lists `wes`, the presence
+    // has been published there.
     Node::beside_phoenix(&server, "witness").await.lists(&["wes"]).await;
     let expected = replay(&server, "tracker_untrack.1.heartbeat");
     assert_eq!(one.next_diff().await, expected);
@@ -171,7 +173,8 @@ async fn a_node_is_not_ready_before_it_has_the_users_of_a_tracker_in_real_time()
     let Some(server) = Server::redis("") else { return };
     let theirs = Node::beside_phoenix(&server, "theirs").await;
     let _ann = theirs.handle.track(TOPIC, "ann", json!({})).unwrap();
-    // After its answer to this node, the Tracker waits 1.5 s before it sends its state again.
+    // A first node fetches the state of `theirs`, which then waits 1.5 s before it sends its state again. So the node
+    // `ours` has to wait for the state.
     Node::beside_phoenix(&server, "first").await.lists(&["ann"]).await;
     let ours = Node::beside_phoenix(&server, "ours").await;
     eventually_async("the node is ready", async || ours.handle.is_ready()).await;

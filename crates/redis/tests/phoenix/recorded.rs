@@ -10,11 +10,13 @@ use wingbeat_redis::{Phoenix, Redis};
 use super::app::{App, CHANNEL, Client, Wire, adapter, broadcast, dispatched, empty, unhex};
 use crate::node::Node;
 
-/// The packets that Phoenix's client got, and ours does not. `docs/guide/phoenix-reference.md` says why.
+/// The recorded packets that reached the client of Phoenix, but do not reach a client of Wingbeat.
+/// `docs/guide/phoenix-reference.md` says why.
 const NOT_DELIVERED: [&str; 4] =
     ["fragment", "foreign_topics_differ", "pubsub_broadcast_struct", "foreign_plain_dispatcher"];
 
-/// The packets without a frame that are for another node or for Elixir processes. All others count as dropped.
+/// The recorded packets that a node ignores, because they are for another node or for Elixir processes. Any other
+/// packet that gives the client no frame must be counted as dropped.
 const IGNORED: [&str; 11] = [
     "adapter_2_1_8",
     "direct_name_as_string",
@@ -34,7 +36,8 @@ fn vectors() -> Vec<Value> {
     serde_json::from_value(file["vectors"].take()).expect("a list")
 }
 
-/// The bytes of a packet. The receiver of the recording was `:b`, and here it is the node `b`.
+/// Returns the bytes of a recorded packet, with the node name `:b` of the recording replaced by the name of the
+/// Wingbeat node `b`.
 fn packet(vector: &Value) -> Vec<u8> {
     let hex = vector["hex"].as_str().unwrap_or_default();
     let name = format!("6d00000012{}", super::app::hex(b"wingbeat:default:b"));
@@ -45,7 +48,8 @@ fn packet(vector: &Value) -> Vec<u8> {
 
 /// All frames that `client` gets for the packets so far, with their JSON parsed.
 async fn frames(client: &mut Client, wire: &mut Wire, topic: &str) -> Vec<Value> {
-    // A client that was disconnected does not read its end mark, so the next client of the topic may get it.
+    // A numbered broadcast marks the end of the frames. It needs the number because a disconnected client does not read
+    // its end marker, so the next client of the topic may get that marker.
     static MARKS: AtomicU32 = AtomicU32::new(0);
     let mark = format!("end {}", MARKS.fetch_add(1, Ordering::Relaxed));
     wire.publish(&broadcast(topic, &mark, empty()));
@@ -73,9 +77,9 @@ async fn each_recorded_packet_gives_the_frame_of_phoenix_or_is_dropped() {
         let (name, topic) = (vector["name"].as_str().unwrap(), vector["client_topic"].as_str().unwrap_or("room:1"));
         let expected = match name {
             _ if NOT_DELIVERED.contains(&name) => Vec::new(),
-            // Phoenix's channel intercepted it, and ours does not.
+            // In the recording, the Phoenix channel intercepted this broadcast. The channel of this test does not.
             "foreign_intercepted" => vec![json!([null, null, topic, "seen", { "body": "hi" }])],
-            // Without the option, the messages of presence give no frames.
+            // The packets of the Tracker give no frames, because this node does not use `with_presence`.
             _ => vector["v2_client_received"].as_array().into_iter().flatten().map(by_value).collect(),
         };
         let (mut client, before) = (app.client(topic).await, app.handle.stats().phoenix_dropped);
@@ -89,7 +93,7 @@ async fn each_recorded_packet_gives_the_frame_of_phoenix_or_is_dropped() {
     }
 }
 
-/// A JSON parser would round these.
+/// Compares the frames as text, because a JSON parser would round their numbers.
 #[tokio::test]
 async fn numbers_have_the_same_text() {
     let Some(server) = Server::redis("") else { return };
@@ -136,7 +140,8 @@ async fn broken_and_large_packets_are_counted_and_the_node_goes_on() {
         broadcast("room:1", "e", Term::Tuple(vec![Term::atom("binary"), Term::Binary(vec![0; MAX_BYTES + 1])])),
     ];
     packets.extend((1..whole.len()).map(|end| whole[..end].to_vec()));
-    // These would reach the node's own presence, surveys and rooms, or end channels.
+    // If the node accepted these reserved events from Phoenix, they would reach its own presence, surveys and rooms, or
+    // end channels.
     let reserved = ["phx_presence", "phx_survey", "phx_join", "phx_kick", "phx_close", "phx_history"];
     packets.extend(reserved.map(|event| broadcast("room:1", event, empty())));
     packets.iter().for_each(|packet| wire.publish(packet));

@@ -22,7 +22,8 @@ use crate::rules::Rule;
 use crate::webhook::{self, Webhook};
 use keys::Keys;
 
-/// How long a user stays in a list of presences after the connection has ended, so that a reload does not show.
+/// How long a user stays in a list of presences after the connection has ended, so that other members do not see the
+/// user leave during a page reload.
 const LINGER: Duration = Duration::from_secs(5);
 
 /// The options of the standalone server, for `#[command(flatten)]`.
@@ -65,8 +66,10 @@ pub struct Options {
 }
 
 impl Options {
-    /// Whether the user asks for this server. An empty variable counts, too: a deployment that has lost its settings must
-    /// not fall back to a chat that is open to everybody.
+    /// Whether any of these options is given, which selects the standalone server.
+    ///
+    /// An empty environment variable counts, too: a deployment that has lost its settings must not fall back to a chat
+    /// that is open to everybody.
     #[must_use]
     pub fn are_given(&self) -> bool {
         let command = Self::augment_args(clap::Command::new(""));
@@ -87,13 +90,14 @@ impl Options {
         let mut config = config.without_secret_warning();
         let Some(address) = &self.api_listen else { return Ok(config) };
         let address = values::address(address).map_err(named("api-listen"))?;
-        // With a shared port, both listeners would start, and each would get some of the calls.
+        // The two addresses must differ. With a shared port, both listeners would start without an error, and each
+        // would get some of the connections that are meant for the other.
         if config.transport.shared_port && address == config.transport.listen && address.port() != 0 {
             return Err(
                 named("api-listen")(format!("expected another port than that for clients, found {address}")).into()
             );
         }
-        // The first listener would otherwise replace the default one.
+        // The default address becomes an explicit listener, because adding a first listener would otherwise replace it.
         if config.transport.listeners.is_empty() {
             config.transport.listeners.push(config.transport.listen.into());
         }
@@ -153,7 +157,8 @@ impl Options {
         Ok(histories)
     }
 
-    /// An empty variable counts as not set. A template that has lost one of these values would open the server.
+    /// Warns of environment variables that are empty, and therefore count as not set. If a deployment template has lost
+    /// one of these values, the server is more open than intended.
     fn warn_of_empty_variables(&self) {
         for (name, is_unset, effect) in [
             ("WINGBEAT_ISSUER", self.keys.issuer.is_none(), "tokens may have any issuer"),
@@ -166,7 +171,8 @@ impl Options {
         }
     }
 
-    /// All pages may connect by default, because no cookie logs a client in.
+    /// Parses `--origin`. By default, pages of all origins may connect. That is safe because no cookie logs a client
+    /// in.
     fn origins(&self) -> Result<CheckOrigin, String> {
         let parse = |text: &str| {
             let origin = text.parse().ok().filter(|_| !text.contains(','));
@@ -196,7 +202,7 @@ impl fmt::Debug for Options {
     }
 }
 
-/// Parses the values of an option that may be repeated. A variable has white space between its values.
+/// Parses the values of an option that may be repeated. In an environment variable, white space separates the values.
 fn each<T>(given: &[String], parse: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
     // An empty value is parsed, too, so that `--origin "$UNSET"` is an error, and does not allow all origins.
     let empty = given.iter().map(|text| text.trim()).filter(|text| text.is_empty());
@@ -211,7 +217,7 @@ fn switch(text: &str) -> Result<bool, &'static str> {
     text.parse().map_err(|_| "expected WINGBEAT_STANDALONE=true or WINGBEAT_STANDALONE=false")
 }
 
-/// Puts the flag and its variable before an error.
+/// Returns a function that puts the names of a flag and of its environment variable before an error.
 fn named(flag: &str) -> impl Fn(String) -> String {
     move |why| format!("--{flag} or WINGBEAT_{}: {why}", flag.to_uppercase().replace('-', "_"))
 }

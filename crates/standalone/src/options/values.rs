@@ -20,7 +20,7 @@ pub(crate) fn allowed(text: &str) -> Result<Rule, String> {
     rule(pattern, rights)
 }
 
-/// Reads a pattern that is the same for all users.
+/// Reads a pattern that is the same for all users, so it may have neither `{sub}` nor rights.
 pub(crate) fn shared(text: &str) -> Result<Rule, String> {
     if text.contains("{sub}") || text.contains('=') {
         return Err(format!("expected a pattern without {{sub}} and without rights, such as news:*, found {text:?}"));
@@ -44,11 +44,13 @@ pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| format!("expected an address and a port such as 127.0.0.1:4001, found {text:?}"))
 }
 
-/// Splits `OLD,NEW`. A template may leave one of the two empty. The error does not show a secret.
+/// Splits `OLD,NEW` into its secrets. One of the two may be empty, as from a deployment template. The error does not
+/// show a secret.
 pub(crate) fn secrets(text: &str) -> Result<Vec<&str>, String> {
     match Vec::from_iter(text.split(',').filter(|secret| !secret.is_empty())) {
         secrets if secrets.is_empty() => Err("expected SECRET or OLD,NEW, found nothing".into()),
-        // The server cannot know whether the backend signs with the white space or without it.
+        // White space around a secret is an error, because the server cannot know whether the backend signs with it or
+        // without it.
         secrets if secrets.iter().any(|secret| secret.trim() != *secret) => {
             Err("expected SECRET or OLD,NEW, found a space or a line break around a secret".into())
         }
@@ -56,7 +58,8 @@ pub(crate) fn secrets(text: &str) -> Result<Vec<&str>, String> {
     }
 }
 
-/// Also refuses the characters that come from a mistake in an option. Such a pattern would silently match nothing.
+/// Builds a rule from a pattern of the command line. It refuses reserved topics, and the commas, braces and quotes that
+/// come from a mistake in an option: such a pattern would silently match nothing.
 fn rule(pattern: &str, rights: Rights) -> Result<Rule, String> {
     let expected = match pattern.replace("{sub}", "").chars().find(|letter| ",{}'\"".contains(*letter)) {
         None if is_reserved(pattern) => "topics that the server does not reserve, such as doc:*",

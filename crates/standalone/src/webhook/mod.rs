@@ -1,5 +1,6 @@
-//! Tells the backend who comes and goes, in the format of Standard Webhooks (standardwebhooks.com). The library keeps
-//! the order of the events, queues them, and decides when to try again.
+//! Reports to the backend when a user comes online or goes offline, in the format of Standard Webhooks
+//! (standardwebhooks.com). `wingbeat::online` keeps the order of the events, queues them, and decides when to try
+//! again.
 
 mod window;
 
@@ -22,7 +23,7 @@ use wingbeat::client::Bytes;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
 use wingbeat::online::{Change, Reporter, Retry};
 
-/// How long the backend may take, and the shortest key. The specification recommends both.
+/// How long the backend may take to answer, and the shortest key in bytes. Standard Webhooks recommends both values.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const MIN_KEY_BYTES: usize = 24;
 
@@ -34,7 +35,7 @@ const CALLS: &str = "wingbeat_webhook_calls_total";
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// See the [module](self).
+/// Posts a signed request to the backend's URL for each user who comes online or goes offline. See the [module](self).
 pub(crate) struct Webhook {
     origin: String,
     /// The path and the query.
@@ -45,7 +46,7 @@ pub(crate) struct Webhook {
     window: Mutex<Window>,
 }
 
-/// A request that counts in the window until this is dropped.
+/// A guard that counts one request as running in the `Window`, until the guard is dropped.
 struct Running<'a>(&'a Mutex<Window>);
 
 impl<'a> Running<'a> {
@@ -61,11 +62,12 @@ impl Drop for Running<'_> {
     }
 }
 
-/// Signs events.
+/// A secret key that signs the requests of the webhook.
 pub(crate) struct Key(hmac::Key);
 
 impl Key {
-    /// Reads `whsec_` and base64, as the libraries of the specification do. The error does not show the secret.
+    /// Parses a secret of the form `whsec_BASE64`, as the libraries of Standard Webhooks do. The error does not show
+    /// the secret.
     pub(crate) fn parse(secret: &str) -> Result<Self, String> {
         let found = match STANDARD_NO_PAD.decode(secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('='))
         {
@@ -85,7 +87,7 @@ impl Key {
 }
 
 impl Webhook {
-    /// The error does not show `url`, which may hold a password.
+    /// Creates a webhook that posts to `url`. The error does not show `url`, which may hold a password.
     pub(crate) fn new(url: &str, keys: Vec<Key>) -> Result<Self, String> {
         let invalid = |found: &str| format!("expected a URL such as https://example.com/hooks/wingbeat, found {found}");
         let uri: Uri = url.parse().map_err(|_| invalid("other text"))?;
@@ -98,7 +100,7 @@ impl Webhook {
         }
         let target = uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
         describe_counter!(CALLS, Unit::Count, "Calls of the webhook, by result");
-        // Prometheus sees no increase in a series that begins with 1.
+        // Each counter starts at 0, because Prometheus sees no increase in a series that begins with 1.
         for result in ["ok", "failed", "dropped"] {
             counter!(CALLS, "result" => result).increment(0);
         }
@@ -128,12 +130,13 @@ impl Webhook {
         Ok(request.body(body.to_string().into())?)
     }
 
-    /// Returns the head of the response.
+    /// Posts one event within `TIMEOUT`, and adjusts the limit of concurrent requests. Returns the head of the
+    /// response.
     async fn post(&self, change: &Change) -> Result<Response<()>, Failure> {
         let (_running, started_at) = (Running::start(&self.window), Instant::now());
         let posted = timeout(TIMEOUT, self.connect_and_post(change)).await.inspect_err(|_| {
             self.window.lock().handle_timeout();
-            // A firewall may have forgotten these connections, too.
+            // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.
             self.idle.lock().clear();
         });
         let (response, is_reused) = posted??;
@@ -141,10 +144,12 @@ impl Webhook {
         Ok(response)
     }
 
-    /// Also returns whether the connection has carried an earlier request.
+    /// Posts one event on an idle connection, or else on a new connection. Returns the head of the response, and
+    /// whether the connection has carried an earlier request.
     async fn connect_and_post(&self, change: &Change) -> Result<(Response<()>, bool), Failure> {
         let idle = self.idle.lock().pop();
-        // The backend may have closed the idle connection. That is no reason to wait for a retry.
+        // If the idle connection fails, the request is sent again at once on a new connection. The backend may just
+        // have closed the idle connection, which is no reason to wait for a retry.
         if let Some(connection) = idle
             && let Ok(response) = self.post_on(connection, change).await
         {

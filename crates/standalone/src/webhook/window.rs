@@ -1,20 +1,21 @@
-//! How many requests the backend gets at a time. A backend that handles one after the other would otherwise answer all
-//! of them too late, and the retries would keep it that busy for ever.
+//! An adaptive limit, the window, for how many requests the backend gets at a time. Without it, a backend that handles
+//! one request after the other would answer all of them too late, and the retries would keep it overloaded for ever.
 
 use std::time::Duration;
 
-/// The size at the start. A backend gets more requests only if it keeps its connections open, because a simple one
-/// queues only five new connections.
+/// The initial size of the window. It grows beyond this only if the backend keeps its connections open, because a
+/// simple HTTP server queues only five new connections.
 const START: usize = 4;
 
 /// The bounds of [`Reporter::max_calls`](wingbeat::online::Reporter::max_calls).
 const MIN: usize = 2;
 const MAX: usize = 64;
 
-/// The window grows only after faster answers. It can double in that time, and so can the wait for the next answers.
+/// The window grows only after answers that take less than this. The value is far below the timeout, because the window
+/// can double in this time, and so can the wait for the next answers.
 const FAST: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// How many requests the backend may get at a time, and how many are running. See the [module](self).
 pub(super) struct Window {
     size: usize,
     running: usize,
@@ -37,7 +38,9 @@ impl Window {
         self.running -= 1;
     }
 
-    /// Call this before [`handle_end`](Self::handle_end). Answers say nothing about a window that is hardly used.
+    /// Adjusts the size after an answer. Call this before [`handle_end`](Self::handle_end), so that the request still
+    /// counts as running. The window grows only while more than half of it is in use: otherwise a fast answer does not
+    /// show that the backend can take more.
     pub(super) fn handle_answer(&mut self, after: Duration, is_connection_reused: bool) {
         if after >= FAST {
             self.size -= usize::from(self.size > START);
@@ -93,7 +96,8 @@ mod tests {
             (8, 2_000, true, 0, 8..=40),
             (100, 1_000, true, 0, 64..=64),
             (100, 8_000, true, 0, 4..=4),
-            // The first four requests are too many. Each later pair times out until it has made up for that, 3 s a pair.
+            // The first four requests overload this backend. Each later pair times out until the backend has worked off
+            // its backlog, which shrinks by 3 s with each pair.
             (1, 6_000, false, 10, 2..=2),
         ] {
             let (timeouts, size) = run(threads, millis, keeps_alive);

@@ -11,7 +11,8 @@ use super::{MAX_DEPTH, Unfit};
 
 const STRUCT: &str = "Elixir.Phoenix.Socket.Broadcast";
 
-/// The dispatcher that writes a broadcast to clients. Every other one gives the message to processes.
+/// The Phoenix dispatcher that writes a broadcast to clients. Any other dispatcher gives the message to Elixir
+/// processes.
 const DISPATCHER: &str = "Elixir.Phoenix.Channel.Server";
 
 /// A broadcast from Phoenix whose payload is not decoded yet.
@@ -40,7 +41,8 @@ impl<'a> Broadcast<'a> {
         let has_topic = fields.topic.as_ref().and_then(Term::as_text) == Some(&packet.topic);
         let broadcast = |event: &str| Self { topic: &packet.topic, event: event.into(), payload: fields.payload };
         match event {
-            // A socket of Phoenix looks only at the event, whichever dispatcher brings it.
+            // A socket of Phoenix closes on the event `disconnect` whichever dispatcher delivers it, so this event
+            // needs no further checks.
             Some(events::DISCONNECT) => Ok(event.map(broadcast)),
             _ if packet.dispatcher.as_atom() != Some(DISPATCHER) => Ok(None),
             Some(event) if has_topic => Ok(Some(broadcast(event))),
@@ -48,10 +50,11 @@ impl<'a> Broadcast<'a> {
         }
     }
 
-    /// The payload that the clients of Phoenix get, if it has at most `max_bytes`.
+    /// Converts the payload to the JSON or bytes that the clients of Phoenix get. Fails if the result has more than
+    /// `max_bytes`.
     pub(crate) fn payload(&self, structs: &Structs, max_bytes: usize) -> Result<Payload, Unfit> {
         match self.convert(structs, max_bytes) {
-            // A logout must not depend on its payload.
+            // A logout must take effect even if its payload cannot be converted.
             Err(_) if self.event == events::DISCONNECT => Ok(Payload::empty()),
             payload => payload,
         }
@@ -95,8 +98,9 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The packet of a broadcast of the node `name`. Phoenix writes it to its clients in the one process that reads Redis,
-/// so a payload that it cannot write would end all broadcasts there for a moment. Such a payload is an error here.
+/// Encodes a broadcast of the node `name` as a packet. It refuses a payload that Phoenix could not serialize for its
+/// clients. Phoenix serializes in the one process that reads Redis, so such a payload would interrupt all broadcasts on
+/// its nodes for a moment.
 pub(crate) fn encode_broadcast(
     name: &Term,
     topic: &str,
@@ -117,7 +121,8 @@ pub(crate) fn encode_broadcast(
     Ok(packet::encode(Mode::Except, name, topic, Term::structure(STRUCT, fields), DISPATCHER))
 }
 
-/// A binary frame has one byte for the length of each name.
+/// Checks that the topic and the event have at most 255 bytes each: a binary frame of Phoenix has one byte for each of
+/// these lengths.
 fn check_binary_names(topic: &str, event: &str) -> Result<(), Unfit> {
     let bytes = topic.len().max(event.len());
     u8::try_from(bytes).map(drop).map_err(|_| Unfit::LongName(bytes))

@@ -4,7 +4,7 @@ use wingbeat_channels::etf::Term;
 
 use super::{MAX_DIGITS, Unfit};
 
-/// Both conversions take this many digits in one step.
+/// The number of decimal digits that `parse` and `format` handle in one step.
 const STEP_DIGITS: usize = 16;
 const STEP: u64 = 10_u64.pow(STEP_DIGITS as u32);
 
@@ -30,7 +30,7 @@ pub(super) fn parse(negative: bool, digits: &[u8]) -> Result<Term, Unfit> {
 
 /// The digits of a little-endian magnitude.
 pub(super) fn format(magnitude: &[u8]) -> Result<String, Unfit> {
-    // A byte is more than two digits.
+    // Each byte gives more than two decimal digits, so a longer magnitude has too many digits.
     if magnitude.len() > MAX_DIGITS / 2 {
         return Err(Unfit::Number);
     }
@@ -48,7 +48,8 @@ pub(super) fn format(magnitude: &[u8]) -> Result<String, Unfit> {
     if digits.len() > MAX_DIGITS { Err(Unfit::Number) } else { Ok(digits) }
 }
 
-/// The text that Erlang gives a float: its shortest digits, with an exponent if that is shorter, and from 2^53 on.
+/// Formats a float as Erlang does: with the fewest digits that identify it. The text has an exponent if that makes it
+/// shorter, and always from 2^53 on.
 pub(super) fn float(value: f64) -> String {
     let scientific = format!("{value:e}");
     let scientific = if scientific.contains('.') { scientific } else { scientific.replace('e', ".0e") };

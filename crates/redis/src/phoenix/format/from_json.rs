@@ -1,8 +1,9 @@
-//! Converts JSON to the term that Jason would decode, whatever a client has put into it. Keys are binaries, so Phoenix
-//! gets no new atoms. Two things are valid in JSON and crash Phoenix, so they are changed as a browser would see them:
-//! of equal keys the last one stays, and half a surrogate pair becomes U+FFFD.
+//! Converts JSON to the term that Jason, the JSON library of Phoenix, would decode, whatever a client has put into it.
+//! Keys are binaries, so Phoenix gets no new atoms. Two things are valid in JSON and crash Phoenix, so they are changed
+//! as a browser would see them: of equal keys the last one stays, and half a surrogate pair becomes U+FFFD.
 //!
-//! `serde_json` has checked the syntax, but cannot do this: it refuses half a pair, and rounds large integers.
+//! `serde_json` has checked the syntax, but cannot do the conversion: it refuses half a surrogate pair, and rounds
+//! large integers.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ pub(crate) fn from_json(json: &RawValue) -> Result<Term, Unfit> {
     Input(json.get()).value(0)
 }
 
-/// The rest of the text.
+/// A parser, with the JSON text that it has not read yet.
 struct Input<'a>(&'a str);
 
 impl Input<'_> {
@@ -37,7 +38,7 @@ impl Input<'_> {
         }
     }
 
-    /// Passes over white space, and over `expected` if it is next.
+    /// Skips white space, and then the character `expected` if it is next. Returns whether it was.
     fn take(&mut self, expected: char) -> bool {
         self.0 = self.0.trim_ascii_start();
         self.0.strip_prefix(expected).map(|rest| self.0 = rest).is_some()

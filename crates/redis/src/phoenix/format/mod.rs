@@ -14,13 +14,15 @@ pub(crate) use packet::{Mode, Packet, encode, open};
 pub(crate) use to_json::{Structs, to_json};
 use wingbeat_channels::etf::DecodeError;
 
-/// How deep a payload may nest. The conversions are recursive.
+/// How deep a payload may nest. The conversions are recursive, so the limit protects the stack.
 pub(crate) const MAX_DEPTH: usize = 256;
 
-/// The number of digits of an integer, as in Jason. The time of a conversion grows with its square.
+/// The most digits that an integer may have, as in Jason. The time for converting an integer grows with the square of
+/// its digits.
 const MAX_DIGITS: usize = 1024;
 
-/// A packet or a payload cannot cross between Phoenix and this node. The texts have no values of a payload.
+/// Why a packet or a payload cannot be passed between Phoenix and this node. The error texts contain no values from a
+/// payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unfit {
     #[error("expected an Erlang term: {0}")]
@@ -67,7 +69,8 @@ impl Unfit {
     }
 }
 
-/// A module as Elixir source names it. An atom has at most 255 characters.
+/// The name of a module for an error text: without the prefix `Elixir.`, escaped, and cut to the 255 characters that an
+/// atom can have.
 fn short(module: &str) -> String {
     module.strip_prefix("Elixir.").unwrap_or(module).escape_debug().take(255).collect()
 }

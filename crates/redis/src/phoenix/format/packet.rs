@@ -9,15 +9,16 @@ use super::Unfit;
 
 const VERSION: i128 = 3;
 
-/// The limits of the terms around a message. They are names.
+/// The limits for decoding the terms that surround a message, such as the node and the topic. These terms are plain
+/// names, so they may not nest.
 pub(super) const NAMES: Limits = Limits { max_depth: 0, max_terms: 64, keeps_all: true };
 
-/// Which nodes take a packet.
+/// Which nodes a packet is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// All but the named one, which has sent it.
+    /// All nodes except the one that the packet names, which is its sender.
     Except,
-    /// Only the named one.
+    /// Only the node that the packet names.
     Only,
 }
 
@@ -25,7 +26,7 @@ pub(crate) enum Mode {
 #[derive(Debug)]
 pub(crate) struct Packet<'a> {
     pub(crate) mode: Mode,
-    /// An atom or a binary.
+    /// The name of the node that `mode` refers to: an atom or a binary.
     pub(crate) node: Term,
     pub(crate) topic: String,
     pub(crate) message: &'a [u8],
@@ -41,7 +42,7 @@ pub(crate) fn open(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, Unfi
 }
 
 impl<'a> Packet<'a> {
-    /// `body` comes from [`open`].
+    /// Parses a packet, without decoding its message. `body` is the result of [`open`].
     pub(crate) fn read(body: &'a [u8]) -> Result<Self, Unfit> {
         let mut reader = Reader::new(body, NAMES);
         let size = reader.enter_tuple().ok_or(Unfit::NoPacket)?;

@@ -106,7 +106,7 @@ fn times_have_their_offset_and_decimals_no_exponent() {
     assert_eq!(decimal(int(1), 1 << 30), Err(Unfit::Number));
 }
 
-/// JSON without the two things that `from_json` changes, with escapes and white space.
+/// Generates JSON with escapes and white space. It has no half surrogate pairs, which `from_json` would replace.
 fn json_text() -> impl Strategy<Value = String> {
     let string = || r#""([a-z é😀]|\\["\\/bfnrt]|\\u00[0-9a-f]{2}|\\ud83d\\ude00){0,6}""#;
     let leaf = prop_oneof!["null|true|false", r"-?[1-9][0-9]{0,8}(\.[0-9]{1,4})?([eE][+-]?[0-9])?", string()];

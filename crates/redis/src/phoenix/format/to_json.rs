@@ -12,10 +12,12 @@ use wingbeat_channels::etf::Term;
 
 use super::{Unfit, digits, structs};
 
-/// The fields that clients get, by the atom of the struct's module.
+/// For each struct that the application has listed, the fields that clients get. The key is the atom of the struct's
+/// module.
 pub(crate) type Structs = HashMap<String, Vec<String>>;
 
-/// Returns JSON of at most `max_bytes`. The reader of `term` has limited its depth.
+/// Converts `term` to JSON of at most `max_bytes`. It does not check the depth, because the `Reader` that decoded
+/// `term` has limited it.
 pub(crate) fn to_json(term: &Term, structs: &Structs, max_bytes: usize) -> Result<String, Unfit> {
     let mut output = Output { json: Vec::new(), structs, max_bytes };
     output.value(term)?;
@@ -107,13 +109,15 @@ fn text(term: &Term) -> Result<Cow<'_, str>, Unfit> {
         (Term::BigInteger { negative, magnitude }, _) => {
             format!("{}{}", if *negative { "-" } else { "" }, digits::format(magnitude)?).into()
         }
-        // Only these structs have the same text as a key and as a value.
+        // Of all structs, only `Date` and `Time` can be keys here, because only they have the same text as a key and as
+        // a value.
         (_, Some(module @ (structs::DATE | structs::TIME))) => structs::text(term, module)?.into(),
         _ => return Err(Unfit::NoJson("a key that is not an atom, a string, a number, a Date or a Time")),
     })
 }
 
-/// Refuses a map with the same atom or string twice, as the BEAM does. It could otherwise hide that it is a struct.
+/// Refuses a map that has the same atom or string twice as a key, as the BEAM does. With a second `__struct__` key, a
+/// struct could otherwise pass for a plain map.
 fn check_keys(entries: &[(Term, Term)]) -> Result<(), Unfit> {
     let names = entries.iter().filter_map(|(key, _)| match key {
         Term::Atom(name) => Some((true, name.as_bytes())),

@@ -1,5 +1,5 @@
-//! The keys of a meta that Phoenix gets as atoms. Erlang never frees an atom, so only the application names them, and
-//! never a client.
+//! The keys of a meta that Phoenix gets as atoms. Erlang never frees an atom, so only the application can choose these
+//! keys. A client never can.
 
 use wingbeat_channels::etf::Term;
 
@@ -8,10 +8,11 @@ use crate::phoenix::drops::shown;
 
 const MAX_ATOM_BYTES: usize = 255;
 
-/// With the first one, Elixir would take a client's map for a struct. Each meta has the others already.
+/// The keys that the application may not choose. With the atom `__struct__`, Elixir would take a client's map for a
+/// struct. The other two are atoms that the node adds to metas itself.
 const RESERVED: [&str; 3] = ["__struct__", PHX_REF, PHX_REF_PREV];
 
-/// See the [module](self).
+/// The keys of a meta that the application wants Phoenix to get as atoms. See the [module](self).
 #[derive(Clone, Debug, Default)]
 pub(in crate::phoenix) struct AtomKeys(Vec<String>);
 
@@ -26,7 +27,7 @@ impl AtomKeys {
         }
     }
 
-    /// Replaces these keys in all maps of a term that comes from JSON.
+    /// Turns the chosen keys into atoms, in all maps of a term that was converted from JSON.
     pub(super) fn apply(&self, term: &mut Term) {
         match term {
             Term::List(items) => items.iter_mut().for_each(|item| self.apply(item)),

@@ -1,5 +1,5 @@
-//! Converts one presence between its terms and JSON. A presence that cannot be converted is left out; the others of its
-//! message still count.
+//! Converts one presence between Erlang terms and JSON. A presence that cannot be converted is left out, but the other
+//! presences of the same message are still used.
 
 use serde_json::value::RawValue;
 use wingbeat_channels::etf::{Limits, Reader, Term};
@@ -10,7 +10,7 @@ use super::{AtomKeys, check_topic};
 use crate::phoenix::drops::shown;
 use crate::phoenix::format::{MAX_DEPTH, Structs, from_json, to_json};
 
-/// The limit for one meta, as a term and as JSON. The endpoint has a lower one for each topic.
+/// The limit for one meta, as a term and as JSON. The endpoint also applies a lower limit for each topic.
 const MAX_META_BYTES: usize = 1 << 20;
 
 const LIMITS: Limits = Limits { max_depth: MAX_DEPTH, max_terms: MAX_META_BYTES, keeps_all: true };
@@ -18,7 +18,8 @@ const LIMITS: Limits = Limits { max_depth: MAX_DEPTH, max_terms: MAX_META_BYTES,
 pub(super) const PHX_REF: &str = "phx_ref";
 pub(super) const PHX_REF_PREV: &str = "phx_ref_prev";
 
-/// A presence does not cross. The reason has no values of its key or its meta.
+/// Why a presence is not passed between Phoenix and this node. The reason contains no values from the presence's key or
+/// meta.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct LeftOut {
     pub(super) topic: String,
@@ -31,7 +32,7 @@ impl LeftOut {
     }
 }
 
-/// A presence of Phoenix, as its clients get it.
+/// Converts an entry of Phoenix's Tracker to a presence, with the JSON that the clients of Phoenix get.
 pub(super) fn to_presence(entry: &Entry<'_>, structs: &Structs) -> Result<SharedPresence, LeftOut> {
     let topic = decode(entry.topic).map_err(|reason| LeftOut::new("", reason))?;
     let topic = topic.as_text().ok_or_else(|| LeftOut::new("", "expected a string as the topic".into()))?;
@@ -39,7 +40,8 @@ pub(super) fn to_presence(entry: &Entry<'_>, structs: &Structs) -> Result<Shared
 }
 
 fn read_presence(topic: &str, entry: &Entry<'_>, structs: &Structs) -> Result<SharedPresence, String> {
-    // Phoenix lists a key as `to_string` returns it.
+    // Phoenix shows a presence's key to clients as Elixir's `to_string` returns it, so this node converts it in the
+    // same way.
     let key = match decode(entry.key)? {
         Term::Atom(name) if name == "nil" => String::new(),
         Term::Atom(name) => name,
@@ -64,7 +66,8 @@ fn decode(bytes: &[u8]) -> Result<Term, String> {
     Reader::new(bytes, LIMITS).term().map_err(|error| error.to_string())
 }
 
-/// The topic, the key and the meta of a presence of this node. Phoenix needs atoms as the keys of the refs.
+/// Converts a presence of this node to the terms of its topic, its key and its meta. In the meta, `phx_ref` and
+/// `phx_ref_prev` are atoms, as Phoenix requires.
 pub(super) fn to_terms(presence: &SharedPresence, atom_keys: &AtomKeys) -> Result<[Term; 3], String> {
     check_topic(&presence.topic).map_err(|error| error.to_string())?;
     let json: &RawValue = serde_json::from_str(&presence.json).map_err(|error| error.to_string())?;

@@ -14,24 +14,28 @@ use super::own::Own;
 use super::peer::{Listing, Peer};
 use crate::phoenix::format::Structs;
 
-/// The shortest time between two deltas, as in Phoenix, and between two states. Phoenix reads all its entries for each.
+/// The shortest time between two deltas of this node, as in Phoenix, and between two answers with its whole state. For
+/// each of these messages, Phoenix reads all its entries.
 const PERIOD: Duration = Duration::from_millis(1_500);
 /// The longest time between two heartbeats. By default, Phoenix waits 30 s for one.
 const IDLE_PERIOD: Duration = Duration::from_secs(5);
-/// How long a new node waits for Trackers to answer its probe, and how long at most for their states.
+/// A new node waits `MIN_GREETING` for the Trackers of Phoenix to answer its probe, and at most `MAX_GREETING` for
+/// their presences.
 const MIN_GREETING: Duration = Duration::from_secs(1);
 const MAX_GREETING: Duration = Duration::from_secs(10);
-/// If no Tracker has sent anything so long after a connection, the name of the module is probably wrong.
+/// If no Tracker has sent anything for this long after the node has connected to Redis, the node logs a warning: the
+/// name of the presence module is probably wrong.
 const LONELY_AFTER: Duration = Duration::from_secs(30);
-/// After this number of requests without an answer, a warning names the replica.
+/// After this number of unanswered requests for a replica's state, the node logs a warning that names the replica.
 const MAX_UNANSWERED: u32 = 4;
-/// The limit for other replicas.
+/// The most other replicas of the Tracker that this node keeps. It ignores further replicas, with a warning.
 pub(super) const MAX_PEERS: usize = 256;
 
 /// The names of Wingbeat nodes begin with this.
 const WINGBEAT: &str = "wingbeat:";
 
-/// See the [module](self). All times count from the same moment.
+/// The state machine of this node's replica of `Phoenix.Tracker`. All its times are durations since the same starting
+/// point. See the [module](self).
 #[derive(Debug)]
 pub(super) struct Machine {
     own: Own,
@@ -41,7 +45,7 @@ pub(super) struct Machine {
     heartbeat_at: Duration,
     last_heartbeat_at: Duration,
     connected_at: Option<Duration>,
-    /// The receivers of this node's next state, and the reference of their request.
+    /// The queued answer with this node's whole state: its receivers, and the reference of the latest request.
     answer: Option<(To, Term)>,
     answer_at: Duration,
     loneliness: Loneliness,
@@ -65,24 +69,24 @@ pub(super) enum To {
     SecondShard,
 }
 
-/// The result of a call.
+/// What the caller must do after a call of `Machine`: send messages, update the presence lists, and log warnings.
 #[derive(Debug, Default)]
 pub(super) struct Output {
-    /// To be sent, in this order. They may get lost.
+    /// The messages to send, in this order. The protocol tolerates their loss.
     pub(super) messages: Vec<(To, Term)>,
     /// Changes of the other replicas' presences.
     pub(super) changes: SharedChanges,
     pub(super) warnings: Vec<Warning>,
 }
 
-/// A reason for a line in the log.
+/// A problem with sharing presences, which the caller logs as a warning.
 #[derive(Debug, PartialEq)]
 pub(super) enum Warning {
-    /// Presence is switched off for this reason. The machine does nothing from now on.
+    /// Sharing presences with Phoenix has stopped, for the reason in the string. The machine does nothing from now on.
     Off(String),
     NotListed(LeftOut),
     NotSent(LeftOut),
-    /// This node sends heartbeats, but its state does not arrive.
+    /// The named node sends heartbeats, but does not answer the requests for its state.
     NoAnswer(String),
     TooManyNodes,
     NoTracker,
@@ -106,7 +110,7 @@ impl Machine {
         }
     }
 
-    /// The message with which this node ends. Nothing may be sent after it.
+    /// The message `graceful_permdown`, which tells Phoenix that this replica has ended. Nothing may be sent after it.
     pub(super) fn goodbye(&self) -> Term {
         self.own.goodbye()
     }
@@ -145,13 +149,14 @@ impl Machine {
         })
     }
 
-    /// Handles a message for a shard of this node's Tracker. The caller leaves out those of this node's own cluster,
-    /// whose presences arrive by replication.
+    /// Handles a message for a shard of this node's Tracker. The caller filters out the messages from nodes of the same
+    /// Wingbeat cluster, whose presences arrive by the cluster's own replication.
     pub(super) fn handle_message(&mut self, shard: u32, message: &[u8], now: Duration) -> Output {
         self.run(now, |machine| match Message::read(message, machine.own.replica()) {
             Err(error) => machine.switch_off(format!("a message of its Tracker has an unknown format: {error}")),
             Ok(message) if shard == 0 => machine.handle(message, now),
-            // The probe of another Wingbeat cluster.
+            // A node of another Wingbeat cluster is probing for a second shard. That does not mean that a Tracker has
+            // one.
             Ok(message) if message.from.node().starts_with(WINGBEAT) => {}
             Ok(message) => {
                 let node = message.from.node();
@@ -193,8 +198,9 @@ impl Machine {
                     peer.apply(changes, &mut self.listing);
                 }
                 peer.handle_counter(counter);
-                // A Tracker removes a node's users after about two of its own idle periods, so this node keeps its pace.
-                // Wingbeat nodes would only speed each other up.
+                // A Tracker removes a node's users after about two of its own idle periods without a heartbeat. So this
+                // node sends heartbeats at least as often as that Tracker does. It does not adapt to Wingbeat nodes,
+                // because they would only speed each other up.
                 if !from.node().starts_with(WINGBEAT) {
                     self.heartbeat_at = self.heartbeat_at.min(self.last_heartbeat_at + peer.handle_heartbeat(now));
                 }
@@ -220,7 +226,8 @@ impl Machine {
                 known.handle_heard(now);
                 return Some(index);
             }
-            // The later run counts. If the node's clock was set back, the earlier number counts after a silence.
+            // The node has restarted, or the message is from an earlier run. The higher incarnation wins. A lower one
+            // is accepted only after the known run has gone silent, in case the node's clock was set back.
             if from.incarnation < known.replica.incarnation && !known.is_overdue(now) {
                 return None;
             }
@@ -231,8 +238,8 @@ impl Machine {
             return None;
         }
         self.peers.push(Peer::new(from.clone(), now));
-        // A Tracker ignores the entries of a replica until it has got a heartbeat from it. It would ask for them only
-        // three seconds later.
+        // The new replica gets a heartbeat at once, and then this node's state. A Tracker ignores the entries of a
+        // replica until it has got a heartbeat from that replica, and would ask for them only three seconds later.
         self.heartbeat_at = now;
         if self.own.has_changed() {
             self.queue_answer(from.name.clone(), Term::Integer(0));
@@ -240,7 +247,8 @@ impl Machine {
         Some(self.peers.len() - 1)
     }
 
-    /// All nodes receive every packet of the Redis channel anyway, so several of them share one answer.
+    /// Queues an answer with this node's state for `node`. If another node is waiting too, one answer goes to all
+    /// nodes, which receive every packet of the Redis channel anyway.
     fn queue_answer(&mut self, node: Term, reference: Term) {
         let to = To::Node(node);
         let is_shared = self.answer.as_ref().is_some_and(|(queued, _)| *queued != to);
@@ -254,7 +262,8 @@ impl Machine {
         let mut left_out = Vec::new();
         if let Some(heartbeat) = self.own.change(own_changes(), &mut left_out) {
             self.output.messages.push((To::All, heartbeat));
-            // If the delta gets lost, the next heartbeat shows that soon.
+            // The next heartbeat follows after one `PERIOD`, so that the other replicas soon notice if this delta is
+            // lost.
             (self.delta_at, self.heartbeat_at) = (now + PERIOD, now + PERIOD);
             self.last_heartbeat_at = now;
         }

@@ -6,23 +6,23 @@
 
 use wingbeat_channels::etf::{Limits, Reader, Term};
 
-/// The name of the struct of states and deltas.
+/// The Elixir struct in which a Tracker sends a whole state or a delta.
 pub(super) const STATE: &str = "Elixir.Phoenix.Tracker.State";
-/// The name of the struct of a cloud.
+/// The Elixir struct of a "cloud": the set of tags `{replica, counter}` that a delta adds or removes.
 pub(super) const MAP_SET: &str = "Elixir.MapSet";
 
 /// The longest name of a replica. An atom has up to 255 characters.
 const MAX_NAME_BYTES: usize = 1_024;
 
-/// The limits for the names and numbers of the protocol.
+/// The limits for decoding a single name or number of the protocol. They allow no nested terms.
 const SCALAR: Limits = Limits { max_depth: 0, max_terms: 1, keeps_all: false };
 
-/// One run of a node's Tracker.
+/// The identity of a replica: one node's Tracker, from its start to its end.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Replica {
     /// The name of the node: an atom or a binary.
     pub(super) name: Term,
-    /// A later run has a higher number, unless the node's clock was set back.
+    /// Distinguishes the runs of one node. A later run has a higher number, unless the node's clock was set back.
     pub(super) incarnation: i128,
 }
 
@@ -35,11 +35,12 @@ pub(super) struct Message<'a> {
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Body<'a> {
-    /// The sender's counter, and its changes since its last heartbeat.
+    /// The sender's counter, which grows with each of its changes, and the changes since its last heartbeat.
     Heartbeat { counter: u64, changes: Option<Changes<'a>> },
-    /// The sender asks for the entries of some replicas.
+    /// The sender asks for the entries of some replicas. `names_receiver` says whether this node is one of them.
     Request { reference: Term, names_receiver: bool },
-    /// The answer to a request. It has no changes if the request did not name the sender.
+    /// The answer to a request. It has no changes if the request did not ask for the entries of the replica that
+    /// answers.
     Answer(Option<Changes<'a>>),
     /// The sender has ended.
     Goodbye,
@@ -51,16 +52,17 @@ pub(super) enum Body<'a> {
 pub(super) struct Changes<'a> {
     pub(super) from: u64,
     pub(super) to: u64,
-    /// Counter values that have no entry, or have none any more.
+    /// The counter values of removed entries, and those that never had an entry.
     pub(super) removed: Vec<u64>,
-    /// In ascending order of their counters.
+    /// The added entries, in ascending order of their counters.
     pub(super) entries: Vec<Entry<'a>>,
 }
 
-/// A presence. Its terms are not decoded: the application can track any term, and that must not spoil the message.
+/// A presence, with its terms still encoded. The Phoenix application can track any term, and one that this node cannot
+/// decode must not make the whole message invalid.
 #[derive(Debug, PartialEq)]
 pub(super) struct Entry<'a> {
-    /// The value of the sender's counter when it was tracked.
+    /// The value of the sender's counter when this presence was tracked.
     pub(super) counter: u64,
     pub(super) topic: &'a [u8],
     pub(super) key: &'a [u8],
@@ -95,7 +97,8 @@ impl Replica {
 }
 
 impl<'a> Message<'a> {
-    /// `bytes` are one term without a version byte.
+    /// Parses a message of a Tracker. `bytes` are one term without a version byte, and `receiver` is this node's
+    /// replica.
     pub(super) fn read(bytes: &'a [u8], receiver: &Replica) -> Result<Self> {
         const EXPECTED: &str = "a heartbeat, transfer_req, transfer_ack or graceful_permdown";
         let (term, mut reader) = (Encoded(bytes), Reader::new(bytes, SCALAR));
@@ -136,7 +139,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// The sender's part of a delta. `None` if it has no such part.
+/// Reads the changes of the sender's own entries from a delta. Returns `None` if the delta is only about other
+/// replicas.
 fn read_delta<'a>(sender: &Replica, delta: Encoded<'a>) -> Result<Option<Changes<'a>>> {
     let [module, mode, range, values, clouds] = delta.fields(["__struct__", "mode", "range", "values", "clouds"])?;
     module.expect_atom(STATE)?;
@@ -160,7 +164,7 @@ fn read_delta<'a>(sender: &Replica, delta: Encoded<'a>) -> Result<Option<Changes
     }
 }
 
-/// The sender's part of a whole state. `None` if it has no such part.
+/// Reads the sender's own entries from a whole state. Returns `None` if the state is only about other replicas.
 fn read_state<'a>(sender: &Replica, state: Encoded<'a>, values: Encoded<'a>) -> Result<Option<Changes<'a>>> {
     let [module, mode, context] = state.fields(["__struct__", "mode", "context"])?;
     module.expect_atom(STATE)?;
@@ -181,7 +185,8 @@ fn read_entries<'a>(sender: &Replica, values: Encoded<'a>) -> Result<Vec<Entry<'
     Ok(entries)
 }
 
-/// The counter of a tag. `None` if the tag belongs to another replica.
+/// Reads a tag, the `{replica, counter}` that identifies an entry. Returns the counter, or `None` if the replica is not
+/// `sender`.
 fn read_tag(sender: &Replica, tag: Encoded<'_>) -> Result<Option<u64>> {
     let [replica, counter] = tag.tuple("a tag as {replica, counter}")?;
     Ok((Replica::read(replica)? == *sender).then_some(counter.counter()?))
@@ -204,12 +209,13 @@ fn missing(expected: &'static str) -> UnknownMessage {
     UnknownMessage { expected, got: "none".into() }
 }
 
-/// The bytes of one term. A decoded state would take many times its size.
+/// One term that is still encoded. The parser decodes only the parts that it needs, because a decoded state would take
+/// many times the memory of its bytes.
 #[derive(Clone, Copy)]
 struct Encoded<'a>(&'a [u8]);
 
 impl Encoded<'_> {
-    /// The term, unless it contains others.
+    /// Decodes the term. Returns `None` if it contains other terms, as a tuple or a map does.
     fn scalar(self) -> Option<Term> {
         Reader::new(self.0, SCALAR).term().ok()
     }
@@ -245,7 +251,7 @@ impl Encoded<'_> {
         Ok(())
     }
 
-    /// These fields of a struct. It may have more.
+    /// Returns the values of the fields `names` of a struct. The struct may have further fields.
     fn fields<const N: usize>(self, names: [&'static str; N]) -> Result<[Self; N]> {
         let mut fields = [None; N];
         self.each_pair("a struct", |key, value| {

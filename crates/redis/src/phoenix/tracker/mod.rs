@@ -1,9 +1,10 @@
 //! Shares presences with `Phoenix.Presence`. Each node of the cluster is one replica of Phoenix's Tracker, with only
 //! its own presences, and reads each replica of Phoenix directly. The nodes of the cluster exchange their presences by
-//! their own replication, so they ignore each other here.
+//! their own replication, so they ignore each other's Tracker messages.
 //!
-//! `machine` is the protocol, without IO. It reads with `message`, keeps each other replica in a `peer`, and writes
-//! with `own`. `runner` is its thread: a state can be large, and must hold up neither broadcasts nor a worker.
+//! The module `machine` is the protocol, without IO. It parses messages with `message`, keeps the state of each other
+//! replica in `peer`, and builds its own messages with `own`. `runner` runs the machine on a separate thread, because a
+//! state can be large, and must delay neither broadcasts nor a worker.
 
 mod atom_keys;
 mod convert;
@@ -35,16 +36,18 @@ const DISPATCHER: &str = "Elixir.Phoenix.PubSub";
 /// The limit for a packet with the state of a Phoenix node, also when it is inflated.
 pub(super) const MAX_PACKET_BYTES: usize = 64 << 20;
 
-/// The limits for messages that wait for the thread. Further ones are dropped, and repaired like any lost message.
+/// The limits of the queue of messages for the Tracker's thread. Further messages are dropped, and the protocol
+/// recovers as from any lost message.
 const MAX_WAITING: usize = 1_000;
 const MAX_WAITING_BYTES: usize = 2 * MAX_PACKET_BYTES;
 
-/// The presence module of a Phoenix application, as the connection to Redis sees it.
+/// The handle of the Tracker's thread. The connection to Redis passes the messages of one `Phoenix.Presence` module to
+/// it.
 #[derive(Debug)]
 pub(super) struct Tracker {
     shared: Arc<Shared>,
     inbox: SyncSender<Received>,
-    /// The other end of the inbox, until the thread takes it.
+    /// The receiving end of `inbox`, until `start` gives it to the Tracker's thread.
     receiver: Mutex<Option<Receiver<Received>>>,
 }
 
@@ -52,15 +55,16 @@ pub(super) struct Tracker {
 struct Shared {
     /// The name of this node.
     name: Term,
-    /// The topic of each shard is this and its number.
+    /// The prefix of the Tracker's topics. The topic of a shard is this prefix, followed by the shard's number.
     topic: String,
     atom_keys: AtomKeys,
     waiting_bytes: AtomicUsize,
-    /// A connection has subscribed, and the machine does not know it yet.
+    /// Whether a new connection to Redis has subscribed to the channel of Phoenix, and the Tracker's thread has yet to
+    /// handle that.
     is_newly_connected: AtomicBool,
 }
 
-/// A message for a shard.
+/// A message from Redis for one shard of the Tracker, still encoded.
 #[derive(Debug)]
 struct Received {
     shard: u32,
@@ -76,7 +80,7 @@ impl Tracker {
         Self { shared: Arc::new(shared), inbox, receiver: Mutex::new(Some(receiver)) }
     }
 
-    /// Runs the protocol until the result is dropped.
+    /// Starts the Tracker's thread, which runs until the result is dropped.
     pub(super) fn start<E: Engine>(
         &self,
         presences: Box<dyn SharedPresences>,
@@ -92,7 +96,8 @@ impl Tracker {
         self.shared.is_newly_connected.store(true, Ordering::Relaxed);
     }
 
-    /// Queues the message of `packet` for the thread. `None` if it is not from this module's Tracker. Does not block.
+    /// Queues the message of `packet` for the Tracker's thread, without blocking. Returns `None` if the packet is not
+    /// from the Tracker of the configured presence module.
     pub(super) fn receive(&self, packet: &Packet<'_>) -> Option<Result<(), Unfit>> {
         let shard = packet.topic.strip_prefix(&self.shared.topic)?.parse().ok()?;
         packet.dispatcher.as_atom().filter(|dispatcher| *dispatcher == DISPATCHER)?;
@@ -107,7 +112,7 @@ impl Tracker {
         waiting.fetch_sub(bytes, Ordering::Relaxed);
         Some(match error {
             TrySendError::Full(_) => Err(Unfit::TrackerBusy),
-            // Presence is off, and the thread has logged why.
+            // The thread has stopped sharing presences, and has already logged why.
             TrySendError::Disconnected(_) => Ok(()),
         })
     }

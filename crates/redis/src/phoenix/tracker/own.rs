@@ -1,7 +1,8 @@
 //! This node as a replica of the Tracker: its entries, and the messages that it sends.
 //!
-//! Every message names only this replica: in its clocks, its context and its clouds. So Phoenix asks this node only for
-//! its own entries, one answer satisfies it, and no message can remove an entry of another replica.
+//! Every heartbeat and every answer describes only this replica, in each of the Tracker's fields `clocks`, `context`
+//! and `clouds`. So Phoenix asks this node only for its own entries, one answer is enough, and no message can remove an
+//! entry of another replica.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,14 +17,16 @@ use super::message::{MAP_SET, Replica, STATE};
 /// disconnects a subscriber that is 32 MiB behind.
 pub(super) const MAX_STATE_BYTES: usize = 16 << 20;
 
-/// The node of all pids. Phoenix keeps each atom for ever, so it is the same everywhere.
+/// The Erlang node name in the pids of this node's entries. All Wingbeat nodes use the same name, because Phoenix keeps
+/// each atom in memory for ever.
 const PID_NODE: &str = "wingbeat@invalid";
 const NEW_PID_TAG: u8 = 88;
 
-/// No replica has counted so far. A Tracker has no delta for this counter, so it answers with its whole state.
+/// A counter value that no replica ever reaches. A Tracker has no delta for a request with this value, so it answers
+/// with its whole state.
 const HIGHEST_COUNTER: u64 = 1 << 62;
 
-/// See the [module](self).
+/// This node's replica of the Tracker: its entries, from which it builds its messages. See the [module](self).
 #[derive(Debug)]
 pub(super) struct Own {
     replica: Replica,
@@ -43,7 +46,7 @@ impl Own {
     pub(super) fn new(replica: Replica, atom_keys: AtomKeys, random: u32) -> Self {
         let tag_bytes = encode(&tag(&replica, HIGHEST_COUNTER)).len();
         let (values, counters) = (BTreeMap::new(), HashMap::new());
-        // Erlang reserves the creation 0.
+        // Erlang reserves the value 0 for the field `creation` of a pid.
         Self { replica, atom_keys, creation: random.max(1), counter: 0, values, counters, tag_bytes, bytes: 0 }
     }
 
@@ -63,7 +66,8 @@ impl Own {
         for counter in &removed {
             self.bytes -= self.values.remove(counter).map_or(0, |value| self.tag_bytes + value.len());
         }
-        // Removals take a counter value that no entry has. A replica that misses them then keeps a gap, and asks.
+        // Removals advance the counter by one value that no entry has. A replica that misses them then notices that its
+        // counter is behind, and asks for this node's state.
         self.counter += u64::from(!removed.is_empty());
         for (id, presence) in changes.joins {
             if let Err(reason) = self.join(id, &presence) {
@@ -92,7 +96,7 @@ impl Own {
         let [topic, key, meta] = convert::to_terms(presence, &self.atom_keys)?;
         let counter = self.counter + 1;
         let mut value = encode(&Term::Tuple(vec![self.pid(counter), topic, key, meta]));
-        // The version byte belongs only before a whole packet.
+        // `encode` begins with a version byte, which belongs only at the start of a whole packet.
         value.remove(0);
         let bytes = self.bytes + self.tag_bytes + value.len();
         if bytes > MAX_STATE_BYTES {
@@ -105,8 +109,9 @@ impl Own {
         Ok(())
     }
 
-    /// Phoenix keeps one entry for each topic, pid and key, so each entry has its own pid. Old versions of Erlang
-    /// accept only 15 and 13 bits in the two numbers.
+    /// Builds the pid of the entry with this `counter`. Each entry needs its own pid, because Phoenix keeps only one
+    /// entry for each topic, pid and key. The counter is split into 15 and 13 bits, which is all that old versions of
+    /// Erlang accept in a pid's two numbers.
     fn pid(&self, counter: u64) -> Term {
         let numbers = [(counter & 0x7FFF) as u32, (counter >> 15 & 0x1FFF) as u32, self.creation];
         let mut pid = encode(&Term::atom(PID_NODE));
@@ -130,7 +135,8 @@ impl Own {
         self.request_with(context(peer, HIGHEST_COUNTER))
     }
 
-    /// Asks for no entries. Each Tracker that gets this answers at once, with its name and incarnation.
+    /// Builds a probe: a request that asks for no entries. Each Tracker that gets it answers at once, with its name and
+    /// incarnation.
     pub(super) fn probe(&self) -> Term {
         self.request_with(Term::Map(Vec::new()))
     }
@@ -144,7 +150,7 @@ impl Own {
         self.answer_with(reference, context(&self.replica, self.counter), self.values_after(0))
     }
 
-    /// The answer to a request that does not name this replica.
+    /// The answer to a request that does not ask for the entries of this replica.
     pub(super) fn empty_answer(&self, reference: Term) -> Term {
         self.answer_with(reference, Term::Map(Vec::new()), Term::Map(Vec::new()))
     }

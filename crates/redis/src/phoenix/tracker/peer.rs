@@ -9,25 +9,28 @@ use super::convert::{self, LeftOut};
 use super::message::{Changes, Entry, Replica};
 use crate::phoenix::format::Structs;
 
-/// An idle Tracker sends a heartbeat every 16.5 s. After this silence, one of them was lost, and this node sends
-/// probes.
+/// After this long without a message from a replica, this node sends it probes, which a Tracker answers at once. An
+/// idle Tracker sends a heartbeat every 16.5 s, so by then one is missing.
 const PROBE_AFTER: Duration = Duration::from_secs(20);
 const PROBE_EVERY: Duration = Duration::from_secs(3);
-/// A replica is down after this silence, as in Phoenix.
+/// A replica counts as down after this long without a message, as in Phoenix.
 const DOWN_AFTER: Duration = Duration::from_secs(30);
-/// A replica is only down if it has left this number of probes unanswered: this node may have been paused itself.
+/// A replica counts as down only if it has also left this many probes unanswered. Silence alone is no proof, because
+/// this node may have been paused itself.
 const MIN_PROBES: u32 = 3;
 
-/// The time until a request is repeated. It doubles each time, because a state can be large.
+/// The time until a request for a replica's state is repeated. The time doubles with each repetition, because a state
+/// can be large.
 const FIRST_RETRY: Duration = Duration::from_millis(1_500);
 const LAST_RETRY: Duration = Duration::from_secs(60);
 
 /// The limit for the presences of all other replicas together.
 const MAX_LISTED_BYTES: usize = 256 << 20;
-/// The memory of a presence beside its texts.
+/// The estimated bytes of memory that a presence takes in addition to its topic, key and meta.
 const ENTRY_BYTES: usize = 300;
 
-/// See the [module](self).
+/// Another replica of the Tracker: its entries that this node lists, and the timers for requests and probes to it. See
+/// the [module](self).
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) replica: Replica,
@@ -60,7 +63,7 @@ pub(super) struct Listing {
     last_id: u64,
     bytes: usize,
     pub(super) max_bytes: usize,
-    /// The changes that the endpoint has not got yet.
+    /// The joins and leaves that have not been passed to the endpoint yet.
     pub(super) changes: SharedChanges,
     pub(super) left_out: Vec<LeftOut>,
 }
@@ -85,12 +88,14 @@ impl Peer {
         self.repair.is_none()
     }
 
-    /// Compares the counter of a heartbeat with the changes that this node has.
+    /// Compares the counter in a heartbeat with the changes that this node has applied. If changes are missing, the
+    /// node needs the replica's state.
     pub(super) fn handle_counter(&mut self, counter: u64) {
         self.repair = (counter > self.seen).then(|| self.repair.take().unwrap_or_default());
     }
 
-    /// Messages may have been lost, so the next request is due at once.
+    /// Makes a request for the replica's state due at once, because messages may have been lost while Redis was
+    /// unreachable.
     pub(super) fn handle_outage(&mut self) {
         self.repair = Some(Attempts::default());
     }
@@ -113,12 +118,12 @@ impl Peer {
         true
     }
 
-    /// The answer to a request has brought this node up to date.
+    /// Records that the answer to a request has brought this node up to date.
     pub(super) fn handle_repaired(&mut self) {
         self.repair = None;
     }
 
-    /// If a request for the state is due, returns the number of earlier ones without an answer.
+    /// If a request for the replica's state is due, returns the number of earlier requests that got no answer.
     pub(super) fn poll_request(&mut self, now: Duration) -> Option<u32> {
         let repair = self.repair.as_mut()?;
         repair.poll(now, (FIRST_RETRY * (1 << repair.count.min(8))).min(LAST_RETRY))
@@ -145,7 +150,7 @@ impl Peer {
 }
 
 impl Attempts {
-    /// If an attempt is due, returns the number of earlier ones.
+    /// If an attempt is due, schedules the next attempt after `pause`, and returns the number of earlier attempts.
     fn poll(&mut self, now: Duration, pause: Duration) -> Option<u32> {
         let earlier = (now >= self.next_at).then_some(self.count)?;
         *self = Self { count: earlier.saturating_add(1), next_at: now + pause };

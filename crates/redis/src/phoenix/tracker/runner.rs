@@ -1,4 +1,5 @@
-//! The thread of the Tracker: it gives the machine the time and the messages, and carries out its output.
+//! The thread of the Tracker. It passes the time and the received messages to the protocol's state machine. Then it
+//! sends the resulting messages, updates the presence lists, and logs the warnings.
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -19,16 +20,19 @@ use super::warnings::Warnings;
 use super::{DISPATCHER, Received, Shared};
 use crate::phoenix::format::{Mode, Structs, encode};
 
-/// How often the thread looks for changes of this node. The endpoint does not report them, so tracking costs no more.
+/// How often the thread polls the endpoint for changes of this node's presences. The endpoint does not notify the
+/// thread, so sharing presences with Phoenix does not make tracking slower.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Says goodbye to Phoenix when it is dropped. The endpoint has one, and so has the thread.
+/// Sends `graceful_permdown` to Phoenix when it is dropped, which ends this replica. The endpoint and the Tracker's
+/// thread each hold one of these guards, and the first to be dropped sends the message.
 pub(super) struct Goodbye<E: Engine>(Arc<Sender<E>>);
 
 struct Sender<E: Engine> {
     shared: Arc<Shared>,
     link: Weak<Link<E>>,
-    /// `None` once it is sent. A heartbeat after it would bring this replica back, so sending holds the lock.
+    /// The last message of this replica, `graceful_permdown`, or `None` once it is sent. A heartbeat after it would
+    /// bring this replica back in Phoenix, so every send holds this lock.
     goodbye: Mutex<Option<Term>>,
 }
 
@@ -104,7 +108,8 @@ impl<E: Engine> Sender<E> {
         self.goodbye.lock().is_none()
     }
 
-    /// The link accepts packets only a moment after its connection has subscribed.
+    /// Returns `true` once for each new connection to Redis. It waits until the link counts as connected, because the
+    /// link refuses packets for a moment after its connection has subscribed.
     fn is_newly_connected(&self) -> bool {
         self.link.upgrade().is_some_and(|link| link.is_connected())
             && self.shared.is_newly_connected.swap(false, Ordering::Relaxed)
@@ -128,7 +133,8 @@ impl<E: Engine> Sender<E> {
     }
 
     fn publish(&self, packet: Vec<u8>) {
-        // The link logs an outage, and the protocol repairs a lost message.
+        // A failure needs no warning: the link logs an outage itself, and the Tracker's protocol recovers from a lost
+        // message.
         if let Some(Err(error)) = self.link.upgrade().map(|link| link.send_foreign(packet.into())) {
             tracing::debug!(%error, "a presence message was not sent to Phoenix");
         }

@@ -1,4 +1,5 @@
-//! Logs the warnings of the Tracker. Clients can repeat a reason without end, so each is logged once a minute.
+//! Logs the warnings of the Tracker. Clients can cause the same warning without end, so each reason is logged once a
+//! minute.
 
 use std::collections::HashSet;
 use std::mem::{Discriminant, discriminant};
@@ -10,10 +11,10 @@ use super::machine::{MAX_PEERS, Warning};
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The number of reasons that are logged in one period.
+/// The most different reasons that are logged within one `WARN_EVERY`.
 const MAX_REASONS: usize = 64;
 
-/// The reasons that were logged in this period.
+/// The reasons that were logged in the current period of `WARN_EVERY`.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
     logged: HashSet<(Discriminant<Warning>, String)>,
@@ -54,7 +55,7 @@ impl Warnings {
         }
         let reason = match warning {
             Warning::Off(_) => return true,
-            // Without the sizes in it, so that a frequent reason hides no other.
+            // The digits are removed, so that one reason with many different sizes cannot use up `MAX_REASONS`.
             Warning::NotListed(left_out) | Warning::NotSent(left_out) => left_out.reason.replace(char::is_numeric, ""),
             Warning::NoAnswer(node) => node.clone(),
             Warning::TooManyNodes | Warning::NoTracker => String::new(),

@@ -17,11 +17,11 @@ use super::machine::{Machine, Output, To, Warning};
 use super::message::Replica;
 use crate::phoenix::format::Structs;
 
-/// A machine, and the results of its calls.
+/// A Wingbeat node for tests: its `Machine`, with the presences, messages and warnings that the machine has returned.
 struct Node {
     machine: Machine,
     now: Duration,
-    /// Changes of its own presences that the machine has not taken yet.
+    /// The changes of this node's presences that the machine has not taken yet.
     changes: SharedChanges,
     listed: BTreeMap<u64, SharedPresence>,
     sent: Vec<(To, Term)>,
@@ -93,7 +93,7 @@ fn items(term: &Term) -> &[Term] {
     items
 }
 
-/// `heartbeat`, `transfer_req`, ...
+/// Returns the kind of a Tracker's message, such as `heartbeat` or `transfer_req`.
 fn kind(message: &Term) -> &str {
     items(message)[1].as_atom().expect("a message has a kind")
 }

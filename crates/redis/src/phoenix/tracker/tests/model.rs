@@ -21,11 +21,11 @@ type Context = BTreeMap<Replica, i128>;
 pub(super) struct Phoenix {
     own: Replica,
     context: Context,
-    /// Tags beyond the context that it has seen.
+    /// The tags that this Tracker has seen beyond the counters in `context`.
     cloud: BTreeSet<Tag>,
     values: BTreeMap<Tag, Term>,
     heard_at: BTreeMap<Replica, Duration>,
-    /// The own counter at the last delta, and the tags that were added or removed since then.
+    /// This Tracker's counter at its last delta, and the tags that were added or removed since then.
     delta: (i128, BTreeSet<Tag>),
     clocks: BTreeMap<Replica, Context>,
     periods: u32,
@@ -91,7 +91,7 @@ impl Phoenix {
         message("graceful_permdown", [replica_term(&self.own)])
     }
 
-    /// Ends one period.
+    /// Advances the time by one `PERIOD`, and sends the heartbeat and the requests that are due.
     pub(super) fn tick(&mut self) {
         self.now += PERIOD;
         self.silent_periods += 1;

@@ -16,7 +16,7 @@ fn a_new_node_waits_a_second_for_trackers_and_up_to_ten_for_their_states() {
     assert_eq!(ready_after(&node), None);
     node.connect();
     assert_eq!(ready_after(&node), Some(1), "no Phoenix node may be running");
-    // The first request is the probe.
+    // The node's first request is its probe, whose answer has no presences. The second request fetches the state.
     for expected in [(Some(10), 0), (Some(1), 1)] {
         let (_, request) = node.sent.drain(..).find(|(_, message)| kind(message) == "transfer_req").unwrap();
         phoenix.receive(&request);

@@ -1,4 +1,4 @@
-//! The packets of real Trackers, and of a replica that they have accepted.
+//! Tests with recorded packets: from real Trackers of Phoenix, and from a replica that those Trackers have accepted.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -12,7 +12,7 @@ use super::super::own::Own;
 use super::{Node, Warning, decode, items};
 use crate::phoenix::format::{Packet, open};
 
-/// A message of a Tracker, and the diffs that a client of Phoenix got during its step.
+/// A recorded message of a Tracker, and the diffs that a client of Phoenix got in the same step of the recording.
 struct Recorded {
     name: String,
     message: Vec<u8>,
@@ -68,7 +68,8 @@ fn the_recorded_packets_give_the_diffs_that_the_client_of_phoenix_got() {
     assert_eq!((diffs, node.keys(), node.warnings), (9, vec!["bob".into()], vec![]));
 }
 
-/// Without the differences that have no meaning: the order in maps, pids, and the kind of the key `status`.
+/// Normalizes a term for a comparison. It removes the differences that have no meaning: the order in maps, pids, and
+/// whether the key `status` is an atom or a string.
 fn normal(term: &Term) -> Term {
     match term {
         Term::Opaque(_) => Term::atom("pid"),
@@ -98,7 +99,7 @@ fn this_node_sends_the_terms_that_phoenix_sends_for_the_same_changes() {
         let joins = phoenix.listed.values().map(|presence| (id, presence.clone())).collect();
         let ours = own.change(SharedChanges { joins, leaves: vec![id - 1] }, &mut Vec::new()).unwrap();
         let (ours, theirs) = (decode(&encode(&ours)[1..]), decode(recorded(name)));
-        // The clocks differ: those of Phoenix also name its other node.
+        // Only the deltas are compared. The clocks differ, because those of Phoenix also name the second Phoenix node.
         assert_eq!(normal(&items(&ours)[3]), normal(&items(&theirs)[3]), "{name}");
     }
 }

@@ -267,7 +267,7 @@ fn requests_without_an_answer_become_rare_and_cause_a_warning() {
         take(&mut phoenix.sent).iter().for_each(|(_, message)| node.receive(message));
         node.tick(PERIOD);
     }
-    // Six within the first minute, and then one a minute.
+    // The node sends six requests within the first minute, and then one a minute.
     assert_eq!(count(&node, "transfer_req"), 15);
     assert_eq!(node.warnings[0], Warning::NoAnswer("a".into()));
 }

@@ -10,7 +10,7 @@ use wingbeat_channels::etf::Term;
 use super::model::{PERIOD, Phoenix};
 use super::{Node, To, kind, presence};
 
-/// The nodes of Phoenix come first.
+/// The names of the nodes. The first `PHOENIX_NODES` are nodes of Phoenix.
 const NAMES: [&str; 5] = ["a", "b", "c", "wingbeat:default:v", "wingbeat:default:w"];
 const PHOENIX_NODES: usize = 3;
 
@@ -18,7 +18,7 @@ const PHOENIX_NODES: usize = 3;
 enum Step {
     Track,
     Untrack,
-    /// The node ends, with or without a goodbye, and starts again.
+    /// The node ends and starts again. With `true`, it first sends `graceful_permdown`.
     Restart(bool),
     /// The node neither sends nor receives for this number of periods.
     Cut(u32),
