@@ -63,9 +63,9 @@ pub trait Adapter: Send + Sync + 'static {
     }
 
     /// The shared log, for topics with [history](crate::Endpoint::with_history). Called once, before
-    /// [`start`](Self::start), and only if there are such topics. The limits include space for copies of the
-    /// histories, which nodes append for those that start later. Default: `None`; an endpoint with histories then does not
-    /// start.
+    /// [`start`](Self::start), and only if there are such topics. The limits include space for checkpoints of the
+    /// histories, which running nodes append for nodes that start later. Default: `None`; an endpoint with histories
+    /// then does not start.
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         let _ = limits;
         None
@@ -108,8 +108,8 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
-    /// Whether the node receives a broadcast that is routed by topic only because it has subscribed. Only for the crate
-    /// `wingbeat-engine`: it may change in any release.
+    /// Whether this node must subscribe to a topic to receive the broadcasts that are routed by that topic. Only for
+    /// the crate `wingbeat-engine`: it may change in any release.
     #[doc(hidden)]
     fn subscribes_by_topic(&self) -> bool {
         self.routes_by_topic()
@@ -120,9 +120,11 @@ pub trait Adapter: Send + Sync + 'static {
     /// [`unsubscribe`](Self::unsubscribe) has been called as many times.
     ///
     /// Returns `None` if there is nothing to wait for, which is the default. Otherwise the join waits for the future.
-    /// It ends when the broker has the subscription, or is unreachable. Dropping it must not cancel the subscription.
-    /// Code that subscribes on the server drops the future. Its later broadcasts should reach the broker after the
-    /// subscription, or it can miss the answers to them.
+    /// The future completes when the broker has the subscription, or is unreachable. Dropping the future must not
+    /// cancel the subscription.
+    ///
+    /// Server code that subscribes does not wait for the future. Its later broadcasts should reach the broker after the
+    /// subscription, or the code can miss the answers to them.
     ///
     /// The future yields an error if the broker refuses the subscription. The join is then refused with the reason
     /// `unavailable`. The adapter logs the error, and tries again until `unsubscribe` is called.
@@ -151,7 +153,8 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
-    /// The way to Phoenix nodes. Only for the crate `wingbeat-redis`: it may change in any release.
+    /// The bridge that exchanges messages with Phoenix nodes. Only for the crate `wingbeat-redis`: it may change in any
+    /// release.
     #[doc(hidden)]
     fn bridge(&self) -> Option<&dyn Bridge> {
         None

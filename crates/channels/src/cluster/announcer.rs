@@ -1,5 +1,5 @@
-//! Tells the other nodes of this one: when it connects, when another node connects, every ten seconds, and when it shuts
-//! down. [`Nodes`] takes the announcements of the others.
+//! Announces this node to the other nodes: when it connects, when another node connects, every ten seconds, and when it
+//! shuts down. [`Nodes`] receives the announcements of the other nodes.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -16,11 +16,12 @@ use super::subsystem::Subsystem;
 const TICK: Duration = Duration::from_secs(1);
 const TICKS_PER_ANNOUNCEMENT: u32 = 10;
 
-/// How long the answers to a hello may take. A new node with a shared log is not ready before that.
+/// How long the other nodes may take to answer this node's first announcement (its `Hello`). A new node with a shared
+/// log is not ready before that.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(400);
 
 impl Cluster {
-    /// Tells the other nodes of this one. If they may not know it, it also asks for their announcements.
+    /// Announces this node to the other nodes. If they may not know this node yet, also asks for their announcements.
     pub(crate) fn announce(&self) {
         let nodes = self.nodes();
         if !nodes.has_left.load(Ordering::Relaxed) {
@@ -47,7 +48,7 @@ impl Cluster {
     pub(crate) async fn keep_announcing(cluster: Weak<Self>, nodes: Arc<Nodes>) {
         let (mut ticks, mut count) = (interval(TICK), 0);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // Set from a hello until its answers are there.
+        // After this node has sent a `Hello`: the time by which the other nodes have answered it.
         let mut answered_at = nodes.is_known.load(Ordering::Relaxed).then(|| Instant::now() + ANSWERS_WITHIN);
         loop {
             let is_due = tokio::select! {
@@ -60,7 +61,8 @@ impl Cluster {
                 () = nodes.catch_up.has_messages.notified() => false,
                 _ = ticks.tick() => {
                     nodes.catch_up.handle_tick();
-                    // A node that hears nobody forgets nobody: it must later check what they may have broadcast.
+                    // While this node is disconnected, it does not forget silent nodes. After it reconnects, it needs
+                    // their settings to check whether their broadcasts may have bypassed a history.
                     if nodes.is_known.load(Ordering::Relaxed) {
                         nodes.handle_tick();
                     }
@@ -84,7 +86,7 @@ impl Cluster {
 
     /// Sends to the node `to`, or to all. Returns whether the adapter has taken the announcement.
     pub(super) fn send_announcement(&self, to: Option<&str>, announcement: &Announcement) -> bool {
-        // An older release delivers the envelope to the members of its topic, so no client may guess that.
+        // The topic is random, because an older release would deliver the envelope to any client that joins this topic.
         let topic = format!("phx_node:{:016x}", random_u64());
         let payload = Payload::json(announcement).expect("strings and numbers");
         self.send(Subsystem::Nodes, to, &topic, payload.borrow()).is_ok()

@@ -4,12 +4,14 @@ use std::thread::{Builder, JoinHandle};
 
 use tokio::sync::oneshot;
 
-/// Dropping this cancels the future, and waits until its thread has dropped it.
+/// A future that runs on its own thread. Dropping this handle cancels the future, and waits until the thread has
+/// dropped it.
 #[derive(Debug)]
 pub struct Background(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
 
 impl Background {
-    /// Returns `None`, and logs why, if the system gives no thread or no runtime.
+    /// Runs `future` on a new thread. Returns `None`, and logs the error, if the thread or its runtime cannot be
+    /// created.
     pub fn start(name: &str, future: impl Future<Output = ()> + Send + 'static) -> Option<Self> {
         let (stop, stopped) = oneshot::channel();
         let run = async {
@@ -43,7 +45,7 @@ impl Drop for Background {
     fn drop(&mut self) {
         if let Some((stop, thread)) = self.0.take() {
             drop(stop);
-            // The panic hook has printed the message.
+            // Ignore a panic of the thread: the panic hook has already printed its message.
             let _ = thread.join();
         }
     }

@@ -1,6 +1,6 @@
-//! The place of Phoenix nodes. They are not members of the cluster: they get a copy of each broadcast that this node
-//! makes, and every node receives their broadcasts and presences by itself. So no history keeps these broadcasts: a
-//! packet of Phoenix has no id by which the nodes could agree to store it once.
+//! The interface to Phoenix nodes, which are not part of the cluster. They get a copy of each broadcast that this node
+//! makes, and every Wingbeat node receives their broadcasts and presences directly. No history keeps the broadcasts of
+//! Phoenix nodes, because their packets have no id by which the nodes could agree to store each only once.
 //!
 //! All of this is only for the crate `wingbeat-redis`, and may change in any release.
 
@@ -14,31 +14,31 @@ use crate::worker::Local;
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
 pub trait Bridge: Send + Sync {
-    /// Queues a broadcast that this node has made. Must not block. Returns `false` if Phoenix could not take it, and
-    /// has then logged why.
+    /// Queues a broadcast of this node for the Phoenix nodes. Must not block. Returns `false`, and logs the reason, if
+    /// the broadcast cannot be encoded for Phoenix.
     fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<bool, AdapterError>;
 
-    /// Starts to share presences, if the application wants that. Called once, when the endpoint starts. The result is
-    /// dropped when the workers end, while the adapter still sends.
+    /// Starts to share presences with the Phoenix nodes, if the application wants that. Called once, when the endpoint
+    /// starts. The endpoint drops the returned guard when the workers end, at which time the adapter can still send.
     fn share_presences(&self, presences: Box<dyn SharedPresences>) -> Option<Box<dyn Send>>;
 }
 
 /// A bridge's access to the presences of its endpoint. It does nothing once the endpoint is gone.
 pub trait SharedPresences: Send {
     /// The changes of this node's own presences since the last call. Topics in which clients get no list are left out,
-    /// because the other system would send their presences to its clients.
+    /// because the Phoenix nodes would send these presences to their clients.
     fn take_own_changes(&mut self) -> SharedChanges;
 
-    /// Applies changes of the other system, whose ids must be below 2⁴⁸. Returns the topic and the reason for each
-    /// presence that is left out.
+    /// Applies presence changes from the Phoenix nodes. Their ids must be below 2⁴⁸. Returns the topic and the reason
+    /// for each presence that is refused.
     fn apply_foreign(&mut self, changes: SharedChanges) -> Vec<(Topic, String)>;
 
-    /// The node has the presences of the other system, or waits no longer for them. It is not ready until the bridge
-    /// has called this, or has dropped its access.
+    /// Call this when the node has the presences of the Phoenix nodes, or no longer waits for them. The node is not
+    /// ready until the bridge has called this method, or has dropped this object.
     fn handle_greeted(&mut self);
 }
 
-/// A presence that crosses between this node and the other system.
+/// A presence that this node sends to Phoenix nodes, or receives from them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedPresence {
     /// The topic.
@@ -59,7 +59,7 @@ pub struct SharedPresence {
 pub struct SharedChanges {
     /// New presences, with their ids.
     pub joins: Vec<(u64, SharedPresence)>,
-    /// The ids of presences that have joined in earlier changes.
+    /// The ids of the presences that have left. Each has joined in an earlier `SharedChanges`.
     pub leaves: Vec<u64>,
 }
 
@@ -67,7 +67,7 @@ pub struct SharedChanges {
 impl Inbound {
     /// Whether a client or a task of this node needs a broadcast.
     pub fn needs(&self, topic: &str, event: &str) -> bool {
-        // A socket with this id may be connecting.
+        // A logout is always needed, because a socket with this id may be connecting and not be registered yet.
         event == events::DISCONNECT || self.local.has_subscribers(topic)
     }
 

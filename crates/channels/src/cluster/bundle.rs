@@ -12,11 +12,12 @@ use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::envelope::{Envelope, EnvelopeError, TooLarge};
 
-/// The topic of a bundle.
+/// The topic of an envelope that holds a whole batch.
 const TOPIC: &str = "phx_bundle";
 
-/// The event of a bundle, which no application can broadcast. A release without bundles drops such an envelope with a
-/// warning; with a new event it would deliver the envelope to clients of the topic.
+/// The event of an envelope that holds a whole batch. It reuses the event of presence messages, which no application
+/// can broadcast. An older release drops such an envelope with a warning; with a new event, it would deliver the
+/// envelope to the clients of the topic.
 const EVENT: &str = Subsystem::Presence.event();
 
 /// One broadcast of a batch.

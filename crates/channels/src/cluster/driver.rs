@@ -19,13 +19,15 @@ use crate::delivery::Broadcast;
 use crate::history::{Feed, KEPT_FOR, LogLimits, Loss, Message, Outbox, ReadStep, Reader, SendStep, now};
 use crate::telemetry::Telemetry;
 
-/// How long a flush waits for the next confirmation. The program is about to end, and its supervisor waits, too.
+/// How long a flush waits for the broker's next confirmation. The time is short, because the program is about to end,
+/// and its supervisor is waiting.
 const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The time between two warnings about messages that were given up, or about falling behind the log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// The broker's own messages need space until all nodes have read them, also if no history keeps them.
+/// The limits of the log for messages that the broker appends itself, such as broadcasts from SQL. They need space
+/// until all nodes have read them, even if no history keeps them.
 const BROKER_LIMITS: LogLimits = LogLimits::new(KEPT_FOR, 64 << 20);
 
 /// Reports the result to the sender of a message.
@@ -40,10 +42,10 @@ pub(crate) struct Unconfirmed;
 
 /// Where the messages of the shared log go.
 pub(crate) trait Destination: Send + 'static {
-    /// Called for each message, in the order of the feed.
+    /// Delivers a message to the subscriptions of tasks. Called for each message, in the order of the log.
     fn deliver_to_tasks(&self, broadcast: &Broadcast);
 
-    /// Makes the workers deliver the messages so far.
+    /// Makes the workers deliver the messages that the node has read so far.
     fn wake_workers(&self);
 
     /// The node has [fallen behind](Loss::Behind) the log.
@@ -54,22 +56,22 @@ pub(crate) trait Destination: Send + 'static {
 pub(crate) struct Driver {
     log: Arc<dyn SharedLog>,
     feed: Arc<Feed>,
-    /// What the log needs for the broker's own messages.
+    /// The limits that the log needs for messages that the broker appends itself.
     of_broker: LogLimits,
     adapter: Weak<dyn Adapter>,
     nodes: Arc<Nodes>,
     telemetry: Arc<Telemetry>,
     outage: Mutex<Outage>,
     confirmed_at: Mutex<Instant>,
-    /// `None` once the adapter is closed.
+    /// The messages that wait for the shared log; `None` once the adapter is closed.
     outbox: Mutex<Option<Outbox<Confirm>>>,
-    /// Notified when something is added to the outbox, or a note may be due.
+    /// Wakes the task that appends: something was added to the outbox, or a message for other nodes may be due.
     filled: Arc<Notify>,
     /// Notified after each step of the outbox, and when the adapter is closed.
     settled: Notify,
     /// Whether the reader has read the old entries of the log.
     has_read: AtomicBool,
-    /// Whether the node also has the checkpoints that it needs.
+    /// Whether the node has read the old entries of the log, and no longer waits for a checkpoint.
     is_live: watch::Sender<bool>,
     has_been_live: AtomicBool,
 }
@@ -127,12 +129,13 @@ impl Driver {
         }
     }
 
-    /// Whether the node has read the old entries once. It may be reading another log now.
+    /// Whether [`is_live`](Self::is_live) has ever been `true`. The node may be reading a replaced log from the start
+    /// now.
     pub(crate) fn has_been_live(&self) -> bool {
         self.has_been_live.load(Ordering::Relaxed)
     }
 
-    /// Whether the node has read the old entries of the log.
+    /// Whether the node has read the old entries of the log, and no longer waits for a checkpoint.
     pub(crate) fn is_live(&self) -> bool {
         *self.is_live.borrow()
     }
@@ -172,10 +175,12 @@ impl Driver {
 
     /// Waits until all messages are appended, or the broker confirms nothing any more.
     pub(crate) async fn flush(&self) {
-        // The caller's runtime may have no timers, so each attempt of the log's thread wakes this.
+        // This loop uses no timer, because the caller's runtime may have none. The log's thread wakes the loop after
+        // each attempt to append.
         let begun = Instant::now();
         loop {
-            // Created before the check, so that it also notices if the outbox becomes empty right after it.
+            // Create the future before the check, so that it also completes if the outbox becomes empty right after the
+            // check.
             let settled = self.settled.notified();
             let messages = self.with_outbox(|outbox, _| outbox.unconfirmed()).unwrap_or(0);
             if messages == 0 {
@@ -194,7 +199,7 @@ impl Driver {
     }
 
     /// Waits until the log has this node's checkpoint and its reports of gaps, or the broker confirms nothing any more.
-    /// There may be no other node that would write them.
+    /// A node finishes them before it ends, because there may be no other node that would write them.
     pub(crate) async fn finish_notes(&self) {
         self.feed.handle_ending();
         let begun = Instant::now();
@@ -218,7 +223,8 @@ impl Driver {
     async fn send(&self) -> Option<()> {
         let (warnings, mut limits) = (LogThrottle::new(WARN_EVERY), None);
         loop {
-            // Until then, the node does not know the limits of the others, and drops nothing.
+            // Set limits only after reading the old entries. Before that, the node does not know the limits of the
+            // other nodes, and must not make the log drop anything.
             if self.has_read.load(Ordering::Relaxed) {
                 let needed = Some(self.feed.log_limits(Instant::now()).at_least(self.of_broker));
                 if std::mem::replace(&mut limits, needed) != needed {
@@ -243,7 +249,7 @@ impl Driver {
                             }
                             self.note_success(Call::Append);
                             *self.confirmed_at.lock() = Instant::now();
-                            // Most senders do not wait for the result.
+                            // Ignore closed channels: most senders do not wait for the result.
                             let confirms = self.with_outbox(Outbox::handle_confirmed)?;
                             confirms.into_iter().for_each(|confirm| drop(confirm.send(Ok(()))));
                         }
@@ -258,10 +264,11 @@ impl Driver {
         }
     }
 
-    /// Gives the outbox the next note, if one is due. Returns when to look again; `None` when the adapter is closed.
+    /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the
+    /// adapter is closed.
     fn queue_note(&self) -> Option<Instant> {
         let look_at = self.feed.handle_time(Instant::now());
-        // The outbox is not locked meanwhile, because workers would wait for it.
+        // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
         if self.with_outbox(|outbox, _| outbox.takes_note())?
             && let Some(note) = self.feed.poll_note(self.max_entry_bytes(), now(), random)
         {
@@ -270,7 +277,8 @@ impl Driver {
         Some(look_at)
     }
 
-    /// Whether the node has read the log, and knows the nodes that may have broadcast past its histories.
+    /// Whether the node has read the old entries of the log, and knows the other nodes, whose broadcasts may have
+    /// bypassed its histories.
     fn may_settle(&self) -> bool {
         self.has_read.load(Ordering::Relaxed) && self.nodes.have_answered()
     }
@@ -326,7 +334,8 @@ impl Driver {
             for loss in reader.take_losses() {
                 self.telemetry.shared_tally().shared_log_losses.increment();
                 let is_behind = matches!(loss, Loss::Behind);
-                // A node that stays too slow falls behind with each read.
+                // Throttle the warning about falling behind, because a node that stays too slow falls behind with each
+                // read.
                 if !is_behind || behind_warnings.admit().is_some() {
                     tracing::warn!("{loss}");
                 }
@@ -370,7 +379,8 @@ impl Driver {
             }
             self.has_read.store(reader.is_live(), Ordering::Relaxed);
             if self.may_settle() && !feed.is_settled() {
-                // The other task may be waiting for a broker that refuses its entries.
+                // Check in this task, too, whether the wait for checkpoints is over. The task that appends may be
+                // waiting for a broker that refuses its entries.
                 feed.handle_time(Instant::now());
             }
             self.note_liveness();

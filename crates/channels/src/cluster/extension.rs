@@ -1,4 +1,4 @@
-//! The place of the crate `wingbeat-rooms` in an endpoint, which does not know this crate.
+//! The interface through which an endpoint runs the crate `wingbeat-rooms`, on which this crate does not depend.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ pub trait Extension: Any + Send + Sync {
     /// Called before the adapter starts, if there is one. Returns whether the adapter has what the extension needs.
     fn connect(&self, adapter: &Arc<dyn Adapter>) -> bool;
 
-    /// Called when the workers run. The extension must keep itself alive from then on. `has_threads` is `false` in the
-    /// testing kit, where all must run on its one worker, whose clock may be paused.
+    /// Called once the workers run. The extension must keep itself alive from then on. `has_threads` is `false` in the
+    /// testing kit. The extension must then run all its work on the single worker, whose clock may be paused.
     fn start(self: Arc<Self>, workers: &Workers, has_threads: bool);
 
     /// Whether the extension has reached the broker since the start.

@@ -1,5 +1,5 @@
-//! Takes the envelopes that an adapter gets from other nodes. Broadcasts go to the members on this node, the messages
-//! of a [`Subsystem`] to its inbox. Envelopes of this node itself are dropped, because a
+//! Receives the envelopes that an adapter gets from other nodes. Broadcasts go to the members on this node, and the
+//! messages of a [`Subsystem`] go to that subsystem's handler. Envelopes that this node has sent are dropped, because a
 //! broker may return them.
 
 use std::fmt;
@@ -26,7 +26,7 @@ pub struct Inbound {
     pub(super) max_bytes: usize,
 }
 
-/// The origin of the copy that a node without the shared log gets of a message in the log.
+/// The `origin` of an envelope that copies a message of the shared log for a node that does not read the log.
 pub(super) const COPY_ORIGIN: &str = "\0";
 
 /// A broadcast of another node was not delivered, or not to all members.
@@ -36,7 +36,7 @@ pub enum InboundError {
     /// The bytes are not an envelope.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
-    /// A worker has ended or its inbox is full. Others may have delivered the broadcast.
+    /// A worker has ended or its inbox is full. Other workers may have delivered the broadcast.
     #[error("not every worker took a broadcast of another node: {0}")]
     Workers(#[from] SendError),
 }
@@ -73,15 +73,17 @@ impl Inbound {
         self.nodes.asked.notify_one();
     }
 
-    /// Delivers a broadcast that has come without an envelope, and logs an error.
+    /// Delivers a broadcast that has come without an envelope. If that fails, logs the error.
     pub(crate) fn deliver_unwrapped(&self, topic: &str, event: &str, payload: Payload) {
         let _ = self.local.deliver(&self.local.broadcast(Topic::from(topic), event, payload, None)).map_err(warn);
     }
 
-    /// Decodes an envelope of another node. Adds its broadcasts to `broadcasts`, or handles it if it is something else.
+    /// Decodes an envelope of another node. Adds ordinary broadcasts to `broadcasts`, and handles removals and messages
+    /// between nodes at once.
     fn receive(&self, envelope: &[u8], broadcasts: &mut Vec<Broadcast>) -> Result<(), InboundError> {
         let envelope = Envelope::decode(envelope, self.max_bytes)?;
-        // A node with the log gets copies if it has the name of an earlier node without one.
+        // Drop this node's own envelopes, and copies of messages that it reads from the shared log anyway. It gets such
+        // copies if it has the name of an earlier node that did not read the log.
         if envelope.origin() == &*self.node || (envelope.origin() == COPY_ORIGIN && self.nodes.feed().is_some()) {
             return Ok(());
         }
@@ -98,7 +100,8 @@ impl Inbound {
         let payload: Payload = envelope.payload().clone();
         let topic = Topic::from(envelope.topic());
         if let Some(removal) = Removal::of(&topic, envelope.event(), &payload) {
-            // A full inbox refuses broadcasts, but no removal. So they cannot share an event.
+            // Deliver the earlier broadcasts first, in an event of their own. They cannot share an event with the
+            // removal, because a full inbox refuses broadcasts but accepts removals.
             let earlier = self.local.deliver_all(std::mem::take(broadcasts));
             if self.nodes.catch_up.handle_removal(envelope.origin(), &removal) {
                 self.local.deliver(&self.local.broadcast(topic, envelope.event(), payload, None))?;

@@ -82,8 +82,9 @@ pub enum Claim {
     NoLease,
 }
 
-/// The leases of an adapter, which last only while it [is connected](Adapter::is_connected). They may have a connection
-/// of their own, and a node that others cannot reach must neither keep its rooms nor report who is online.
+/// Wraps the leases of an adapter, so that they can be begun and renewed only while the adapter [is
+/// connected](Adapter::is_connected). The leases may use a separate connection to the broker, but a node that other
+/// nodes cannot reach must neither keep its rooms nor report who is online.
 pub(super) struct ConnectedLeases {
     pub(super) adapter: Arc<dyn Adapter>,
     pub(super) leases: Arc<dyn Leases>,

@@ -5,9 +5,10 @@
 //!                                                           └─────► the inbox of a Subsystem
 //! ```
 //!
-//! An [`Adapter`] carries envelopes. A node never waits for it, and has no cost without one. An adapter may also offer a
-//! [`SharedLog`] for histories, [`Leases`] for rooms, and a [`Bridge`] to Phoenix nodes. Presence, surveys, rooms and
-//! the announcements of nodes have messages of their own, each as a [`Subsystem`].
+//! An [`Adapter`] carries envelopes. A node never waits for its adapter, and does no work for other nodes if it has no
+//! adapter. An adapter may also offer a [`SharedLog`] for histories, [`Leases`] for rooms, and a [`Bridge`] to Phoenix
+//! nodes. Presence, surveys, rooms, online reports and the announcements of nodes have messages of their own, each as a
+//! [`Subsystem`].
 
 mod adapter;
 mod announcer;

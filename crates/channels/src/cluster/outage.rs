@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::OutageCauses;
 
-/// How long calls must fail before they count as refused. Shorter failures are normal, for example during an election.
+/// How long calls must fail before they count as refused. Shorter failures are normal, for example while the broker's
+/// servers elect a leader.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A kind of call to the log. A broker can refuse one kind and accept the others.
@@ -17,10 +18,10 @@ pub(crate) enum Call {
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
-    /// By [`Call`].
+    /// Since when each kind of [`Call`] has been failing.
     failing_since: [Option<Instant>; 2],
-    /// `Some` while the broker counts as refusing. The node reports the errors of one kind of call until it succeeds,
-    /// because a broker can describe one cause in other words for each kind.
+    /// `Some` while the broker counts as refusing the log. The node warns only of the errors of this kind of call until
+    /// such a call succeeds, because a broker may word the same cause differently for each kind.
     reported: Option<(Call, OutageCauses)>,
 }
 

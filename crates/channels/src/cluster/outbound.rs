@@ -16,7 +16,7 @@ use crate::delivery::{Broker, Confirmation};
 use crate::envelope::{Envelope, TooLarge};
 use crate::worker::Local;
 
-/// The other nodes, as this node reaches them. Only an endpoint with an adapter has one.
+/// This node's access to the other nodes. Only an endpoint with an adapter has a `Cluster`.
 pub(crate) struct Cluster {
     adapter: Arc<dyn Adapter>,
     local: Arc<Local>,
@@ -41,7 +41,7 @@ impl Cluster {
         &self.adapter
     }
 
-    /// The leases of the adapter, which is asked only once. The first call must come before the start.
+    /// The leases of the adapter, which is asked only once. The first call must come before the adapter starts.
     pub(crate) fn leases(&self) -> Option<Arc<dyn Leases>> {
         let connected = |leases| Arc::new(ConnectedLeases { adapter: self.adapter.clone(), leases }) as Arc<dyn Leases>;
         self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION).map(connected)).clone()
@@ -100,8 +100,9 @@ impl Cluster {
         head.map_or(0, |head| self.adapter.max_envelope_bytes().saturating_sub(head.len()))
     }
 
-    /// Sends a broadcast that goes to the shared log to all who do not read it: nodes without histories, and Phoenix.
-    /// The log gets the broadcast even if these do not, so the caller must not repeat it, and gets no error.
+    /// Sends copies of a broadcast for the shared log to the nodes that do not read the log: nodes without histories,
+    /// and Phoenix nodes. Returns no error, because the log gets the broadcast even if a copy is lost, so the caller
+    /// must not retry.
     pub(crate) fn send_copies(&self, topic: &str, event: &str, payload: PayloadRef<'_>) {
         let _ = self.forward(topic, event, payload);
         for node in self.nodes.without_log() {
@@ -114,7 +115,8 @@ impl Cluster {
         }
     }
 
-    /// Gives a broadcast to the [bridge], if there is one. Counts it if it is lost.
+    /// Gives a broadcast to the [bridge] to Phoenix nodes, if there is one. If the bridge drops the broadcast, counts
+    /// that in the metrics.
     pub(crate) fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
         let Some(bridge) = self.adapter.bridge() else { return Ok(()) };
         let forwarded = bridge.forward(topic, event, payload);
@@ -127,8 +129,8 @@ impl Cluster {
     /// Waits for the adapter to send its queue. Returns whether the broker has taken the envelopes for all nodes, and
     /// those that are routed by the topic `route`.
     pub(crate) async fn confirm_sent(&self, route: Option<&str>) -> bool {
-        // A flush also ends when its envelopes are lost, a moment before the adapter reports the lost connection. The
-        // second flush ends only after that report.
+        // Flush twice. A flush also ends when its envelopes are lost, a moment before the adapter reports the lost
+        // connection. The second flush ends only after that report.
         for _ in 0..2 {
             self.adapter.flush().await;
             if !self.adapter.is_connected() || route.is_some_and(|topic| self.adapter.is_topic_down(topic)) {

@@ -49,9 +49,10 @@ pub trait SharedLog: Send + Sync + 'static {
 
     /// Replaces the limits with which this node [opened](crate::Adapter::log) the log. Must not block.
     ///
-    /// Other nodes may need higher limits than this one. So a node first sets `None`, with which it must not make the
-    /// log drop anything that the limits of other nodes keep. Once it has read the log, it sets the limits that all
-    /// nodes need together. The default ignores the call, so all nodes then need the same histories.
+    /// Other nodes may need higher limits than this node. So a node first sets `None`. While the limits are `None`, the
+    /// adapter must not make the log drop anything that the limits of other nodes keep. Once the node has read the log,
+    /// it sets the limits that all nodes need together. The default ignores the call, so all nodes then need the same
+    /// histories.
     fn set_limits(&self, limits: Option<LogLimits>) {
         let _ = limits;
     }

@@ -1,5 +1,5 @@
 //! The parts of a node that exchange messages of their own with other nodes. Each has an event that applications must
-//! not broadcast, and registers an inbox for the envelopes with this event.
+//! not broadcast, and registers a handler for the envelopes with this event.
 
 use std::sync::OnceLock;
 
@@ -25,8 +25,8 @@ impl Subsystem {
         match self {
             Self::Presence => "phx_presence",
             Self::Survey => "phx_survey",
-            // Every release reserves these events, so none lets an application broadcast them. A release without the
-            // subsystem delivers them to a topic that nobody has joined.
+            // These subsystems reuse events of the protocol, which no release lets an application broadcast. A release
+            // without the subsystem delivers its envelopes to a topic that nobody has joined.
             Self::Rooms => events::JOIN,
             Self::Nodes => events::LEAVE,
             Self::Online => events::REPLY,
@@ -39,10 +39,10 @@ impl Subsystem {
     }
 }
 
-/// Takes an envelope of another node. Must not block.
+/// The handler for the envelopes that a subsystem receives from other nodes. Must not block.
 type Inbox = Box<dyn Fn(Envelope) + Send + Sync>;
 
-/// The inbox of each subsystem.
+/// The handler of each subsystem for envelopes of other nodes.
 #[derive(Default)]
 pub(super) struct Inboxes([OnceLock<Inbox>; Subsystem::ALL.len()]);
 

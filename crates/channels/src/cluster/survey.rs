@@ -29,11 +29,11 @@ const MAX_TOPICS: usize = 10_000;
 #[serde(rename_all = "snake_case")]
 enum Message {
     Ask(()),
-    /// Topic, members, subscriptions.
+    /// For each topic: its name, the number of members, and the number of subscriptions.
     Answer(Vec<(String, usize, usize)>),
 }
 
-/// Asks other nodes, and answers them.
+/// Asks other nodes for the counts of their topics, and answers their requests.
 pub(crate) struct Surveys {
     cluster: Arc<Cluster>,
     local: Arc<Local>,
@@ -41,7 +41,7 @@ pub(crate) struct Surveys {
     questions: Mutex<HashMap<String, mpsc::UnboundedSender<Vec<TopicCount>>>>,
 }
 
-/// Removes the question when it is dropped.
+/// A guard that removes a pending request from `Surveys::questions` when it is dropped.
 struct Question<'a> {
     surveys: &'a Surveys,
     id: String,
@@ -101,7 +101,8 @@ impl Surveys {
         }
     }
 
-    /// Answers in a task, because it has to wait for the workers.
+    /// Sends the counts of this node's topics to `node`. A task does that, because counting has to wait for the
+    /// workers.
     fn send_answer(self: Arc<Self>, node: String, question: String) {
         let Some(workers) = self.local.workers().cloned() else { return };
         let answer = async move {

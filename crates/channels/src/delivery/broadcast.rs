@@ -71,17 +71,18 @@ impl BroadcastContext {
     }
 }
 
-/// Where a broadcast stands in the order of all nodes, and who sent it when. This folder only encodes the position.
+/// The position, the sender and the time of a broadcast in a history. The folder `history` assigns the position; this
+/// folder only encodes it for clients.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stamp {
     pub(crate) position: Position,
-    /// The client that sent it and must not get it.
+    /// The client that sent the broadcast with `broadcast_from`, and must not get it.
     pub(crate) author: Option<Author>,
     pub(crate) sent_at: SystemTime,
 }
 
 impl Broadcast {
-    /// The payload is an object or bytes.
+    /// Creates a broadcast for all subscribers but `except`. The payload must be a JSON object or bytes.
     pub(crate) fn new(
         context: Arc<BroadcastContext>,
         topic: Topic,
@@ -92,7 +93,7 @@ impl Broadcast {
         Self::with(context, topic, event, payload, except, None)
     }
 
-    /// Like [`new`](Self::new), with a stamp.
+    /// Like [`new`](Self::new), for a broadcast that has a position in a history.
     pub(crate) fn stamped(
         context: Arc<BroadcastContext>,
         topic: Topic,
@@ -104,7 +105,7 @@ impl Broadcast {
         Self::with(context, topic, event, payload, except, Some(stamp))
     }
 
-    /// A copy without the stamp.
+    /// A copy of the broadcast without its [`Stamp`], so that clients get no position with it.
     pub(crate) fn without_position(&self) -> Self {
         let Inner { context, topic, event, payload, except, .. } = &*self.0;
         Self::new(context.clone(), topic.clone(), event, payload.clone(), *except)
@@ -122,7 +123,7 @@ impl Broadcast {
         Self(Arc::new(Inner { context, topic, event: event.into(), payload, except, stamp, frames }))
     }
 
-    /// The topic that it was sent to.
+    /// The topic that the broadcast was sent to.
     pub fn topic(&self) -> &Topic {
         &self.0.topic
     }
@@ -137,7 +138,7 @@ impl Broadcast {
         &self.0.payload
     }
 
-    /// When it was sent; `None` if no [history](crate::Endpoint::with_history) has kept it.
+    /// When the broadcast was sent; `None` if no [history](crate::Endpoint::with_history) has kept it.
     pub fn sent_at(&self) -> Option<SystemTime> {
         self.0.stamp.map(|stamp| stamp.sent_at)
     }
@@ -146,7 +147,7 @@ impl Broadcast {
         self.0.stamp
     }
 
-    /// Whether `subscriber` is the one that must not get the broadcast.
+    /// Whether `subscriber` is the sender that a `broadcast_from` leaves out.
     pub(super) fn is_not_for(&self, subscriber: SubscriberId) -> bool {
         self.0.except.is_some_and(|except| except.who == subscriber.who)
     }
@@ -164,7 +165,7 @@ impl Broadcast {
         self.0.topic.len() + self.0.event.len() + self.0.payload.borrow().len()
     }
 
-    /// The approximate size in memory after it was sent: the message and one frame, in bytes.
+    /// The approximate memory that the broadcast takes once it is encoded: the message and one frame, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         size_of::<Inner>() + 2 * self.len()
     }
@@ -218,7 +219,7 @@ impl Broadcast {
         &self.0.context.serializers
     }
 
-    /// Counts the deliveries.
+    /// The telemetry of the endpoint, which counts the deliveries.
     pub(super) fn telemetry(&self) -> &Telemetry {
         &self.0.context.telemetry
     }
@@ -236,7 +237,8 @@ impl fmt::Debug for Broadcast {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubscriberId {
     pub(super) who: Who,
-    /// Set if the client joined with an author that it got earlier.
+    /// The sender id that the server gave to the client in an earlier join, if the client has sent it back in this
+    /// join.
     author: Option<Author>,
 }
 
@@ -246,17 +248,17 @@ impl SubscriberId {
         Self { who: Who::Task(id), author: None }
     }
 
-    /// The author that the server assigns to a client that joins as `member`.
+    /// The sender id that the server assigns to a client that joins as `member`.
     pub(crate) fn author_of(member: MemberId) -> Author {
         Self::channel(member, None).author()
     }
 
-    /// A channel. `author` is what the client sent with its join, if anything.
+    /// The id of a channel. `author` is the sender id from an earlier join, if the client has sent one with this join.
     pub(crate) fn channel(member: MemberId, author: Option<Author>) -> Self {
         Self { who: Who::Channel(member), author }
     }
 
-    /// The author in the messages that it sends.
+    /// The sender id that a history stores with the messages of this subscriber.
     pub(crate) fn author(self) -> Author {
         self.author.unwrap_or_else(|| Author::new(self.who))
     }

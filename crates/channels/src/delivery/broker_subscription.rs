@@ -1,4 +1,5 @@
-//! Tells the broker which topics this node needs. Most brokers send all topics to all nodes, and ignore it.
+//! Subscribes at the broker to the topics that this node needs. Most brokers ignore these subscriptions, and send all
+//! topics to all nodes.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,20 +18,21 @@ pub(crate) trait Broker: Send + Sync {
 /// Yields `false` if the broker refuses the subscription.
 pub(crate) type Confirmation = Pin<Box<dyn Future<Output = bool> + Send>>;
 
-/// One call of [`Broker::subscribe`]. Dropping this unsubscribes. Without a broker it is empty.
+/// A guard for one call of [`Broker::subscribe`]. Dropping it unsubscribes. Without a broker it holds `None`.
 #[must_use = "dropping a subscription ends it"]
 pub(crate) struct BrokerSubscription(Option<(Arc<dyn Broker>, Topic)>);
 
 impl BrokerSubscription {
-    /// Also returns a future if the broker does not have the subscription yet.
+    /// Subscribes to `topic`. If the broker does not have the subscription yet, also returns a future that waits for
+    /// it.
     pub(crate) fn new(broker: Option<Arc<dyn Broker>>, topic: &Topic) -> (Self, Option<Confirmation>) {
         let Some(broker) = broker else { return (Self(None), None) };
         let confirmed = broker.subscribe(topic);
         (Self(Some((broker, topic.clone()))), confirmed)
     }
 
-    /// Lets the subscription last until the caller calls [`Broker::unsubscribe`], without a value that would make each
-    /// channel larger.
+    /// Consumes the guard without unsubscribing; the caller must call [`Broker::unsubscribe`] later. Storing the guard
+    /// would make each channel larger.
     pub(crate) fn keep(mut self) {
         self.0 = None;
     }

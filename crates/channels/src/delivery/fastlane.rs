@@ -17,25 +17,29 @@ use super::registry::{DeliveryPath, Members, Registry};
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
 
-/// What a connection has to do about a broadcast that is not simply sent to the client.
+/// A command for the handler of a connection: work that the worker cannot do by just sending a frame to the client.
 pub(crate) enum SocketCommand {
-    /// Passes it to the channel of this instance, which has joined another topic and subscribed to this one.
+    /// Passes the broadcast to `handle_info` of the channel with this instance number. That channel has subscribed to
+    /// the broadcast's topic in addition to its own.
     HandleInfo(u32, Broadcast),
-    /// Passes it to `handle_out` of the channel of this instance.
+    /// Passes the broadcast to `handle_out` of the channel with this instance number.
     HandleOut(u32, Arc<Intercepted>),
-    /// Ends the channel of this instance, after the work that waits for it.
+    /// Ends the channel with this instance number, after the work that already waits in its mailbox.
     End(u32, &'static Reason),
     /// Ends the client's channel in this topic. The number is the time at which the node has learnt of the kick.
     Kick(Topic, u64),
-    /// Ends the client's channel in this topic, or else its next join. A room has kicked an earlier channel.
+    /// Ends the client's channel in this topic, or refuses its next join if it has none. A room has kicked the client
+    /// after its channel had ended with `phx_error`, so the client joins again by itself.
     LateKick(Topic),
     /// Ends all channels of the client, whose connection is closing.
     Disconnect,
-    /// Closes the connection, because the node may have missed a message for the client, or its removal.
+    /// Closes the connection, because the node may have missed a message for the client, or a logout or kick of the
+    /// client.
     FallenBehind,
 }
 
-/// Sends `broadcast` to the members of one worker, each on the path of its lane.
+/// Sends `broadcast` to the members of one worker, each by the [`DeliveryPath`] that its delivery rules give for the
+/// event.
 pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     registry.visit(broadcast.topic(), |members| match members.any_special() {
         true => send_along(|member| registry.path(member.lane, broadcast.event()), broadcast, members, registry, turn),
@@ -50,7 +54,8 @@ pub(crate) fn send_to_all(broadcast: &Broadcast, members: &Members, turn: &mut T
     send(broadcast, members, |_| true, turn);
 }
 
-/// Sends `broadcast` to each of `members` on its `path`. A path is that of the member's lane, direct, or none.
+/// Sends `broadcast` to each of `members` by the delivery path that `path` returns for the member. That must be the
+/// path of the member's own delivery rules, `Direct` or `Nowhere`.
 pub(crate) fn send_along(
     path: impl Fn(&Member) -> DeliveryPath,
     broadcast: &Broadcast,
@@ -65,8 +70,8 @@ pub(crate) fn send_along(
     }
 }
 
-/// Finishes a broadcast that the members have got: closes the sockets of a logout, and tells the channels that have
-/// subscribed from other topics.
+/// Call this after the members have got `broadcast`. Closes the sockets if it is a logout, and passes it to the
+/// channels that have subscribed to its topic in addition to their own.
 #[inline]
 pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     if *broadcast.event() == *events::DISCONNECT {
@@ -84,7 +89,8 @@ pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn
 #[cold]
 fn disconnect(id: &Topic, registry: &Registry, turn: &mut Turn) {
     for connection in sockets(id, registry) {
-        // Further broadcasts may be delivered before the command, so close the connection here.
+        // Close the connection now: further broadcasts may be delivered before its handler gets the `Disconnect`
+        // command.
         turn.close(connection, CloseCode::GOING_AWAY, "");
         turn.info(connection, Box::new(SocketCommand::Disconnect));
     }
@@ -103,14 +109,15 @@ pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, registry: &Registry, tu
     if kicked.is_empty() {
         return;
     }
-    // Further broadcasts may be delivered before the commands.
+    // Stop the broadcasts to the kicked channels now: more may be delivered before the handlers get the `Kick` command.
     registry.mute(topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
     for connection in kicked {
         turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time)));
     }
 }
 
-/// Goes through the members once for each serializer that they use, which is usually one.
+/// Sends `broadcast` directly to the members for which `is_fast` holds. Iterates over the members once for each
+/// serializer that they use, which is usually one.
 fn send(broadcast: &Broadcast, members: &Members, is_fast: impl Fn(&Member) -> bool, turn: &mut Turn) {
     let except = broadcast.except();
     for serializer in members.serializers() {
@@ -139,8 +146,8 @@ where
     }
 }
 
-/// Sends to the members that may miss the broadcast if they are slow. Goes through all members once for each of their
-/// lanes.
+/// Sends `broadcast` to the members that may miss it if they are slow. Iterates over all members once for each set of
+/// delivery rules ([`Lane`](super::Lane)) that allows dropping it.
 fn send_droppable(
     broadcast: &Broadcast,
     members: &Members,
@@ -175,7 +182,7 @@ fn send_droppable(
 /// Passes the broadcast to the channels that intercept it.
 fn intercept(broadcast: &Broadcast, members: &Members, intercepts: impl Fn(&Member) -> bool, turn: &mut Turn) {
     let wants = |member: &&Member| intercepts(member) && !broadcast.is_not_for(member.id.into());
-    // All channels of this worker share it, so that `Intercepted::once` works for all of them.
+    // All channels of this worker share one `Intercepted`, so that they also share the results of `Intercepted::once`.
     let mut shared = None;
     for member in members.iter().filter(wants) {
         let intercepted: &Arc<Intercepted> =

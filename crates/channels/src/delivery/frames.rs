@@ -6,10 +6,11 @@ use wingbeat_transport::EncodedMessage;
 
 use crate::serializers::{MAX_SERIALIZERS, SerializerId};
 
-/// `None` if the serializer cannot encode the message.
+/// An encoded broadcast; `None` if the serializer cannot encode the message.
 type Frame = Option<EncodedMessage>;
 
-/// Most broadcasts need one serializer, so only its frame is stored here. The others are in memory of their own.
+/// The encoded frames of one broadcast. Most broadcasts need one serializer, so the first frame is stored inline. The
+/// frames of further serializers are in a separate allocation.
 #[derive(Default)]
 pub(super) struct Frames {
     first: OnceLock<(SerializerId, Frame)>,

@@ -1,6 +1,6 @@
-//! Broadcasts that go through `handle_out`. Channels can share the payload that they make of a broadcast; it is then
-//! encoded once for each serializer and join_ref. Clients with the same two share the frame, so it must depend on
-//! nothing else.
+//! Broadcasts that go through `handle_out`. Channels can share the payload that they derive from a broadcast. That
+//! payload is encoded once for each serializer and `join_ref`. Clients with the same serializer and `join_ref` share
+//! the frame, so the frame must depend on nothing else.
 
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
@@ -44,9 +44,10 @@ use crate::serializers::{SerializerId, encode};
 pub struct Intercepted {
     broadcast: Broadcast,
     frames: Frames,
-    /// How the broadcast may be dropped for slow clients, and the address of the policy that decided it.
+    /// Caches how the broadcast may be dropped for slow clients, with the memory address of the policy that this holds
+    /// for.
     shedding: OnceLock<(usize, Shedding)>,
-    /// The views of [`once`](Self::once): for each type of key a map from keys to views.
+    /// The results of [`once`](Self::once). Each type of key has its own map from keys to results.
     views: Mutex<HashMap<TypeId, Box<dyn Any + Send>>>,
 }
 
@@ -198,7 +199,7 @@ pub enum Delivery {
     Drop,
     /// Another payload with the same event.
     Change(View),
-    /// Nothing, and the channel ends.
+    /// The client gets nothing, and the channel ends.
     Stop(Reason),
 }
 
@@ -212,11 +213,12 @@ impl From<View> for Delivery {
 /// many. Frames for further join_refs are not kept.
 const MAX_JOIN_REFS: usize = 16;
 
-/// The frames of one payload: a push carries the client's join_ref, and most clients have the same.
+/// The encoded frames of one payload, by `join_ref`. A push contains the client's `join_ref`, but most clients use the
+/// same value, and so share a frame.
 #[derive(Default)]
 struct Frames(Mutex<HashMap<Box<str>, Vec<Frame>>>);
 
-/// `None` if the serializer cannot encode the payload.
+/// A serializer and its frame; `None` if the serializer cannot encode the payload.
 type Frame = (SerializerId, Option<EncodedMessage>);
 
 impl Frames {
@@ -288,7 +290,7 @@ mod tests {
         assert_ne!(other.as_frame(), first.as_frame());
         assert_ne!(frame(&view(false), r#""1""#).as_frame(), first.as_frame());
         assert_eq!(made.get(), 2);
-        // Keys of another type are other keys.
+        // A key of another type must not collide with the `bool` keys above.
         let _ = intercepted.once(1_u8, || json!({}));
         let passed = frame(&Delivery::Pass, r#""1""#);
         assert_eq!(passed.as_frame()[2..], br#"["1",null,"room:1","icpt",{"m":1}]"#[..]);

@@ -1,8 +1,8 @@
-//! Which workers need the broadcasts of a topic, so that a broadcast wakes only those.
+//! Records which workers need the broadcasts of a topic, so that a broadcast wakes only those workers.
 //!
-//! A worker takes an [`Interest`] before it calls `join`, and gives it up after the last member has left. So an entry
-//! can be there too long, which costs a wake-up, but is never missing. Topics are known by a hash, and workers by their
-//! number modulo 64: those that share one of these also share their wake-ups.
+//! A worker registers an [`Interest`] before it calls `join`, and ends it after the last member has left. So an entry
+//! may stay too long, which costs a needless wake-up, but it is never missing. The table stores topics by their hash,
+//! and workers by their index modulo 64. A collision of either only causes needless wake-ups.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 /// The number of locks, so that workers seldom wait for each other.
 const SHARDS: usize = 64;
 
-/// Some workers of a node.
+/// A set of the workers of a node, as 64 bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct WorkerSet(u64);
 
@@ -23,7 +23,7 @@ impl WorkerSet {
     pub(crate) const NONE: Self = Self(0);
     pub(crate) const ALL: Self = Self(u64::MAX);
 
-    /// The worker with this index.
+    /// The set that contains the worker with this index.
     pub(crate) fn of(worker: usize) -> Self {
         Self(1 << (worker % u64::BITS as usize))
     }
@@ -43,35 +43,36 @@ impl BitOr for WorkerSet {
 
 /// See the [module](self).
 pub(crate) struct Interests {
-    /// Has a random key, because clients choose the topics.
+    /// Hashes topics with a random key, because clients choose the topics and could otherwise cause collisions.
     hasher: RandomState,
     shards: [Shard; SHARDS],
 }
 
-/// Each has its own cache line.
+/// One part of the table, with its own lock. Each shard has its own cache line.
 #[derive(Default)]
 #[repr(align(128))]
 struct Shard(RwLock<Table>);
 
 #[derive(Default)]
 struct Table {
-    /// By the hash of the topic. There may be millions, so an entry has no count.
+    /// The workers that need a topic, by the hash of the topic. There may be millions of entries, so they hold no
+    /// reference count; `repeats` has the counts above one.
     workers: HashMap<u64, WorkerSet, BuildHasherDefault<Prehashed>>,
-    /// The number of interests beyond the first, of one worker in one topic.
+    /// How many additional times a worker has registered for a topic, by the hash of the topic and the worker.
     repeats: HashMap<(u64, WorkerSet), usize>,
 }
 
-/// One reason for a worker to get the broadcasts of a topic. Dropping this ends it.
+/// One registration of a worker for the broadcasts of a topic. Dropping it ends the registration.
 #[derive(Debug)]
 #[must_use = "dropping an interest ends it"]
 pub(crate) struct Interest {
-    /// `None` once it is [kept](Self::keep).
+    /// The table to unregister from on drop; `None` after [`keep`](Self::keep).
     interests: Option<Arc<Interests>>,
     hash: u64,
     worker: WorkerSet,
 }
 
-/// Ends the interests that one worker has [kept](Interest::keep).
+/// A handle that ends the registrations of one worker after [`Interest::keep`] has consumed their guards.
 #[derive(Debug)]
 pub(super) struct KeptInterests {
     interests: Arc<Interests>,
@@ -87,7 +88,7 @@ impl Interests {
         table.workers.get(&hash).copied().unwrap_or_default()
     }
 
-    /// The worker with this index gets each broadcast to `topic` that begins after this call.
+    /// Registers the worker with this index, so that it gets each broadcast to `topic` that begins after this call.
     pub(crate) fn add(self: &Arc<Self>, topic: &str, worker: usize) -> Interest {
         let (hash, worker) = (self.hasher.hash_one(topic), WorkerSet::of(worker));
         let table = &mut *self.shard(hash).write();
@@ -115,7 +116,7 @@ impl Interests {
         }
     }
 
-    /// A table uses the lowest and the highest bits of a hash, so the shard depends on others.
+    /// The shard for a hash. It is chosen by the middle bits, because a `HashMap` uses the lowest and the highest bits.
     fn shard(&self, hash: u64) -> &RwLock<Table> {
         &self.shards[(hash >> 32) as usize % SHARDS].0
     }
@@ -134,7 +135,8 @@ impl std::fmt::Debug for Interests {
 }
 
 impl Interest {
-    /// Lets the interest last without this value, which would make each topic of a registry larger.
+    /// Consumes the guard without ending the registration; [`KeptInterests::end`] ends it later. Storing the guard
+    /// would make each topic of a registry larger.
     pub(super) fn keep(mut self) -> KeptInterests {
         KeptInterests { interests: self.interests.take().expect("only this takes it"), worker: self.worker }
     }
@@ -154,7 +156,7 @@ impl KeptInterests {
     }
 }
 
-/// Frees memory after a peak.
+/// Frees the spare capacity of a map that has become much smaller.
 pub(crate) fn shrink<K: Eq + std::hash::Hash, V, S: std::hash::BuildHasher>(table: &mut HashMap<K, V, S>) {
     if table.capacity() > 4 * table.len() + 64 {
         table.shrink_to_fit();

@@ -4,10 +4,11 @@ use wingbeat_transport::ConnectionId;
 
 use crate::serializers::SerializerId;
 
-/// The instance number of a socket, which is a member of the topic named like its id.
+/// Each channel of a connection has an instance number; this number stands for the socket itself. A socket is
+/// registered as a member of the topic whose name is the socket's id, so that logouts and kicks reach it.
 pub(crate) const SOCKET: u32 = 0;
 
-/// One join, or one socket (instance [`SOCKET`]).
+/// Identifies one channel of a connection, or the socket itself if `instance` is [`SOCKET`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct MemberId {
     pub(crate) connection: ConnectionId,
@@ -22,8 +23,9 @@ pub(crate) struct Member {
     pub(crate) lane: Lane,
 }
 
-/// How broadcasts reach a member: [`FAST`](Self::FAST), or by rules that the registry keeps under this number. Many
-/// members share the same rules, so each needs only the number.
+/// The number of the rules by which broadcasts reach a member: which events are intercepted, withheld, or dropped for a
+/// slow client. The registry stores the rules once, because many members share them. [`FAST`](Self::FAST) stands for no
+/// rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lane(pub(super) u16);
 

@@ -1,5 +1,5 @@
-//! Keeps the members of topics on this node, and sends them broadcasts. This folder knows neither other nodes, nor
-//! histories, nor rooms, and it decides no order. The folder `worker` does that, and calls this one.
+//! Keeps the members of topics on this node, and sends them broadcasts. This folder does not deal with other nodes,
+//! histories, rooms or the order of messages. The folder `worker` handles those, and calls the code in this folder.
 //!
 //! ```text
 //! Broadcast ─► Subscribers ─► the queue of each task

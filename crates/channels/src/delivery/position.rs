@@ -1,12 +1,14 @@
-//! Where a message is in the order of all nodes, and who sent it. Clients keep both as text and send it back when
-//! they join again, perhaps to a newer release. A release that cannot read an old position tells the client of a gap.
+//! The position of a message in the order that all nodes share, and the id of its sender. Clients keep both as text and
+//! send them back when they join again, perhaps to a newer release. A release that cannot parse an old position reports
+//! a gap to the client.
 
 use std::fmt;
 use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::str::FromStr;
 use std::sync::LazyLock;
 
-/// The place of a message: its entry, and its number within the entry. Later messages have greater places.
+/// Where a message is in the log of histories: the offset of its entry, and its index within that entry. Later messages
+/// compare as greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Place {
     pub(crate) offset: u64,
@@ -20,10 +22,11 @@ impl Place {
     }
 }
 
-/// A place, and the mark of the entry there. If a shared log loses its newest entries and continues, the same place has
-/// another mark.
+/// A [`Place`] in the log of histories, with the mark of the entry there. A mark is a random number that identifies an
+/// entry. If a shared log loses its newest entries and continues, the new entries reuse the offsets but have other
+/// marks.
 ///
-/// Clients get it as text, such as `@9f3c.50.0`, and send the same text when they join again.
+/// Clients get a position as text, such as `@9f3c.50.0`, and send the same text when they join again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
     pub(crate) mark: u32,
@@ -31,10 +34,11 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// A position after which the message at this one is the next.
+    /// The position right before this one. A replay that starts there begins with the message at `self`.
     pub(crate) fn just_before(self) -> Self {
         let place = match self.place {
-            // Only the log of a single node has messages with the index 0, and all its entries have the same mark.
+            // Keeping `mark` for the previous entry is correct: only the log of a single node has messages with the
+            // index 0, and all its entries have the same mark.
             Place { offset, index: 0 } => Place::end_of(offset.saturating_sub(1)),
             Place { offset, index } => Place { offset, index: index - 1 },
         };
@@ -72,7 +76,7 @@ impl FromStr for Position {
 pub(crate) struct Author(u64);
 
 impl Author {
-    /// The id of a client that joined without one.
+    /// Makes a new sender id from `who`, for a client that has joined without a sender id.
     pub(crate) fn new(who: impl Hash) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         Self(HASHER.hash_one(who))

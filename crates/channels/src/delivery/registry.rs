@@ -28,24 +28,24 @@ impl MemberIndex {
     }
 }
 
-/// Most topics have one member, and need no table.
+/// The members of one topic. Most topics have one member, and need no table.
 #[derive(Debug)]
 pub(crate) enum Members {
     One(Member),
     Many(Box<MemberTable>),
 }
 
-/// The members of a topic with more than one. They are next to each other in memory, because a broadcast goes through
-/// all of them.
+/// The members of a topic that has more than one. They are contiguous in memory, because a broadcast iterates over all
+/// of them.
 #[derive(Debug, Default)]
 pub(crate) struct MemberTable {
     members: Vec<Member>,
-    /// The index of each member, in the members' order.
+    /// The [`MemberIndex`] of each member, in the order of `members`.
     indexes: Vec<u32>,
-    /// For each index, the place of its member in `members`; [`VACANT`] if the index is free.
+    /// For each [`MemberIndex`], where its member is in `members`; [`VACANT`] if the index is unused.
     places: Vec<u32>,
     vacant: Vec<u32>,
-    /// The number of members that are not in the fast lane.
+    /// The number of members that are muted or have delivery rules, so that not every broadcast goes directly to them.
     special: u32,
     /// The number of members for each serializer.
     speakers: [u32; MAX_SERIALIZERS],
@@ -53,7 +53,7 @@ pub(crate) struct MemberTable {
     serializers: SerializerSet,
 }
 
-/// The place of a free index.
+/// The value in `MemberTable::places` for an index that no member has.
 const VACANT: u32 = u32::MAX;
 
 /// The subscriptions of a channel to a topic other than its own.
@@ -63,7 +63,7 @@ struct Listener {
     copies: usize,
 }
 
-/// The events that do not go directly to the connections of a lane.
+/// The delivery rules that the members of one [`Lane`] share: which events do not simply go to their connections.
 #[derive(Clone, Debug)]
 struct LaneRules {
     /// Events that go through the channel's `handle_out`.
@@ -108,21 +108,23 @@ pub(crate) enum DeliveryPath {
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     topics: RefCell<HashMap<Topic, Members>>,
-    /// The worker has one interest for each of `topics`.
+    /// Ends the worker's registration for a topic when its last member leaves. Each topic in `topics` has one
+    /// registration.
     interests: OnceCell<KeptInterests>,
     /// By topic, the channels that have subscribed to it besides their own topic.
     listeners: RefCell<HashMap<Topic, HashMap<MemberId, Listener>>>,
-    /// The rules of lane 1 and up.
+    /// The delivery rules of each [`Lane`]; lane 1 is at index 0.
     rules: RefCell<Vec<LaneRules>>,
 }
 
 impl Registry {
-    /// Adds a member. `interest` is that of this worker in `topic`.
+    /// Adds a member. `interest` is this worker's registration for the broadcasts of `topic`.
     pub(crate) fn subscribe(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
         let mut topics = self.topics.borrow_mut();
         let Some(members) = topics.get_mut(topic) else {
             topics.insert(topic.clone(), Members::One(member));
-            // All interests of a worker end in the same way.
+            // `set` fails after the first topic, which is fine: one handle ends the registrations for all topics of a
+            // worker.
             let _ = self.interests.set(interest.keep());
             return MemberIndex::FIRST;
         };
@@ -169,7 +171,7 @@ impl Registry {
         }
     }
 
-    /// As [`mute`](Self::mute), for the member with this index, if that is still `id`.
+    /// As [`mute`](Self::mute), for the member with this index. Does nothing if the index no longer belongs to `id`.
     pub(crate) fn mute_one(&self, topic: &Topic, index: MemberIndex, id: MemberId) {
         match self.topics.borrow_mut().get_mut(topic) {
             Some(Members::One(member)) if member.id == id => member.lane = Lane::MUTED,
@@ -207,7 +209,7 @@ impl Registry {
         self.topics.borrow().get(topic).map(visit)
     }
 
-    /// The lane for these rules. Channels with the same rules share a lane.
+    /// Returns the number under which these delivery rules are stored, and stores them if they are new.
     pub(crate) fn lane(
         &self,
         intercepts: &'static [&'static str],
@@ -224,7 +226,7 @@ impl Registry {
             rules.push(wanted);
             rules.len() - 1
         });
-        // An application has only a few for each route.
+        // The number fits, because an application has only a few sets of rules for each route.
         Lane(u16::try_from(place + 1).expect("fewer than 65,536 rules of events"))
     }
 
@@ -242,8 +244,8 @@ impl Registry {
         self.path(lane, event) != DeliveryPath::Nowhere
     }
 
-    /// The lanes of `members` in which a broadcast of `event` may be dropped for slow clients, with their policies.
-    /// Other lanes of the worker are left out.
+    /// The sets of delivery rules among `members` that allow dropping `event` for slow clients, each with its policy.
+    /// Rules that only the members of other topics use are left out.
     pub(crate) fn dropping(&self, members: &Members, event: &str) -> Vec<(Lane, Arc<SlowPolicy>)> {
         let rules = self.rules.borrow();
         let mut lanes: Vec<Lane> = Vec::new();
@@ -332,7 +334,7 @@ impl Members {
         }
     }
 
-    /// Whether any member is not in the fast lane.
+    /// Whether any member is muted or has delivery rules, so that not every broadcast goes directly to all members.
     pub(crate) fn any_special(&self) -> bool {
         match self {
             Self::One(member) => member.lane != Lane::FAST,
@@ -357,7 +359,7 @@ impl MemberTable {
         MemberIndex::new(index)
     }
 
-    /// The last member moves to the place that becomes free.
+    /// Removes a member, and moves the last member into its slot of `members`.
     fn remove(&mut self, index: MemberIndex) {
         let Some(place) = self.places.get_mut(index.get()).filter(|place| **place != VACANT) else { return };
         let place = std::mem::replace(place, VACANT) as usize;
@@ -404,7 +406,7 @@ pub(crate) mod tests {
         fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
     }
 
-    /// Some connection, for tests that do not look at it.
+    /// The id of a real connection, for tests that need any `ConnectionId`.
     pub(crate) fn connection() -> ConnectionId {
         let (_, running) = Server::new(Config::default().with_threads(1)).into_service().expect("a worker");
         let (sender, opened) = mpsc::channel();

@@ -1,8 +1,9 @@
 //! A large payload that is pushed to many clients, and encoded once for each serializer.
 //!
 //! Unlike a broadcast, a push has the client's `join_ref`, so the messages differ before the payload. Each client
-//! therefore gets a prefix of its own, and all share the rest. Applications may have their own serializers, so the place
-//! of the cut is not known in advance. It is where a push of the payload begins to differ from a push of `{}`.
+//! therefore gets a prefix of its own, and all clients share the rest of the message. Applications may have their own
+//! serializers, so the length of the prefix is not known in advance. The prefix ends where a push of the payload begins
+//! to differ from a push of `{}`.
 
 use std::io::Write;
 use std::sync::OnceLock;
@@ -12,14 +13,15 @@ use wingbeat_transport::{EncodedMessage, MessageKind};
 
 use crate::serializers::{MAX_SERIALIZERS, SerializerId};
 
-/// A smaller payload is faster to encode for each client, and the transport would copy it anyway.
+/// The smallest payload that clients share, in bytes. A smaller payload is faster to encode for each client, and the
+/// transport would copy it anyway.
 const MIN_BYTES: usize = 16 << 10;
 
 /// The shared parts of the pushes of one payload, by serializer.
 #[derive(Default)]
 pub(crate) struct SharedPush(OnceLock<Box<[OnceLock<Option<Rest>>; MAX_SERIALIZERS]>>);
 
-/// A push from the cut on.
+/// The bytes of a push that follow the client's own prefix: with the real payload, and with the payload `{}`.
 struct Rest {
     of_payload: EncodedMessage,
     of_empty: Vec<u8>,
@@ -69,7 +71,7 @@ mod tests {
     use super::*;
     use crate::serializers::Serializers;
 
-    /// Version 2 with the length of the message at its start, or at its end.
+    /// A serializer that writes JSON as `V2Json` does, and adds the length of the message at its start or at its end.
     #[derive(Debug)]
     struct WithLength {
         is_first: bool,

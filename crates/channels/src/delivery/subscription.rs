@@ -157,7 +157,7 @@ impl Waiting {
     }
 }
 
-/// All subscriptions of tasks. `count` saves the lock if there are none.
+/// All subscriptions of tasks. If `count` is 0, a broadcast does not take the lock.
 #[derive(Default)]
 pub(crate) struct Subscribers {
     count: AtomicUsize,
@@ -167,9 +167,10 @@ pub(crate) struct Subscribers {
 #[derive(Default)]
 struct Table {
     ids: u64,
-    /// By topic and id, so that the oldest subscription gets a broadcast first.
+    /// The queues by topic and subscription id. Ids ascend, so the oldest subscription gets a broadcast first.
     topics: HashMap<Topic, BTreeMap<u64, Arc<Queue>>>,
-    /// Has one subscription for each of `topics`. It is weak, because the broker delivers to this table.
+    /// The broker, at which the node has one subscription for each of `topics`. The reference is weak to avoid a cycle:
+    /// the broker delivers to this table.
     broker: Option<Weak<dyn Broker>>,
 }
 
@@ -180,7 +181,8 @@ impl Table {
 }
 
 impl Subscribers {
-    /// An application may subscribe before it sets the adapter.
+    /// Sets the broker, and subscribes there to all current topics. An application may subscribe before it sets the
+    /// adapter.
     pub(crate) fn set_broker(&self, broker: &Arc<dyn Broker>) {
         let mut table = self.table.write();
         table.topics.keys().for_each(|topic| drop(broker.subscribe(topic)));

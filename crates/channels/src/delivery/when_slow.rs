@@ -21,10 +21,12 @@ pub const DROPPED: &str = "wingbeat_dropped";
 /// The number of broadcasts of a topic that may wait for one client, if the topic may drop some.
 const DEFAULT_MAX_MESSAGES: usize = 256;
 
-/// Their size in bytes. A connection can queue 1 MiB by default, so this leaves space for other topics and for replies.
+/// The size of the droppable broadcasts of a topic that may wait for one client, in bytes. A connection can queue 1 MiB
+/// by default, so this leaves space for other topics and for replies.
 const DEFAULT_MAX_BYTES: usize = 256 << 10;
 
-/// Presence events. A client that missed one would show users that have left, or a wrong count.
+/// The presence events, which are never dropped. A client that missed one would show users that have left, or a wrong
+/// count.
 const PRESENCE: [&str; 3] = ["presence_state", "presence_diff", "presence_count"];
 
 /// The prefix of events of the Phoenix protocol.
@@ -57,7 +59,8 @@ pub enum WhenSlow {
     /// Drops new broadcasts; queued ones are still delivered. For messages that build on the earlier ones.
     DropNewest,
     /// Keeps only the newest broadcast of each key. For positions, prices and other values of which only the latest
-    /// matters. A key that changes faster than the client reads is delivered last.
+    /// matters. A newer broadcast goes to the end of the queue, so a key that changes faster than the client reads is
+    /// delivered last.
     LatestByKey(BroadcastKey),
 }
 
@@ -138,9 +141,9 @@ pub(crate) struct SlowPolicy {
     pub(crate) when_slow: WhenSlow,
     pub(crate) max_messages: usize,
     pub(crate) max_bytes: usize,
-    /// Events that the application has excluded.
+    /// Events that must never be dropped, as set by the application.
     pub(crate) never_dropped: Vec<Box<str>>,
-    /// If this is set, the application has excluded all other events.
+    /// If set, only these events may be dropped.
     pub(crate) only_dropped: Option<Vec<Box<str>>>,
     /// Whether clients get [`DROPPED`].
     pub(crate) reports_drops: bool,
@@ -176,7 +179,7 @@ impl SlowPolicy {
     /// How the transport may drop `broadcast`.
     pub(crate) fn shedding(&self, broadcast: &Broadcast) -> Shedding {
         let when_shed = match &self.when_slow {
-            // With `Disconnect` this is never called.
+            // This method is never called for `Disconnect`, so any result will do for it.
             WhenSlow::Disconnect | WhenSlow::DropNewest => WhenShed::DropNewest,
             WhenSlow::DropOldest => WhenShed::DropOldest,
             WhenSlow::LatestByKey(key) => key.of(broadcast).map_or(WhenShed::DropOldest, WhenShed::LatestByKey),

@@ -6,19 +6,19 @@ use std::time::{Duration, Instant};
 
 use crate::delivery::Author;
 
-/// How long an author is remembered. This must be longer than a node tries to append a message (`GIVE_UP_AFTER` in
-/// `outbox.rs`), because messages can come back from the log that late.
+/// How long the sender id of a message is remembered. This must be longer than a node tries to append a message
+/// (`GIVE_UP_AFTER` in `outbox.rs`), because the node can read a message back from the log that late.
 const KNOWN_FOR: Duration = Duration::from_secs(60);
 
-/// The number of authors that are remembered. Beyond it the oldest is forgotten, and that client may get a message of
-/// its own.
+/// The number of sender ids that are remembered. Beyond it the oldest is forgotten, and that client may get a message
+/// of its own.
 const MAX_KNOWN: usize = 65_536;
 
-/// What recent authors stand for on this node: a member or a subscriber.
+/// Maps the sender ids of recent messages to the member or subscriber on this node that uses the id.
 #[derive(Debug)]
 pub(crate) struct Authors<T> {
     targets: HashMap<Author, (Instant, T)>,
-    /// Oldest first. An author that was added again is here twice.
+    /// The sender ids in the order in which they were added, oldest first. An id that was added again appears twice.
     order: VecDeque<(Instant, Author)>,
 }
 
@@ -29,7 +29,7 @@ impl<T> Default for Authors<T> {
 }
 
 impl<T: Copy> Authors<T> {
-    /// Remembers that `author` stands for `target`.
+    /// Remembers that the member or subscriber `target` uses the sender id `author`.
     pub(crate) fn add(&mut self, author: Author, target: T, now: Instant) {
         self.targets.insert(author, (now, target));
         self.order.push_back((now, author));
@@ -43,7 +43,7 @@ impl<T: Copy> Authors<T> {
         }
     }
 
-    /// What `author` stands for.
+    /// The member or subscriber that uses the sender id `author`.
     pub(crate) fn get(&self, author: Author) -> Option<T> {
         self.targets.get(&author).map(|(_, target)| *target)
     }

@@ -1,4 +1,4 @@
-//! The time for the parts of this folder that do no IO.
+//! Reads the clocks. The rest of this folder does no IO, and takes the time as an argument.
 
 use std::time::SystemTime;
 

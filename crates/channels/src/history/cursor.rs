@@ -9,13 +9,13 @@ use super::log::{LogBounds, LogEntry};
 
 /// The position up to which a node has read the log.
 ///
-/// Entries that were in the log before the node started only fill its memory. Once it has read them, the node is ready
-/// and delivers new messages.
+/// Entries that were in the log before the node started only fill its histories. Once the node has read these entries,
+/// it is ready and delivers new messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor {
     /// The newest entry that was read.
     last: u64,
-    /// The mark of that entry; `None` if the node has not read any.
+    /// The mark (the random identifier) of the newest entry that was read; `None` if the node has not read any entry.
     mark: Option<u32>,
     /// The newest entry at the time when the node started.
     last_at_start: u64,
@@ -23,15 +23,16 @@ pub(crate) struct Cursor {
     verifies: bool,
 }
 
-/// How an entry continues what the node has read.
+/// How an entry relates to the entries that the node has read before.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
-    /// It is the next entry, and has this mark. The node may be unable to read the rest of it.
+    /// The entry is the next one in the log. Holds the decoded entry or the error, and the entry's mark (its random
+    /// identifier), which can be read in either case.
     Next(Result<Entry, EntryError>, u32),
-    /// The node has read it before.
+    /// The node has read the entry before.
     Known,
-    /// It differs from what the node read before, or entries before it are missing. The log has lost messages, and the
-    /// node must read it from the start.
+    /// The entry differs from the one that the node has read at this offset, or entries before it are missing. The log
+    /// has lost messages, and the node must read it from the start.
     Lost,
 }
 
@@ -56,8 +57,9 @@ impl Cursor {
         self.is_ready() && self.last == bounds.last
     }
 
-    /// Call this if the log may have been replaced. Returns whether it still has an entry in the place of the newest
-    /// one that the node has read, which the node then compares. If not, the node must read the log from the start.
+    /// Call this if the log may have been replaced. Returns whether the log still has an entry at the offset that the
+    /// node has read last. If so, the node reads that entry again and compares it. If not, the node must read the log
+    /// from the start.
     pub(crate) fn resume(&mut self, bounds: LogBounds) -> bool {
         self.verifies = true;
         // Do not wait for entries that the log has lost.
@@ -65,12 +67,12 @@ impl Cursor {
         self.has_read() && (bounds.first..=bounds.last).contains(&self.last)
     }
 
-    /// The node has to read the entries after this one.
+    /// The offset after which the node must read next.
     pub(crate) fn after(&self) -> u64 {
         self.last - u64::from(self.verifies)
     }
 
-    /// Continues at `offset` if the entries before it are missing. Returns whether they were.
+    /// Continues at `offset` if the log has dropped unread entries before it. Returns whether any entries were skipped.
     pub(crate) fn skip_to(&mut self, offset: u64) -> bool {
         let skips = offset > self.after() + 1;
         if skips {

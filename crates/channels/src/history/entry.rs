@@ -5,10 +5,11 @@
 //! 1        u32    length u32, author u64 (0: none), milliseconds since 1970 u64, envelope
 //! ```
 //!
-//! An entry may have no messages. Numbers are big-endian. The length does not include itself. The
-//! [envelope](crate::pubsub::Envelope) has the same format as for topics without history. Nodes of different releases
-//! can read the same log, so a change of the format needs a new version, in which the mark must stay where it is. A
-//! node cannot read entries of a version that it does not know, and tells its clients of a gap.
+//! An entry may have no messages. Numbers are big-endian. The mark is a random number that identifies the entry. The
+//! length does not include itself. The [envelope](crate::pubsub::Envelope) has the same format as for topics without
+//! history. Nodes of different releases can read the same log, so a change of the format needs a new version, in which
+//! the mark must stay where it is. A node cannot read entries of a version that it does not know, and reports a gap to
+//! its clients.
 
 use std::time::{Duration, SystemTime};
 
@@ -36,10 +37,10 @@ pub(crate) struct Message {
 /// An entry of the log cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EntryError {
-    /// Another version of this program wrote it, or something else.
+    /// The entry has an unknown version: another release of Wingbeat wrote it, or another program.
     #[error("expected an entry of version {VERSION}, got version {0}")]
     Version(u8),
-    /// It ends too early.
+    /// The entry is truncated.
     #[error("the entry is cut short")]
     Short,
 }
@@ -47,15 +48,15 @@ pub(crate) enum EntryError {
 /// Messages that are appended together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// A random number. If the log loses its newest entries, those that take their offsets have other marks, so the
-    /// positions of lost messages can be recognised.
+    /// A random number that identifies the entry. If the log loses its newest entries, the entries that reuse their
+    /// offsets have other marks, so the positions of lost messages can be recognised.
     pub(crate) mark: u32,
     pub(crate) messages: Vec<Message>,
 }
 
 impl Message {
-    /// Says that the log has lost messages before this one. It has no envelope, so nodes of all releases tell their
-    /// clients of a gap.
+    /// A notice: a message which records that the log has lost messages before it. Its envelope is empty, so nodes of
+    /// all releases fail to decode it, and report a gap to their clients.
     pub(super) fn notice() -> Self {
         Self { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() }
     }
@@ -86,7 +87,7 @@ impl Entry {
         output.freeze()
     }
 
-    /// The mark of an entry of any version.
+    /// Reads the mark (the random identifier) of an entry, whatever the entry's version.
     pub(crate) fn read_mark(input: &[u8]) -> u32 {
         let mark = input.get(1..HEAD_BYTES).and_then(|mark| mark.try_into().ok());
         mark.map_or(NO_MARK, u32::from_be_bytes)
@@ -117,13 +118,16 @@ impl Entry {
     }
 }
 
-/// Encodes an entry for messages that the broker itself has taken, each as its topic, its event and its JSON. All nodes
-/// must pass the same `random` number and time. A malformed message becomes a gap, so it does not hold up the others.
+/// Encodes a log entry for messages that were sent through the broker itself, such as broadcasts from SQL.
+///
+/// Each message is its topic, its event and its JSON. All nodes must pass the same `random` number and time. A
+/// malformed message becomes a gap, so it does not hold up the other messages.
 #[must_use]
 pub fn log_entry(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> Bytes {
     let message = |&[topic, event, json]: &[&[u8]; 3]| {
         let (topic, event) = (String::from_utf8_lossy(topic), String::from_utf8_lossy(event));
-        // The reader of the envelope refuses and logs a payload that is no object.
+        // Malformed JSON becomes `null`. The node that decodes the envelope refuses and logs every payload that is no
+        // object.
         let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));
         let envelope = Envelope::encode("", &topic, &event, payload, usize::MAX);
         envelope.map_or_else(|_| Message::notice(), |envelope| Message { author: None, sent_at, envelope })

@@ -1,8 +1,9 @@
-//! The log that a node had read before the broker presented another.
+//! Remembers the log that a node had read before the broker replaced it, or lost a part of it.
 //!
-//! A log that has lost only its newest entries, as Redis does in a failover, still fits the positions from before them.
-//! Clients that were away and nodes that were behind cannot see such a loss. So a node that had read the lost entries
-//! appends a [notice](super::entry::Message::notice), and all that read it tell their clients of a gap.
+//! If a log has lost only its newest entries, as Redis does in a failover, older positions are still valid in it.
+//! Clients that were away and nodes that were behind cannot detect such a loss. So a node that had read the lost
+//! entries appends a [notice](super::entry::Message::notice), and all nodes that read the notice report a gap to their
+//! clients.
 
 use super::marks::Marks;
 use super::state::LogState;
@@ -12,7 +13,7 @@ use crate::delivery::Place;
 #[derive(Debug)]
 pub(super) struct FormerLog {
     marks: Marks,
-    /// Whether the new log has an entry of this one.
+    /// Whether the new log contains an entry of the former log.
     is_continued: bool,
 }
 
@@ -26,8 +27,8 @@ impl FormerLog {
         self.is_continued |= self.marks.get(offset) == Some(mark);
     }
 
-    /// The id of the notice, if the new log needs one. Nodes that have lost the same entries get the same id, so the
-    /// broker appends only one of their notices.
+    /// If the new log continues the former one but has lost its end, returns the id for an entry that records the loss.
+    /// Nodes that have lost the same entries get the same id, so the broker appends only one such entry.
     pub(super) fn into_notice(self, new: &LogState) -> Option<u64> {
         let last = self.marks.position(Place::end_of(self.marks.last()));
         let id = (u64::from(last.mark) << 32) ^ last.place.offset;
@@ -65,7 +66,8 @@ mod tests {
         (first..).zip(marks).map(entry).collect()
     }
 
-    /// Connects the node to `log`, and reads all of it. Returns the id of the notice that the node asks for.
+    /// Connects the node to `log`, and reads all of it. If the node wants to append a notice of lost entries, returns
+    /// the id of that notice.
     fn read((reader, feed): &mut (Reader, Feed), log: &[LogEntry]) -> Option<u64> {
         let bounds = LogBounds { first: log[0].offset, last: log[log.len() - 1].offset };
         reader.handle_failure(Instant::now());

@@ -8,8 +8,9 @@ use super::entry::Entry;
 use super::note::Note;
 use super::{Feed, History, Patterns, Source, now};
 
-/// Gives the payloads of these notes to a node that has the history `log:*`, and begins to read after the offset 100.
-/// Returns the number of messages that the node then has in `log:1`.
+/// Gives these payloads, as messages between nodes in the shared log, to a node that has the history `log:*`.
+///
+/// The node begins to read after the offset 100. Returns the number of messages that the node then has in `log:1`.
 #[must_use]
 pub fn read_notes(payloads: &[&[u8]]) -> usize {
     let pattern = TopicPattern::parse("log:*").expect("a pattern");

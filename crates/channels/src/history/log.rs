@@ -7,7 +7,7 @@ use bytes::Bytes;
 /// The offsets of the entries in a log. They start at 1 and have no gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogBounds {
-    /// The oldest entry in the log. If it is empty, the offset of the next entry.
+    /// The offset of the oldest entry in the log. If the log is empty, the offset of the next entry.
     pub first: u64,
     /// The newest entry that was ever appended, or 0.
     pub last: u64,
@@ -22,7 +22,7 @@ pub struct LogEntry {
     pub entry: Bytes,
 }
 
-/// How much of a log a broker has to keep. Its own overhead comes on top.
+/// How much of a log a broker has to keep. The limits do not include the broker's own overhead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogLimits {
@@ -33,7 +33,7 @@ pub struct LogLimits {
 }
 
 impl LogLimits {
-    /// Only needed to test adapters. An endpoint computes the limits from its histories.
+    /// Creates limits, which only tests of adapters need to do. An endpoint computes the limits from its histories.
     #[must_use]
     pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
         Self { max_age, max_bytes }
@@ -45,11 +45,13 @@ impl LogLimits {
     }
 }
 
-/// The shortest and the longest time between two entries of a node with nothing to send.
+/// The bounds of the interval at which a node with nothing to send appends an empty entry, so that the log never
+/// becomes empty.
 const MIN_QUIET: Duration = Duration::from_secs(10);
 const MAX_QUIET: Duration = Duration::from_secs(600);
 
-/// The time between two entries of a node with nothing to send, in a log that keeps its entries for `max_age`.
+/// The interval at which a node with nothing to send appends an empty entry, in a log that keeps its entries for
+/// `max_age`.
 pub(super) fn max_quiet(max_age: Duration) -> Duration {
     (max_age / 3).clamp(MIN_QUIET, MAX_QUIET)
 }

@@ -7,18 +7,20 @@ use std::collections::VecDeque;
 use super::runs::Runs;
 use crate::delivery::{Place, Position};
 
-/// The number of marks that are kept one by one; they take 4 MiB. For older entries, the node has only [`Runs`].
+/// How many of the newest entries have their marks (their random identifiers) stored individually, which takes 4 MiB.
+/// For older entries, the node keeps only ranges of marks, as [`Runs`].
 const MAX_MARKS: usize = 1 << 20;
 
-/// The mark of positions whose entry the node has not read, because it was dropped before. No entry has this mark.
+/// The mark (the identifier of the entry) in a position whose entry the log had dropped before the node could read it.
+/// No entry has this mark.
 pub(super) const NO_MARK: u32 = 0;
 
-/// The mark of a new entry.
+/// Turns a random number into the mark that identifies a new entry. The result is never [`NO_MARK`].
 pub(super) fn to_mark(random: u64) -> u32 {
     (random as u32).max(NO_MARK + 1)
 }
 
-/// The marks of the newest entries.
+/// The marks (the random identifiers) of the log's newest entries, against which the positions of clients are checked.
 #[derive(Debug)]
 pub(crate) enum Marks {
     /// The log of a single node. It ends with the process, so all entries have the same mark.
@@ -28,12 +30,12 @@ pub(crate) enum Marks {
 }
 
 impl Marks {
-    /// The marks of a log that the node reads from the entry after `last`.
+    /// Creates an empty list for a shared log that the node reads from the entry after the offset `last`.
     pub(crate) fn shared(last: u64) -> Self {
         Self::Each { marks: VecDeque::new(), runs: Runs::default(), last }
     }
 
-    /// The newest entry.
+    /// The offset of the newest entry.
     pub(crate) fn last(&self) -> u64 {
         match self {
             Self::Same { last, .. } | Self::Each { last, .. } => *last,
@@ -72,8 +74,8 @@ impl Marks {
             (_, Some(known)) if known == mark => Check::Known,
             (Self::Each { last, .. }, None) if offset > *last => Check::Later,
             (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => Check::Known,
-            // The position comes from a node of an older release that had not read this entry, so it has no mark. This
-            // node has read all later entries, which are all that the client can have missed.
+            // The position comes from a node of an older release that had not read this entry, so the position has no
+            // mark. Accept it: this node has read all later entries, which are all that the client can have missed.
             (Self::Each { marks, last, .. }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => {
                 Check::Known
             }
@@ -81,12 +83,12 @@ impl Marks {
         }
     }
 
-    /// Adds the mark to a place.
+    /// The position of `place`: the place together with the mark of its entry.
     pub(crate) fn position(&self, place: Place) -> Position {
         Position { mark: self.get(place.offset).unwrap_or(NO_MARK), place }
     }
 
-    /// `None` for the log of a single node.
+    /// The ranges of marks, which also cover old entries. `None` for the log of a single node.
     pub(super) fn runs(&mut self) -> Option<&mut Runs> {
         if let Self::Each { runs, .. } = self { Some(runs) } else { None }
     }
@@ -95,11 +97,11 @@ impl Marks {
 /// Whether a position belongs to a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
-    /// It belongs to this log.
+    /// The position belongs to this log.
     Known,
-    /// It is after the newest entry that this node has read. Another node may have read more.
+    /// The position is after the newest entry that this node has read. Another node may have read more.
     Later,
-    /// It belongs to another log, or is too old.
+    /// The position belongs to another log, or is too old to check.
     Unknown,
 }
 

@@ -1,8 +1,8 @@
 //! The recent broadcasts of topics that have a history, so that a client gets what it missed.
 //!
 //! All topics with history share one order: a message has the same position everywhere, and each worker delivers the
-//! messages of its topics in this order. In a cluster it is that of the shared log in the broker. A node without an
-//! adapter counts the entries itself, and this folder says "the log" for both.
+//! messages of its topics in this order. In a cluster, this is the order of the shared log in the broker. A node
+//! without an adapter numbers the entries itself, and this folder says "the log" in both cases.
 //!
 //! ```text
 //! broadcast ─► Outbox ─► shared log ─► Reader ─► Feed ─► Queue ─► Progress ─► members
@@ -11,12 +11,12 @@
 //! ```
 //!
 //! A node has one outbox, one reader and one feed; each worker has a queue and a [`Progress`]. A client keeps the
-//! position of the newest message that it received. When it joins again, it is a member at once, but the worker leaves
-//! it out of the messages of histories until the replay has sent it all that the worker has delivered. So no message is
-//! lost, duplicated or out of order, and the server needs no buffer for the client.
+//! position of the newest message that it received. When the client joins again, it is a member at once. But the worker
+//! sends it no new messages of the history until the replay has sent it all that the worker has delivered. So no
+//! message is lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
-//! The broker drops old entries of the log, whatever their topic. The `carrier` appends checkpoints of the memory, so that a
-//! node that starts later gets the same messages as the others have.
+//! The broker drops old entries of the log, whatever their topic. The module `carrier` appends checkpoints of the
+//! histories, so that a node that starts later gets the same messages as the running nodes have.
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them

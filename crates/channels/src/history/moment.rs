@@ -1,8 +1,8 @@
-//! The time, as the parts of this folder take it: as an argument.
+//! The current time as a value, because the code in this folder takes the time as an argument.
 
 use std::time::{Instant, SystemTime};
 
-/// The time, on both clocks.
+/// One point in time, on the monotonic clock and on the wall clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     pub(crate) instant: Instant,

@@ -1,8 +1,8 @@
-//! The messages that nodes write into the shared log for each other. Clients never get them.
+//! Notes: the messages that nodes write into the shared log for each other. Clients never get them.
 //!
-//! A note has the form of a `disconnect` of a random id, with a binary payload. Releases that know no notes neither
-//! keep such a message nor report it, and none of their clients can guess the id. No application can put one into the
-//! log, where its own `disconnect` always has JSON.
+//! A note has the form of a `disconnect` of a random id, with a binary payload. Releases without notes neither keep
+//! such a message nor log a warning, and none of their clients can guess the id. No application can forge a note,
+//! because an application's `disconnect` always has a JSON payload in the log.
 //!
 //! ```text
 //! 0  JSON
@@ -37,7 +37,8 @@ pub(super) enum Note {
     Histories(Vec<Holding>),
     /// A node wants to write a checkpoint. It has read the log up to the offset `seen`.
     Claim { id: u64, seen: u64, of: Holding },
-    /// Broadcasts with these topics and events, and perhaps any to the topics of these patterns, have bypassed the log.
+    /// Broadcasts with these topics and events have bypassed the log, so histories lack them. Any broadcast to a topic
+    /// that matches one of `patterns` may have bypassed it, too.
     Strays { id: u64, broadcasts: Vec<(String, String)>, patterns: Vec<String> },
     #[serde(skip)]
     Part(Part),
@@ -55,7 +56,7 @@ pub(super) struct Holding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     pub(super) id: u64,
-    /// Counts from 0.
+    /// The number of this part within its checkpoint, counted from 0.
     pub(super) number: u32,
     pub(super) is_last: bool,
     pub(super) bytes: Bytes,
@@ -83,7 +84,7 @@ impl Note {
         Message { author: None, sent_at, envelope: envelope.expect("its names are short") }
     }
 
-    /// The payload of `envelope`, if that is a note.
+    /// The payload of `envelope`, if the envelope holds a message between nodes instead of a broadcast.
     pub(super) fn payload_of(envelope: &Envelope) -> Option<&Bytes> {
         let Payload::Binary(payload) = envelope.payload() else { return None };
         (envelope.event() == events::DISCONNECT && envelope.topic().starts_with(TOPIC_PREFIX)).then_some(payload)

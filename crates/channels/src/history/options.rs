@@ -19,7 +19,8 @@ pub struct History {
     pub(super) max_age: Duration,
     pub(super) max_bytes: usize,
     pub(super) without_events: &'static [&'static str],
-    /// In the shared log, a logout follows each message. No history keeps it, and no node may miss it.
+    /// Whether each message of this history is followed by a logout in the shared log, as for revoked tokens. No
+    /// history keeps these logouts, and no node may miss one.
     pub(crate) has_logouts: bool,
 }
 

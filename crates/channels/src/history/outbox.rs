@@ -1,14 +1,14 @@
-//! The sender of a node: the messages that it has to append to the shared log, and when it retries or gives up.
+//! The messages that a node has to append to the shared log, and the rules for when it retries or gives up.
 //!
 //! The node appends one entry at a time, with the messages that have waited meanwhile. So the messages of each sender
 //! keep their order, and entries grow with the load. An entry keeps its id until the broker confirms it: the broker
 //! ignores an id that it knows, so a retry appends nothing twice.
 //!
-//! The node's [notes](super::note) have entries of their own, which take turns with those of messages. So a checkpoint
-//! neither holds up the messages, nor waits behind them.
+//! The node's messages for other nodes ([notes](super::note)) have entries of their own, which alternate with the
+//! entries of broadcasts. So a checkpoint neither holds up the broadcasts, nor waits behind them.
 //!
-//! A node with nothing to send appends an entry without messages now and then. Only the marks of its entries identify a
-//! log, so the log must not become empty when old entries expire.
+//! A node with nothing to send appends an entry without messages now and then. A log is identified only by the random
+//! marks of its entries, so it must not become empty when old entries expire.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,19 +27,22 @@ use super::unread::Unread;
 const MAX_MESSAGES: usize = 10_000;
 const MAX_BYTES: usize = 8 << 20;
 
-/// How many entries with a given id may wait. Each takes a round trip of its own, and all later messages wait for it.
+/// How many entries may wait whose id the sender has chosen. Each takes its own round trip to the broker, and all later
+/// messages wait for it.
 const MAX_WITH_ID: usize = 256;
 
 /// The largest entry with more than one message, unless they were added [together](Outbox::push_together).
 const MAX_ENTRY_BYTES: usize = 256 << 10;
 
-/// The most time between the first and the last message of an entry. They can only be given up together.
+/// The most time between the first and the last message of an entry. The span is limited, because the messages of an
+/// entry can only time out together.
 const MAX_ENTRY_SPAN: Duration = Duration::from_secs(1);
 
 /// How long the broker may take to confirm an entry. After that the node sends it again with the same id.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The slowest link that the timeout of a large entry allows for. An earlier retry would only delay the answer.
+/// The slowest link to the broker that the node allows for. The timeout of a large entry grows by its transfer time at
+/// this rate, because an earlier retry would only delay the answer.
 const BYTES_PER_SECOND: usize = 64 << 10;
 
 /// The delay after an error of the broker.
@@ -55,14 +58,16 @@ pub(crate) struct Outbox<C> {
     waiting: VecDeque<Waiting<C>>,
     bytes: usize,
     entry: Option<Sending<C>>,
-    /// The id of a [notice](Message::notice) that the broker has not confirmed. It is never given up.
+    /// The id of a [notice of lost entries](Message::notice) that the broker has not confirmed yet. The node retries it
+    /// without a time limit.
     notice: Option<u64>,
     note: Option<Message>,
-    /// Whether the last entry had a note.
+    /// Whether the last entry held a message for other nodes, so that broadcasts go next.
     has_sent_note: bool,
-    /// The mark of the last entry. The first is random, and the others follow it, so they form a [run](super::runs).
+    /// The mark (the identifier) of this node's last entry. The first mark is random, and each later one is greater by
+    /// 1, so that readers can store the marks as a [range](super::runs).
     mark: Option<u32>,
-    /// Shared with the [`Reader`](super::Reader).
+    /// The entries that this node has appended and not read back yet. Shared with the [`Reader`](super::Reader).
     pub(super) unread: Arc<Mutex<Unread>>,
     retry_at: Instant,
     /// When to append an entry even if no message waits.
@@ -87,7 +92,8 @@ struct Waiting<C> {
     message: Message,
     since: Instant,
     confirm: C,
-    /// The size of this message and of those that must share its entry. `None` for these others.
+    /// For the first message of a group that must share one entry: the size of the group, in bytes. `None` for the
+    /// other messages of the group.
     group_bytes: Option<usize>,
     /// The id that the sender has given to the entry.
     id: Option<u64>,
@@ -97,11 +103,11 @@ struct Waiting<C> {
 #[derive(Debug)]
 struct Sending<C> {
     id: u64,
-    /// Whether a broker that knows the id must have it from another entry: the sender has given the id, and this is
-    /// the first attempt.
+    /// Whether the sender has chosen the id, and this is the first attempt. If the broker then knows the id already, it
+    /// has the id from another entry, and this entry will never be in the log.
     may_be_known: bool,
     bytes: Bytes,
-    /// When its last message was added to the outbox.
+    /// When the last message of the entry was added to the outbox.
     since: Instant,
     confirms: Vec<C>,
 }
@@ -135,8 +141,9 @@ impl<C> Outbox<C> {
         Ok(())
     }
 
-    /// Adds all of `messages` or none. They share one entry, so they are also appended or given up together.
-    /// With an `id`, the entry has this id and no other messages, because the broker drops it if it knows the id.
+    /// Adds all of `messages` or none. They share one entry, so they are also appended or given up together. With an
+    /// `id`, the entry has this id and holds no further messages, because the broker drops the whole entry if it knows
+    /// the id.
     pub(crate) fn push_together(
         &mut self,
         messages: Vec<(Message, C)>,
@@ -170,17 +177,17 @@ impl<C> Outbox<C> {
         self.entry_due_at = now;
     }
 
-    /// Appends a [notice](Message::notice) with this id, before the messages that wait.
+    /// Appends a [notice of lost entries](Message::notice) with this id, before the messages that wait.
     pub(crate) fn request_notice(&mut self, id: u64) {
         self.notice = Some(id);
     }
 
-    /// Whether no note waits.
+    /// Whether the outbox has space for a message for other nodes. It holds one at a time.
     pub(crate) fn takes_note(&self) -> bool {
         self.note.is_none()
     }
 
-    /// Adds a note, unless one waits already.
+    /// Adds a message for other nodes, unless one waits already.
     pub(crate) fn push_note(&mut self, note: Message) {
         self.note.get_or_insert(note);
     }
@@ -206,14 +213,15 @@ impl<C> Outbox<C> {
         }
     }
 
-    /// The broker may have known the id of the entry. Call this before [`handle_confirmed`](Self::handle_confirmed).
+    /// Call this before [`handle_confirmed`](Self::handle_confirmed) if the broker may have ignored the entry as a
+    /// duplicate. If the id may belong to another entry, the node does not expect to read this entry back.
     pub(crate) fn handle_duplicate(&mut self) {
         if self.entry.as_ref().is_some_and(|entry| entry.may_be_known) {
             self.unread.lock().forget_unconfirmed();
         }
     }
 
-    /// The broker has the entry. Returns what reports this to the senders.
+    /// The broker has confirmed the entry. Returns the handles that report the success to the senders of its messages.
     pub(crate) fn handle_confirmed(&mut self, now: Instant) -> Vec<C> {
         self.entry_due_at = now + self.max_quiet;
         self.unread.lock().handle_confirmed(now);
@@ -225,7 +233,7 @@ impl<C> Outbox<C> {
     pub(crate) fn handle_failure(&mut self, now: Instant) {
         self.entry.iter_mut().for_each(|entry| entry.may_be_known = false);
         self.retry_at = now + RETRY_DELAY;
-        // Go on even if all messages are given up, to notice when the broker works again.
+        // Keep appending entries even if all messages are given up, to notice when the broker works again.
         self.entry_due_at = now;
     }
 
@@ -266,7 +274,8 @@ impl<C> Outbox<C> {
         Some(Sending { id: id.unwrap_or(random), may_be_known: false, bytes, since: now, confirms: Vec::new() })
     }
 
-    /// An id cannot serve as the mark: the same id can come again in a log that has lost its entries.
+    /// The mark that identifies the next entry in positions. The entry's id cannot serve as its mark, because the same
+    /// id can be appended again after the log has lost entries.
     fn next_mark(&mut self, random: u64) -> u32 {
         *self.mark.insert(to_mark(self.mark.map_or(random, |mark| u64::from(mark) + 1)))
     }

@@ -1,8 +1,9 @@
 //! How far one worker has delivered the log, and which of its members are at another position. Only the worker's thread
-//! uses this.
+//! uses this state.
 //!
-//! Most members are in step: they get each message when the worker delivers it, and cost nothing here. The others are
-//! left out until they are in step again. Broadcasts that are not in the log, such as those of presence, reach all.
+//! Most members are *in step*: they get each message when the worker delivers it, and need no state in this module. The
+//! worker skips the other members until they are in step again. Broadcasts that are not in the log, such as those of
+//! presence, reach all members.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::HashMap;
@@ -16,14 +17,15 @@ use super::marks::Check;
 use super::queue::{Item, Serial};
 use crate::delivery::{Author, Broadcast, Member, MemberId, Place, Position, Stamp};
 
-/// How long a client may be ahead of this node, which then has not read messages that the client got elsewhere. After
-/// that the client is told of a gap, because the log may have lost those messages.
+/// How long a client's position may be ahead of this node, because the client got messages elsewhere that this node has
+/// not read. After that the client gets a gap, because the log may have lost those messages.
 const AHEAD_FOR: Duration = Duration::from_secs(2);
 
 /// The members of one worker.
 pub(crate) trait Members {
-    /// Sends `broadcast` to the members of its topic that are not `excluded`. Returns those that it has left out
-    /// because they are congested: a [`Replay`](super::Replay) continues when they have read.
+    /// Sends `broadcast` to the members of its topic that are not `excluded`. Returns the members that it has skipped
+    /// because their output is congested. A [`Replay`](super::Replay) sends them the message once their clients have
+    /// read.
     fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member>;
 
     /// Tells a client that it has missed messages before `at`.
@@ -38,23 +40,26 @@ pub(crate) trait Members {
 pub(crate) struct Progress {
     delivered: Cell<Option<Position>>,
     out_of_step: RefCell<HashMap<Topic, OutOfStep>>,
-    /// No member is ahead by less than this.
+    /// A lower bound of the positions of all members that are ahead of the worker. Until the worker passes it, none of
+    /// them needs a check.
     nearest_ahead: Cell<Option<Place>>,
     timer: Cell<Timer>,
-    /// Clients that joined again lately, by the author in their messages.
+    /// The members that have joined again lately, by the sender id that their earlier messages carry.
     returned: RefCell<Authors<MemberId>>,
 }
 
 type OutOfStep = HashMap<MemberId, (Member, Standing)>;
 
-/// Where a member is that is not in step.
+/// The state of a member whose position differs from the position that its worker has delivered.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Standing {
-    /// It has got all messages up to `heard`, and a replay sends it the next ones, except those of `author`.
+    /// The member has got all messages up to `heard`. A replay sends it the next ones, except its own, which have the
+    /// sender id `author`.
     Behind { heard: Position, author: Option<Author> },
-    /// It has got the messages up to `heard` elsewhere. Until `check_at`, the node may not know them.
+    /// The member has got the messages up to `heard` from another worker or node. If this node has not read them by
+    /// `check_at`, the member gets a gap.
     Ahead { heard: Position, check_at: Option<Instant> },
-    /// The node reads the log from the start, and then tells it of a gap.
+    /// The member gets no messages while the node reads the log from the start. After that, it gets a gap.
     Paused,
 }
 
@@ -72,14 +77,15 @@ impl Progress {
         self.reached(feed).filter(|delivered| feed.state().knows(*delivered))
     }
 
-    /// The position up to which a client has got all messages, if it has these members with positions.
+    /// The position up to which a client has got all messages. `members` are the client's channels that get positions.
+    /// `None` if there are none, or if one of them is behind or ahead of the worker.
     pub(crate) fn position(&self, feed: &Feed, members: impl Iterator<Item = (Topic, MemberId)>) -> Option<Position> {
         let mut members = members.peekable();
         members.peek()?;
         members.all(|(topic, member)| self.standing(&topic, member).is_none()).then(|| self.delivered(feed))?
     }
 
-    /// Whether all members are in step.
+    /// Whether all members are at the position that the worker has delivered.
     pub(crate) fn is_in_step(&self) -> bool {
         self.out_of_step.borrow().is_empty()
     }
@@ -118,7 +124,7 @@ impl Progress {
         Some(at)
     }
 
-    /// Tells members of a gap that have been ahead of the node for too long.
+    /// Sends a gap to the members whose position has been ahead of the node for too long.
     pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl Members, now: Instant) {
         self.timer.set(Timer::Off);
         let delivered = self.delivered(feed);
@@ -147,7 +153,8 @@ impl Progress {
         }
     }
 
-    /// `None` if the member is in step.
+    /// The state of a member that is behind, ahead or paused; `None` if the member is at the position that the worker
+    /// has delivered.
     pub(super) fn standing(&self, topic: &Topic, member: MemberId) -> Option<Standing> {
         Some(self.out_of_step.borrow().get(topic)?.get(&member)?.1)
     }
@@ -165,12 +172,13 @@ impl Progress {
         self.out_of_step.borrow_mut().entry(topic.clone()).or_default().insert(member.id, (member, standing));
     }
 
-    /// The standing of a client that joins with a position after the newest message of this worker.
+    /// The state of a client that joins with a position after the newest message of this worker.
     pub(super) fn joins_ahead(heard: Position, now: Instant) -> Standing {
         Standing::Ahead { heard, check_at: Some(now + AHEAD_FOR) }
     }
 
-    /// Messages of `author` that are still on their way through the log must not reach `member`.
+    /// Remembers that `member` has the sender id `author`, so that it does not get its own messages that are still on
+    /// their way through the log.
     pub(super) fn note_author(&self, author: Author, member: MemberId, now: Instant) {
         self.returned.borrow_mut().add(author, member, now);
     }
@@ -186,7 +194,8 @@ impl Progress {
     fn move_to(&self, position: Position, feed: &Feed, members: &mut impl Members) {
         let before = self.delivered.get();
         self.pass(position, feed, members);
-        // In a callback, sending a gap first runs the worker's own jobs, which may deliver later messages.
+        // Store the position only if no other was stored meanwhile. In a callback, sending a gap first runs the
+        // worker's own jobs, which may deliver later messages.
         if self.delivered.get() == before {
             self.delivered.set(Some(position));
         }
@@ -207,7 +216,8 @@ impl Progress {
         self.delivered.set(Some(position));
     }
 
-    /// Tells all members that they have missed messages, except those that get them in another way.
+    /// Sends a gap to all members that get positions. Skips those that already have the messages up to `upto`, or that
+    /// get them or a gap later.
     fn deliver_gap(&self, upto: Position, members: &mut impl Members) {
         for (topic, member) in members.with_positions() {
             if !self.excluded(&topic, upto.place, None).contains(member.id) {
@@ -217,8 +227,8 @@ impl Progress {
         self.delivered.set(Some(upto));
     }
 
-    /// Call this before the worker moves on to `next`. Members that were ahead by less are in step again, after a gap if
-    /// their messages came from another log.
+    /// Call this before the worker moves on to `next`. Members that were ahead of the worker, but are before `next`,
+    /// get new messages again. If their position is from another log, they first get a gap.
     fn pass(&self, next: Position, feed: &Feed, members: &mut impl Members) {
         if self.nearest_ahead.get().is_none_or(|nearest| next.place <= nearest) {
             return;

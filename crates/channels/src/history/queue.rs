@@ -1,7 +1,7 @@
 //! The items that each worker has not delivered yet, in the order of the log.
 //!
-//! A worker with an empty queue gets only the messages of its topics. It learns how far the log has come without it
-//! from its next item, or when it [asks](Queues::passed). A worker whose queue is not empty runs anyway, and gets
+//! A worker with an empty queue gets only the messages of its topics. It learns how far the log has advanced meanwhile
+//! from its next item, or by calling [`Queues::passed`]. A worker whose queue is not empty has to run anyway, and gets
 //! all messages. So the messages that a worker has skipped always come before its queue, and a client that joins can
 //! get each message either from a replay or from the queue.
 
@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 
 use crate::delivery::{Broadcast, Position, WorkerSet};
 
-/// The number of items that may wait for one worker, and the size of their messages in bytes. Beyond it, a node stops
-/// reading the shared log. Without one, a broadcast is refused, and no client gets it.
+/// The number of items that may wait for one worker, and the size of their messages in bytes. Beyond either limit, a
+/// node stops reading the shared log. A node without a shared log refuses the broadcast, and no client gets it.
 const MAX_ITEMS: usize = 1 << 20;
 const MAX_BYTES: usize = 256 << 20;
 
@@ -20,7 +20,7 @@ pub(super) struct Queues {
     by_worker: Box<[Queue]>,
     /// The indexes of the queues that are not empty.
     busy: Vec<usize>,
-    /// The position after the newest item; `None` before the first one and after a pause.
+    /// The position after the newest item; `None` before the first item, and after an [`Item::Pause`].
     last: Option<Position>,
     newest: Serial,
 }
@@ -92,7 +92,8 @@ impl Queues {
         items
     }
 
-    /// The position that `worker` reaches without delivering a message, if the log may have gone on without it.
+    /// The position that `worker` can skip to without delivering a message, because the log has no message for it up to
+    /// there.
     pub(super) fn passed(&self, worker: usize) -> Option<Position> {
         match self.by_worker[worker].items.front() {
             None => self.last,
@@ -105,7 +106,7 @@ impl Queues {
 impl Queue {
     fn push(&mut self, serial: Serial, item: Item) {
         match (self.items.back_mut(), &item) {
-            // Gaps without a message in between become one, because each is told to all members.
+            // Merge consecutive gaps into one, because each gap is sent to all members.
             (Some((_, Item::Gap(last))), Item::Gap(upto)) => return *last = *upto,
             (_, Item::Message(broadcast)) => self.bytes += broadcast.len(),
             _ => {}

@@ -8,11 +8,11 @@
 //!    └───────┴───────────────┘ an error, no entries for a while, or entries of another log
 //! ```
 //!
-//! The reader never starts on an empty log, but has the outbox append an entry first. So each position that a client
-//! gets has the mark of an entry, and fits no other log.
+//! The reader never starts on an empty log, but makes the outbox append an entry first. So each position that a client
+//! gets contains the random mark of an entry, and is valid in no other log.
 //!
-//! The bounds also show whether the log has lost an entry of this node: one that the broker confirmed before the reader
-//! asked for them must be within them.
+//! The bounds (the first and the last offset of the log) also show whether the log has lost an entry of this node. If
+//! the broker confirmed an entry before the reader asked for the bounds, that entry must be within the bounds.
 //!
 //! A log can also drop its oldest entries before a slow node has read them. The node has then [fallen
 //! behind](Loss::Behind).
@@ -39,7 +39,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const MIN_EMPTY_DELAY: Duration = Duration::from_millis(5);
 const MAX_EMPTY_DELAY: Duration = Duration::from_millis(500);
 
-/// How long an entry of this node may stay unread before the reader asks for the bounds.
+/// How long the reader waits to read back an entry of this node. After that, it asks for the log's bounds, to check
+/// whether the entry is lost.
 const MAX_UNREAD: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
@@ -59,10 +60,10 @@ pub(crate) struct Reader {
     unread: Arc<Mutex<Unread>>,
     /// When the reader last asked for the bounds.
     asked_at: Instant,
-    /// The newest entry of these bounds, until the node has read it.
+    /// The last offset of the bounds that the broker has returned most recently, until the node has read that entry.
     due: Option<u64>,
-    /// The node must read the entries after this offset. It has read the others, or they are older than the node.
-    /// `None` before the first bounds.
+    /// The node must not miss any entry after this offset. It has read the earlier entries, or they are older than the
+    /// node. `None` until the broker has first returned the log's bounds.
     needs_after: Option<u64>,
     /// When the node started; `None` once it has read an entry.
     started_at: Option<Instant>,
@@ -70,10 +71,11 @@ pub(crate) struct Reader {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Needs the bounds, and then compares its newest entry with that of the log.
+    /// The reader is new, or a call has failed. It must fetch the log's bounds, and then check that the log still has
+    /// the entry that it has read last.
     Interrupted,
-    /// Needs the bounds, because a log that was replaced by a shorter one looks like a quiet one, or because an entry of
-    /// this node is late.
+    /// The reader must fetch the log's bounds, because it has got no entries for a while, or an entry of this node is
+    /// late. A log that was replaced by a shorter one would look the same as a log without new entries.
     Quiet,
     Empty,
     Reading,
@@ -86,9 +88,11 @@ pub(crate) enum ReadStep {
     Bounds,
     /// Read the entries after this offset, and call [`Reader::handle_entries`] or [`Reader::handle_failure`].
     Entries { after: u64 },
-    /// Make the outbox append an entry: the [first note](Feed::first_note), or one without messages.
+    /// The log is empty. Make the outbox append an entry: the [announcement of the node's histories](Feed::first_note),
+    /// or an entry without messages.
     Fill,
-    /// Call [`Outbox::request_notice`](super::Outbox::request_notice).
+    /// The log has lost entries. Call [`Outbox::request_notice`](super::Outbox::request_notice), which reports that to
+    /// all nodes.
     Notice { id: u64 },
     /// Wait until this time.
     Wait(Instant),
@@ -109,7 +113,8 @@ pub(crate) enum Loss {
     Confirmed,
     #[error("{0}: clients are told of a gap. Check that all nodes run the same release")]
     Unreadable(Unreadable),
-    /// Only for a log with [unkept](super::unkept) messages, whose loss no gap reports.
+    /// The log has dropped entries before this node has read them. Reported only if the log has messages that [no
+    /// history keeps](super::unkept), because no gap tells clients of their loss.
     #[error(
         "this node has fallen behind the shared log, and has missed broadcasts or logouts: it closes all its clients \
          with 1013, so that they log in and load their state again. Check whether the node is overloaded, or was cut \
@@ -174,7 +179,7 @@ impl Reader {
 
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Instant) {
         let is_quiet = std::mem::replace(&mut self.phase, Phase::Reading) == Phase::Quiet;
-        // A log that ends earlier than before is another one, so the node starts at its end again.
+        // If the log ends earlier than before, it was replaced. The node then needs only the entries after the new end.
         self.needs_after = Some(self.needs_after.map_or(bounds.last, |offset| offset.min(bounds.last)));
         let is_behind = self.check_first(bounds.first, feed);
         if self.cursor.as_mut().is_some_and(|cursor| (is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds)) {
@@ -182,7 +187,8 @@ impl Reader {
             return;
         }
         self.forget_log(feed, is_behind);
-        // The log may have dropped unread entries as too old. That is no loss, so they need no notice.
+        // Stop waiting for this node's own unread entries. The log may have dropped them as too old, which is no loss
+        // that other nodes must learn of.
         self.unread.lock().forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
             (self.phase, self.not_before) = (Phase::Empty, now + self.empty_delay);
@@ -195,7 +201,8 @@ impl Reader {
         (self.cursor, self.empty_delay) = (Some(cursor), MIN_EMPTY_DELAY);
     }
 
-    /// `publish` gets each new message, in the order of the log.
+    /// Adds the entries that the broker has returned to `feed`. `publish` is called with each new message, in the order
+    /// of the log.
     pub(crate) fn handle_entries(
         &mut self,
         entries: &[LogEntry],
@@ -210,14 +217,16 @@ impl Reader {
             let offset = entry.offset;
             let is_behind = self.check_first(offset, feed);
             let Some(cursor) = &mut self.cursor else { return };
-            // A full log drops an entry for each new one. A node that started again each time would never get ready.
+            // If the log has dropped the next old entries, continue with this entry. A full log drops an entry for each
+            // new one, so a node that started over each time would never get ready.
             if !self.is_live && cursor.skip_to(offset) {
                 feed.restart(cursor.after());
                 self.unread.lock().forget_confirmed_before(now.instant);
             }
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
-                    // A node serves clients before it first reaches the broker. The log may have turned over meanwhile.
+                    // A node serves clients before it first reaches the broker. In that time, the log may have dropped
+                    // broadcasts or logouts for these clients.
                     if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept()) {
                         let oldest =
                             entry.iter().flat_map(|entry| &entry.messages).find(|message| !message.is_notice());
@@ -247,14 +256,15 @@ impl Reader {
         (self.phase, self.not_before) = (Phase::Interrupted, now + RETRY_DELAY);
     }
 
-    /// Returns the id of a notice if the log has lost an entry that this node had not read back.
+    /// Checks whether the log has lost an entry of this node that the node had not read back. If so, returns the id for
+    /// an entry that reports the loss.
     fn check_unread(&mut self, now: Instant) -> Option<u64> {
         let cursor = self.cursor.as_ref().filter(|_| self.phase != Phase::Interrupted)?;
         let mut unread = self.unread.lock();
         if let Some(last) = self.due.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
             && let Some(mark) = unread.confirmed_before(self.asked_at)
         {
-            // The notice comes after all unread entries, so it covers their loss, too.
+            // Forget all unread entries: the notice of this loss is appended after them, so it covers their loss, too.
             unread.clear();
             self.losses.push(Loss::Confirmed);
             return Some((u64::from(mark) << 32) ^ last);
@@ -295,7 +305,7 @@ mod tests {
     use super::super::state::Patterns;
     use super::*;
 
-    /// An answer of the log, with its first and its last offset.
+    /// An answer of the broker: the log's bounds, or entries that were read. Each has a first and a last offset.
     #[derive(Clone, Copy, Debug)]
     enum Answer {
         Bounds(u64, u64),
@@ -351,13 +361,13 @@ mod tests {
             (&[Bounds(50, 60), Read(62, 70)], "[Behind]"),
             (&[Bounds(50, 60), Bounds(62, 70), Read(62, 70)], "[Behind]"),
             (&[Bounds(1, 0), Bounds(2, 9)], "[Behind]"),
-            // The node is live, and reconnects or reads on.
+            // The node has read the old entries, and then reconnects or continues to read.
             (&[Bounds(1, 3), Read(1, 5), Bounds(5, 9), Read(5, 9)], "[]"),
             (&[Bounds(1, 3), Read(1, 5), Bounds(6, 9), Read(6, 9)], "[OtherLog]"),
             (&[Bounds(1, 3), Read(1, 5), Bounds(7, 9), Read(7, 9)], "[Behind]"),
             (&[Bounds(1, 3), Read(1, 5), Bounds(10, 9), Bounds(10, 10)], "[Behind]"),
             (&[Bounds(1, 3), Read(1, 5), Read(7, 9), Bounds(7, 9), Read(7, 9)], "[Behind]"),
-            // It falls behind again while it reads from the start.
+            // The node falls behind again while it reads the log from the start.
             (&[Bounds(1, 3), Read(1, 5), Bounds(7, 20), Read(7, 8), Read(10, 20)], "[Behind, Behind]"),
             // The log is emptied or restored, and later the node falls behind the new one.
             (&[Bounds(50, 60), Read(50, 60), Bounds(1, 0), Bounds(1, 1), Read(1, 1)], "[OtherLog]"),

@@ -1,7 +1,7 @@
 //! Sends one client the messages that it has missed, as fast as it reads them.
 //!
-//! The client gets the last missed message and is in step with its worker in the same turn. Between two turns, the
-//! worker could deliver a new message, and the client would miss it.
+//! In the turn in which the client gets its last missed message, it also begins to get new messages from its worker.
+//! Between two turns, the worker could deliver a new message, and the client would miss it.
 
 use std::time::Instant;
 
@@ -24,7 +24,8 @@ pub(crate) trait Client {
     /// Tells the client that it has missed messages before `at`.
     fn send_gap(&mut self, at: Position);
 
-    /// If this returns `true`, the caller calls [`Replay::resume`] once the client has read.
+    /// Whether the connection has too much unsent output. If so, the implementation must call [`Replay::resume`] once
+    /// the client has read.
     fn is_congested(&mut self) -> bool;
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct Answer {
     pub(crate) author: Author,
 }
 
-/// One member of a topic with history, and what its worker knows.
+/// Replays a history to one member. It borrows the state that the member's node and worker keep.
 pub(crate) struct Replay<'a> {
     pub(crate) feed: &'a Feed,
     pub(crate) progress: &'a Progress,
@@ -48,8 +49,8 @@ pub(crate) struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Adds the member to its topic, answers its request, and starts to send what it has missed. The worker must have
-    /// [caught up](Progress::catch_up) after it took `interest`.
+    /// Adds the member to its topic, answers its request, and starts to send what it has missed. `interest` is the
+    /// worker's registration for the topic. The worker must have [caught up](Progress::catch_up) after it registered.
     pub(crate) fn join(
         &self,
         history: HistoryId,
@@ -86,7 +87,7 @@ impl Replay<'_> {
         index
     }
 
-    /// Sends missed messages until the member is in step, or its client is congested.
+    /// Sends missed messages until the member has all that its worker has delivered, or its connection is congested.
     pub(crate) fn resume(&self, client: &mut impl Client) {
         let Self { feed, progress, topic, member, .. } = *self;
         let Some(Standing::Behind { mut heard, author }) = progress.standing(topic, member.id) else { return };
@@ -100,7 +101,7 @@ impl Replay<'_> {
                 _ if client.is_congested() => break Some(Standing::Behind { heard, author }),
                 Some(missed) => {
                     for broadcast in &missed {
-                        // A few large messages are enough to fill the output.
+                        // Check before each message, because a few large messages are enough to fill the output.
                         if client.is_congested() {
                             break 'replay Some(Standing::Behind { heard, author });
                         }

@@ -1,6 +1,6 @@
-//! The messages that have lately been taken from the memory for clients that were away. After a restart, many clients
-//! ask for the same messages. They get the same [`Broadcast`], so each message is encoded once, and their connections
-//! share its frame.
+//! Caches the messages that were lately replayed to clients that were away. After a restart, many clients ask for the
+//! same messages. They get the same [`Broadcast`], so each message is encoded once, and their connections share its
+//! frame.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use wingbeat_phoenix::Topic;
 use super::memory::Record;
 use crate::delivery::{Broadcast, BroadcastContext, Place};
 
-/// The memory of the messages, in bytes. Beyond it, all are forgotten.
+/// The most memory for cached messages, in bytes. Beyond it, the cache is cleared.
 const MAX_BYTES: usize = 8 << 20;
 
-/// The messages are forgotten after this many new ones without a replay.
+/// The cache is cleared after the node has received this many new messages without a replay.
 const MAX_UNUSED: usize = 1_000;
 
 /// See the [module](self).

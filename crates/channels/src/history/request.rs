@@ -13,7 +13,7 @@ use crate::delivery::{Author, Position};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HistoryRequest {
     heard: Heard,
-    /// The author that the server assigned to the client when it joined first.
+    /// The sender id that the server assigned to the client when it joined first.
     pub(crate) author: Option<Author>,
     /// How many of the last messages the client wants if it is new or there is a gap.
     last: usize,
@@ -22,11 +22,11 @@ pub(crate) struct HistoryRequest {
 /// Which messages of the topic the client has got already.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Heard {
-    /// None, because it was not in the topic before.
+    /// The client has got no messages, because it was not in the topic before.
     #[default]
     Nothing,
     Upto(Position),
-    /// Some, but its position is malformed.
+    /// The client was in the topic before, but has no usable position: it is malformed, or the history lacks messages.
     Unknown,
 }
 
@@ -79,7 +79,8 @@ impl HistoryRequest {
         delivered: Position,
         hears: impl Fn(&Record) -> bool,
     ) -> Recovery {
-        // A client that is ahead of this worker has missed none, and the worker will not send it those messages again.
+        // The count is 0 for a client that is ahead of this worker, and the worker will not send it those messages
+        // again.
         let count = |after: Position| {
             Some(memory.between(topic, after.place, delivered.place)?.filter(|record| hears(record)).count())
         };
@@ -94,7 +95,8 @@ impl HistoryRequest {
         Recovery { state: self.state_without_recovery(), after, missed: count(after).unwrap_or_default() }
     }
 
-    /// The same request of a client that has missed messages which no history has.
+    /// A copy of the request that is answered with a gap, unless the client is new. For a client that may have missed
+    /// messages which no history has.
     pub(super) fn with_gap(&self) -> Self {
         Self { heard: if self.heard == Heard::Nothing { Heard::Nothing } else { Heard::Unknown }, ..*self }
     }
@@ -110,7 +112,7 @@ pub(crate) struct Recovery {
     pub(crate) state: RecoveryState,
     /// The client gets all messages after this position.
     pub(crate) after: Position,
-    /// The number of these messages now.
+    /// How many messages after the position `after` the client has missed so far.
     pub(crate) missed: usize,
 }
 
@@ -125,13 +127,13 @@ pub(crate) enum RecoveryState {
     Gap,
 }
 
-/// Tells a client that it has missed messages, and continues after `at`.
+/// The payload that tells a client that it has missed messages, and that delivery continues after `at`.
 pub(crate) fn gap(at: Position) -> serde_json::Value {
     serde_json::json!({ "state": RecoveryState::Gap.name(), "at": at.to_string() })
 }
 
-/// The answer for a topic without a history. The client sends `at` back with its next join. No server takes that for
-/// a position, so the client then gets a gap, also from a node that has the history.
+/// The answer for a topic without a history. The client sends `"at": "none"` back with its next join. That is no valid
+/// position, so the client then gets a gap, also from a node that has the history.
 pub(crate) fn not_kept(request: &HistoryRequest) -> serde_json::Value {
     serde_json::json!({ "state": request.state_without_recovery().name(), "missed": 0, "at": "none", "kept": false })
 }

@@ -1,21 +1,24 @@
-//! The marks of old entries, in little memory. A node gives consecutive marks to the entries that it appends, so a run
-//! of thousands of entries is described by its ranges of marks and of offsets.
+//! Stores the marks (the random identifiers) of old log entries in little memory. A node gives consecutive marks to the
+//! entries that it appends. So a *run* of thousands of entries is described by its range of marks and its range of
+//! offsets.
 //!
-//! A run does not say which of its marks belongs to which offset. That is enough for a position of another log: such a
-//! position has a mark of another run, except by a chance of the run's length in 2³².
+//! A run does not record which of its marks belongs to which offset. That is enough to recognise a position of another
+//! log: its mark is outside the run's range, except with a probability of the run's length divided by 2³².
 
 use std::collections::VecDeque;
 
-/// The most marks in one run.
+/// The most log entries that one [`Run`] describes.
 const MAX_LENGTH: u32 = 1 << 14;
 
-/// How many of the latest runs an entry can continue. Each running node has one.
+/// How many of the latest runs are searched for one that a new entry continues. Each running node has one such run.
 const MAX_OPEN: usize = 256;
 
-/// The number of runs that are kept. Entries with random marks, which older releases append, take one each.
+/// The number of runs that are kept. Older releases give each entry a random mark, so each of their entries takes a
+/// run.
 const MAX_RUNS: usize = 1 << 16;
 
-/// Entries of one node with consecutive marks. Entries of other nodes may lie between them.
+/// Log entries of one node whose marks (their identifiers) are consecutive numbers. Entries of other nodes may lie
+/// between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Run {
     pub(super) last_offset: u64,

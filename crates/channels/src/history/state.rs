@@ -16,7 +16,7 @@ use super::request::{HistoryRequest, Recovery};
 use super::summary::Summary;
 use crate::delivery::{Broadcast, BroadcastContext, Place, Position};
 
-/// How many missed messages are fetched at once, and after how many bytes no more are.
+/// The most missed messages that a replay fetches in one step, and the size in bytes after which it fetches no more.
 const MESSAGES_PER_STEP: usize = 64;
 const BYTES_PER_STEP: usize = 64 << 10;
 
@@ -59,7 +59,7 @@ impl Patterns {
         self.histories.iter().position(|(pattern, _)| pattern.matches(topic)).map(HistoryId)
     }
 
-    /// The history that keeps broadcasts of `event` to `topic`, if there is one. None keeps a `disconnect`.
+    /// The history that keeps broadcasts of `event` to `topic`, if there is one. No history keeps a `disconnect`.
     pub(crate) fn find_keeping(&self, topic: &str, event: &str) -> Option<HistoryId> {
         let keeps = |HistoryId(index): &HistoryId| !self.histories[*index].1.without_events.contains(&event);
         self.find(topic).filter(|history| keeps(history) && event != events::DISCONNECT)
@@ -70,7 +70,7 @@ impl Patterns {
 #[derive(Debug)]
 pub(crate) struct LogState {
     marks: Marks,
-    /// By [`HistoryId`].
+    /// The kept messages of each history, by [`HistoryId`].
     memories: Box<[Memory]>,
     /// The newest message, or the newest entry if it has no messages.
     last: Place,
@@ -93,7 +93,7 @@ impl LogState {
         Self { marks, memories, last, replayed: Replayed::new(context), carrier }
     }
 
-    /// Drops all but the marks.
+    /// Drops the state, and returns only the marks (the random identifiers) of the entries that the node has read.
     pub(super) fn into_marks(self) -> Marks {
         self.marks
     }
@@ -126,7 +126,8 @@ impl LogState {
         self.replayed.handle_message();
     }
 
-    /// Call this instead of [`add`](Self::add) for a note. `None` stands for one that this release does not know.
+    /// Call this instead of [`add`](Self::add) for a message between nodes. `note` is `None` if this release cannot
+    /// decode it.
     pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: Reading) {
         self.last = reading.place;
         let Self { marks, memories, carrier, .. } = self;
@@ -172,8 +173,8 @@ impl LogState {
         self.memories[index].bytes()
     }
 
-    /// Whether `delivered`, the newest message of a worker, belongs to this log. If not, the node has started to read
-    /// another log, and the worker does not know yet.
+    /// Whether `delivered`, the position of a worker's newest message, belongs to this log. If not, the node has
+    /// started to read another log, and the worker has not learnt of that yet.
     pub(crate) fn knows(&self, delivered: Position) -> bool {
         delivered == self.last() || self.marks.check(delivered) == Check::Known
     }
@@ -193,8 +194,8 @@ impl LogState {
         self.knows(delivered).then(|| request.answer(&self.memories[index], &self.marks, topic, delivered, hears))
     }
 
-    /// The first few messages of `topic` after the place `after` and up to `delivered` that a client `hears`. `None` if
-    /// some may have been dropped.
+    /// The first few messages of `topic` after the place `after` and up to `delivered` for which `hears` returns
+    /// `true`. `None` if some may have been dropped.
     pub(crate) fn next_missed(
         &mut self,
         HistoryId(index): HistoryId,

@@ -1,8 +1,9 @@
 //! The topics with history whose broadcasts have bypassed the log, because the sender's node lacks the history. That
 //! happens in a deploy that adds a history.
 //!
-//! Connected clients get such a broadcast as usual. Those that were away must be told of a gap, on every node and also
-//! later, so the node names the topic in a [note](Note::Strays). Until it has read that note back, this list decides.
+//! Connected clients get such a broadcast as usual. Clients that were away must get a gap, on every node and also
+//! later, so this node reports the topic in the log, with a [`Note::Strays`]. Until the node has read that report back,
+//! it looks up joining clients' topics in this list.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -11,27 +12,29 @@ use wingbeat_phoenix::Topic;
 
 use super::note::Note;
 
-/// The size of the topics and events in one note, in bytes. Beyond it, the note names their whole history.
+/// The most bytes of topics and events in one report to other nodes. Beyond it, the report names the pattern of their
+/// whole history.
 const MAX_BYTES: usize = 64 << 10;
 
-/// The shortest time between two notes.
+/// The shortest time between two reports to other nodes.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// A note that has not come back after this time is appended again.
+/// If the node has not read its report back from the log after this time, it appends the report again.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Strays {
     waiting: Batch,
-    /// The id and the content of the note that is on its way.
+    /// The id and the content of the report that the node has appended and not read back yet.
     sent: Option<(u64, Batch)>,
     sent_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
 struct Batch {
-    /// Another node may have the history without some of these events.
+    /// The events that have bypassed the log, by topic. The events matter, because the history of another node may
+    /// exclude some of them.
     events: HashMap<Topic, HashSet<String>>,
     bytes: usize,
     patterns: HashSet<String>,
@@ -40,7 +43,8 @@ struct Batch {
 }
 
 impl Strays {
-    /// Adds the topic and the event of a broadcast; `None` stands for any. `pattern` is that of its history.
+    /// Adds the topic and the event of a broadcast that has bypassed the log. `pattern` is the pattern of its history.
+    /// `None` stands for any broadcast of that history.
     pub(super) fn add(&mut self, broadcast: Option<(&Topic, &str)>, pattern: &str) {
         let Batch { events, bytes, patterns, .. } = &mut self.waiting;
         match broadcast {
@@ -54,7 +58,8 @@ impl Strays {
         }
     }
 
-    /// As [`add`](Self::add) for any broadcast, if this node may not have delivered it.
+    /// As [`add`](Self::add) with `None`, if this node may not have received the broadcasts, so that its connected
+    /// clients have missed them.
     pub(super) fn add_missed(&mut self, pattern: &str) {
         self.add(None, pattern);
         self.waiting.is_missed = true;
@@ -80,8 +85,8 @@ impl Strays {
         Some(Note::Strays { id: *id, broadcasts, patterns: batch.patterns.iter().cloned().collect() })
     }
 
-    /// The node has read the note with this id, which any node may have written. Returns whether the node's connected
-    /// clients have missed its broadcasts.
+    /// The node has read the report with this id, which any node may have written. Returns whether it is this node's
+    /// own report of broadcasts that its connected clients have missed.
     pub(super) fn handle_read(&mut self, id: u64) -> bool {
         self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, batch)| batch.is_missed)
     }

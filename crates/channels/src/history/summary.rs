@@ -13,7 +13,8 @@ use super::options::History;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub(crate) pattern: String,
-    /// The patterns of earlier histories that take some of the topics.
+    /// The patterns of the node's earlier histories that overlap with `pattern`. Their topics do not belong to this
+    /// history.
     except: Vec<String>,
     without_events: Vec<String>,
     max_messages: u64,
@@ -49,7 +50,7 @@ impl Summary {
         includes(&self.pattern, topic) && !self.except.iter().any(|earlier| includes(earlier, topic))
     }
 
-    /// Whether this history takes every broadcast that `other` takes, whatever the limits.
+    /// Whether this history keeps every topic and event that `other` keeps, whatever their limits.
     pub(super) fn includes(&self, other: &Self) -> bool {
         let is_left_out_too = |pattern: &String| {
             !other.overlaps(pattern) || other.except.iter().any(|of_other| includes(of_other, pattern))
@@ -57,7 +58,8 @@ impl Summary {
         self.spans(other) && self.except.iter().all(is_left_out_too)
     }
 
-    /// As [`includes`](Self::includes), but earlier histories of the same node may take some of the topics.
+    /// As [`includes`](Self::includes), but ignores `except`: some of the topics may belong to earlier histories of the
+    /// same node.
     pub(crate) fn spans(&self, other: &Self) -> bool {
         includes(&self.pattern, &other.pattern)
             && self.without_events.iter().all(|event| other.without_events.contains(event))
@@ -104,7 +106,7 @@ impl fmt::Display for Summary {
 mod tests {
     use super::*;
 
-    /// The last of these histories.
+    /// Creates a history for each pattern, and returns the summary of the last one.
     fn summary(patterns: &[&str], without_events: &'static [&'static str]) -> Summary {
         let history = History::new().without_events(without_events);
         let histories = Vec::from_iter(patterns.iter().map(|it| (TopicPattern::parse(it).unwrap(), history)));

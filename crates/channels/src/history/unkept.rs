@@ -1,19 +1,21 @@
 //! The messages in the shared log that no history keeps, such as a `disconnect` from SQL.
 //!
-//! A node that reads the log from its start delivers no message of a history, and tells its clients of a gap instead.
-//! Nothing would tell them of these messages. So the node delivers those that are newer than the last one it had.
-//! If the log has dropped some of them, the node has [fallen behind](super::Loss::Behind), and closes its clients.
+//! A node that reads the log from its start delivers no message of a history, and sends its clients a gap instead. No
+//! gap covers the messages that no history keeps. So the node delivers such a message if it is newer than the last one
+//! that the node had read. If the log has dropped some of them, the node has [fallen behind](super::Loss::Behind), and
+//! closes its clients.
 
 use std::time::{Duration, SystemTime};
 
-/// How long the log keeps these messages, unless it is full.
+/// How long the log keeps the messages that belong to no history, unless the log is full.
 pub(crate) const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Unkept {
     newest: SystemTime,
-    /// `newest` when the node began to read from the start. Many messages can have the same time.
+    /// The value of `newest` when the node began to read the log from the start. Messages are compared with this fixed
+    /// time instead of `newest`, because many can have the same time.
     missed_after: SystemTime,
 }
 

@@ -1,18 +1,20 @@
 //! The entries that a node has appended, and has not read back yet.
 //!
-//! A broker can confirm an entry and lose it before any node has read it: a Redis primary does if it has been replaced
-//! and does not know yet. Only the sender can see that. It then appends a [notice](super::entry::Message::notice).
+//! A broker can confirm an entry and lose it before any node has read it. A Redis primary does so if it has been
+//! replaced and does not know that yet. Only the sending node can detect this loss. It then appends a
+//! [notice](super::entry::Message::notice), which makes all nodes report a gap.
 
 use std::collections::VecDeque;
 use std::time::Instant;
 
-/// The number of entries that are checked while the node appends but cannot read. It does not check further ones.
+/// The most entries that are tracked while the node can append but not read. The loss of further entries goes
+/// unnoticed.
 const MAX_ENTRIES: usize = 65_536;
 
 /// See the [module](self). The [`Outbox`](super::Outbox) adds entries, and the [`Reader`](super::Reader) removes them.
 #[derive(Debug, Default)]
 pub(super) struct Unread {
-    /// In the order of the log. Only the last one can be unconfirmed.
+    /// The entries, in the order of the log. Only the last one can be unconfirmed.
     entries: VecDeque<Appended>,
 }
 
@@ -23,7 +25,8 @@ struct Appended {
 }
 
 impl Unread {
-    /// The node begins to append an entry. It can read it before the confirmation arrives.
+    /// Call this when the node begins to append an entry, because the node may read the entry back before the broker's
+    /// confirmation arrives.
     pub(super) fn add(&mut self, mark: u32) {
         if self.entries.len() < MAX_ENTRIES {
             self.entries.push_back(Appended { mark, confirmed_at: None });
@@ -36,7 +39,8 @@ impl Unread {
         }
     }
 
-    /// The entry that is being appended may never be in the log, and that is no loss.
+    /// Stops tracking the entry that is being appended. That entry may never reach the log, which does not count as a
+    /// loss.
     pub(super) fn forget_unconfirmed(&mut self) {
         if self.entries.back().is_some_and(|last| last.confirmed_at.is_none()) {
             self.entries.pop_back();

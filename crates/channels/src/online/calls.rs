@@ -1,7 +1,8 @@
-//! Calls the reporter with the oldest change of each user, and retries.
+//! Calls the reporter with the oldest queued change of each user, and retries the calls that fail.
 //!
-//! First attempts and retries wait apart, so that users whose reports always fail cannot take all calls. Each of the
-//! two kinds slows down when its calls fail in a row, and the first success ends that.
+//! First attempts and retries have separate queues, so that users whose reports always fail cannot occupy all
+//! concurrent calls. A queue slows down when many of its calls fail in a row. The first successful call ends the
+//! slowdown of both queues.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
@@ -24,11 +25,12 @@ pub(super) const MAX_CALLS: usize = 64;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The upper bounds of the first delay of a change, and of all its delays.
+/// The longest delay before the first retry of a change, and the longest delay before any retry.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
-/// After this many failures in a row, only one call of that kind starts in each [`SLOW_INTERVAL`].
+/// After this many first attempts have failed in a row, only one starts in each [`SLOW_INTERVAL`]. The same holds for
+/// retries, which are counted separately.
 const SLOW_AFTER_FAILURES: u32 = 16;
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -40,7 +42,8 @@ pub(super) trait AnyReporter: Send + Sync {
 
 impl<T: Reporter> AnyReporter for T {
     fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>> {
-        // Inside the future, so that a panic of `report` itself is caught, too.
+        // Call `report` inside the future, so that a panic is also caught if `report` panics before it returns its own
+        // future.
         Box::pin(async move { self.report(change).await })
     }
 
@@ -65,7 +68,7 @@ pub(super) struct Calls {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Attempt {
     id: Key,
-    /// How often this change has failed.
+    /// How often reporting the user's oldest change has failed.
     failures: u32,
 }
 
@@ -116,7 +119,8 @@ impl Calls {
         let pace = if failures == 0 { &mut self.fresh_pace } else { &mut self.retry_pace };
         pace.failures = pace.failures.saturating_add(1);
         let (now, failures) = (Instant::now(), failures.saturating_add(1));
-        // Many different users have failed, so the delay is meant for all.
+        // If the calls for many different users have failed, the delay that the reporter asks for applies to all first
+        // attempts.
         if self.fresh_pace.is_slow() {
             self.fresh_pace.pause(now + after.min(MAX_DELAY));
         }
@@ -133,7 +137,8 @@ impl Calls {
         if self.fresh.is_empty() || !self.fresh_pace.admit(now) {
             return None;
         }
-        // The backlog may hold only users whose reports always fail. The success of a newcomer ends the slow pace.
+        // During a slowdown, alternate between the oldest and the newest user. The older part of the queue may hold
+        // only users whose reports always fail, and a success for a newer user ends the slowdown.
         self.is_newest_turn = self.fresh_pace.is_slow() && !self.is_newest_turn;
         let id = if self.is_newest_turn { self.fresh.pop_back() } else { self.fresh.pop_front() };
         id.map(|id| Attempt { id, failures: 0 })

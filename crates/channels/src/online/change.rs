@@ -14,7 +14,7 @@ pub struct Change(pub(super) Record);
 pub(super) struct Record {
     pub(super) id: Box<str>,
     pub(super) is_online: bool,
-    /// Since 1970.
+    /// When the change was queued, in microseconds since 1970.
     micros: u64,
     key: Box<str>,
 }
@@ -30,7 +30,8 @@ impl Change {
         self.0.is_online
     }
 
-    /// When the reporting node queued the change. For a user who has gone, that is after the time `offline_after`.
+    /// When the reporting node queued the change. For a user who has gone offline, that is after the user has had no
+    /// socket for the time `offline_after`.
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.micros)).unwrap_or(SystemTime::UNIX_EPOCH)
     }

@@ -1,5 +1,5 @@
-//! The users who have a socket on any node. They are replicated as presences are, but in a state of their own, which no
-//! client or tracker can reach.
+//! The users who have a socket on any node. Nodes replicate this set with the code for presences, but in a separate
+//! state that no client or presence tracker can read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,8 @@ pub(super) struct Connected {
 /// A user has opened or closed a socket. Ask [`Connected::has`] for the result.
 pub(super) struct Movement {
     pub(super) id: Key,
-    /// The user has certainly had a socket just now. The users of a node that was unreachable may have left long ago.
+    /// Whether the user has certainly had a socket just now. It is `false` for the users of a node that becomes
+    /// reachable again, because they may have left long ago.
     pub(super) has_come: bool,
 }
 
@@ -72,7 +73,8 @@ impl Connected {
             let has_come = self.state.join(&topic, OWNER, &id, ()).is_ok();
             match (sockets.has(&id), has_come) {
                 (true, _) => {}
-                // Even the shortest visit lasts for a tick, so that the other nodes see it.
+                // The user's socket has opened and closed within one tick. Remove the user only in the next tick, so
+                // that the other nodes see that the user was online.
                 (false, true) => sockets.note_changed(id.clone()),
                 (false, false) => _ = self.state.leave(TOPIC, OWNER, &id),
             }

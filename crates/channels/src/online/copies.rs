@@ -1,7 +1,8 @@
-//! Keeps a copy of the ledger on every node, so that any node can continue the reports.
+//! Keeps a copy of the ledger (who is online, and which reports are queued) on every node, so that any node can
+//! continue the reports.
 //!
-//! The reporting node sends its new entries to all. Every node says which version it has. A node that is behind, because
-//! it is new or has missed a message, asks for a whole copy.
+//! The reporting node sends its new entries to all nodes. Every node announces which version of the ledger it has. A
+//! node that is behind, because it is new or has missed a message, asks for a whole copy.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,20 +26,22 @@ const HEAD_BYTES: usize = 256;
 pub(super) struct Copies {
     ledger: Ledger,
     version: Version,
-    /// Entries that `ledger` has, and `version` does not count yet.
+    /// Entries that this node has applied to `ledger` but not sent to the other nodes. `version` does not include them
+    /// yet.
     unsent: Vec<Entry>,
     peers: HashMap<Box<str>, Peer>,
     asks_from: Duration,
     link: Arc<Link>,
 }
 
-/// The ledger with the greatest version counts.
+/// The version of a ledger. If the ledgers of two nodes differ, the one with the greater version replaces the other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Version {
     /// Grows whenever a node begins to report.
     generation: u64,
     updates: u64,
-    /// Chosen at random when a ledger begins empty. Ledgers with different ids know nothing of each other's reports.
+    /// Chosen at random when a node begins to report with an empty ledger. Ledgers with different ids have no reports
+    /// in common.
     ledger_id: u64,
 }
 
@@ -50,8 +53,8 @@ pub(super) enum Message {
     Update { from: Version, to: Version, entries: Vec<Entry> },
     Ask(()),
     Copy { version: Version, part: usize, is_last: bool, entries: Vec<Entry> },
-    // Users who have come, and whom this version of the ledger lacks. Each entry is an `Online`. Without a version,
-    // they come from a ledger with another id, and count for any version.
+    // Users who have come online, but are not in the ledger with this `version`. Each entry is an `Entry::Online`. If
+    // `version` is `None`, the users are from a ledger with another id, and apply to every version.
     Arrivals { version: Option<Version>, entries: Vec<Entry> },
     Goodbye(()),
 }
@@ -73,11 +76,11 @@ struct PartialCopy {
 /// What a message has done to the ledger.
 pub(super) enum Effect {
     None,
-    /// Nothing, but the ledger lacks that these users have come.
+    /// The ledger is unchanged, but these users have come online and are not in it yet.
     Arrived(Vec<Key>),
-    /// It has queued that these users are online.
+    /// The message has added entries to the ledger, which queue an "online" report for these users.
     Updated(Vec<Key>),
-    /// It has replaced the ledger, which was empty if this `is_first`.
+    /// The message has replaced the whole ledger. With `is_first`, this node had no ledger before.
     Replaced {
         is_first: bool,
         /// The users whom the application may believe online, although the new ledger does not know that.
@@ -95,7 +98,7 @@ impl Copies {
         &self.ledger
     }
 
-    /// Whether the ledger comes from a node that has reported.
+    /// Whether this node has a real ledger: one that a reporting node has begun, instead of the empty default.
     pub(super) fn has_begun(&self) -> bool {
         self.version != Version::default()
     }
@@ -112,14 +115,14 @@ impl Copies {
         self.peers.values().any(|peer| peer.is_reporting)
     }
 
-    /// This node begins to report, with a claim of this generation.
+    /// Call this when this node begins to report. `generation` is the number that the broker has given to its election.
     pub(super) fn begin(&mut self, generation: u64) {
         let generation = generation.max(self.version.generation.saturating_add(1));
         let ledger_id = if self.has_begun() { self.version.ledger_id } else { random_u64() };
         self.send_update(Version { generation, updates: 0, ledger_id }, Vec::new());
     }
 
-    /// Only the reporting node may write.
+    /// Applies `entry` to the ledger, and queues it for the other nodes. Only the reporting node may call this.
     pub(super) fn write(&mut self, entry: Entry) {
         if self.link.cluster.is_some() {
             self.unsent.push(entry.clone());
@@ -140,7 +143,8 @@ impl Copies {
         self.flush();
         self.send(None, &Message::Status { version: self.version, is_reporting });
         self.peers.retain(|_, peer| now <= peer.heard_at + DOWN_AFTER);
-        // The reporting node is the best source, because its next update fits its copy.
+        // Prefer to ask the reporting node for a copy of the ledger, because its next update applies to the version of
+        // that copy.
         let ahead = self.peers.iter().filter(|(_, peer)| peer.version > self.version);
         match ahead.max_by_key(|(_, peer)| (peer.is_reporting, peer.version, peer.heard_at)) {
             Some((node, _)) if now >= self.asks_from => {
@@ -189,8 +193,9 @@ impl Copies {
         Effect::None
     }
 
-    /// Also sends a copy to all, and the `arrivals` that are not queued yet. The only node that stays may be so new that
-    /// it has neither, and that this one has not heard of it.
+    /// Announces that this node shuts down. Before that, sends all nodes a copy of the ledger, and the `arrivals`:
+    /// users who have come online and have no queued report yet. The only remaining node may be so new that it has
+    /// neither, and that this node has received no message from it.
     pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = Key>) {
         self.flush();
         if self.link.cluster.is_some() {
@@ -200,8 +205,8 @@ impl Copies {
         }
     }
 
-    /// Takes a copy. If it has another id, the users of the old ledger count as arrivals on all nodes, so that those who
-    /// have left are reported offline.
+    /// Replaces the ledger with a copy from another node. If the copy has another `ledger_id`, all nodes treat the
+    /// users of the old ledger as newly online, so that those who have left are then reported offline.
     fn replace(&mut self, ledger: Ledger, version: Version) -> Effect {
         let (is_first, mut missing) = (!self.has_begun(), Vec::new());
         if !is_first && version.ledger_id != self.version.ledger_id {

@@ -1,8 +1,8 @@
-//! The users of whom the ledger does not say the truth yet. Every node keeps them, so that a node that begins to report
-//! knows who has come and gone since the last one has stopped.
+//! The users who have come online or gone offline, but have no report queued in the ledger yet. Every node tracks these
+//! users, so that a node that begins to report knows what has changed since the previous reporting node stopped.
 //!
-//! A difference stays until the queue has space for its change. So a full queue can hide a visit or an absence, but the
-//! last report of each user is right.
+//! A user stays in the list until the queue has space for the report. So a full queue can hide a short time online or
+//! offline, but the last report of each user is correct.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use super::ledger::{Entry, Ledger};
 use super::link::TICK;
 use crate::presence::Key;
 
-/// How long, and for how many users, a visit is remembered that has ended before it could be queued.
+/// How long a node remembers a user who came online and left again before the report could be queued, and how many such
+/// users it remembers.
 const VISIT_KEPT_FOR: Duration = Duration::from_secs(60);
 const MAX_VISITS: usize = 32_768;
 
@@ -25,16 +26,18 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 /// See the [module](self).
 pub(super) struct Differences {
     offline_after: Duration,
-    /// Users who have come, and until when that counts even if they have left again.
+    /// Users who have come online, each with the time until which that is still reported even if the user has left
+    /// again.
     arrivals: HashMap<Key, Duration>,
-    /// Users without a socket, and from when they are offline.
+    /// Users without a socket, each with the time from which the user counts as offline.
     departures: HashMap<Key, Duration>,
     full_log: LogThrottle,
 }
 
 impl Differences {
     pub(super) fn new(offline_after: Duration) -> Self {
-        // A return takes up to a tick to leave its node, and another to be handled here.
+        // Add two ticks: when a user reconnects, the user's node takes up to one tick to send that change, and this
+        // node takes another to handle it.
         let offline_after = offline_after.saturating_add(2 * TICK);
         Self {
             offline_after,
@@ -68,7 +71,7 @@ impl Differences {
         self.arrivals.keys().cloned()
     }
 
-    /// Forgets the arrivals that another node has queued, or may have.
+    /// Forgets the newly online users whose report another node has queued, or may have queued.
     pub(super) fn handle_effect(&mut self, effect: &Effect) {
         match effect {
             Effect::None | Effect::Arrived(_) | Effect::Replaced { is_first: true, .. } => {}
@@ -77,7 +80,7 @@ impl Differences {
         }
     }
 
-    /// Compares all users, because this node begins to report.
+    /// Compares all connected users with the ledger. Call this when this node begins to report.
     pub(super) fn find_all(&mut self, connected: &Connected, ledger: &Ledger, now: Duration) {
         for id in connected.ids().filter(|id| !ledger.is_online(id)) {
             self.arrivals.entry(id.clone()).or_insert(now);
@@ -87,7 +90,7 @@ impl Differences {
         }
     }
 
-    /// Forgets what is no longer a difference.
+    /// Forgets the users who no longer need a report.
     pub(super) fn prune(&mut self, connected: &Connected, ledger: &Ledger, now: Duration) {
         self.arrivals.retain(|id, until| !ledger.is_online(id) && (now < *until || connected.has(id)));
         self.departures.retain(|id, _| ledger.is_online(id) || self.arrivals.contains_key(id));
@@ -96,7 +99,8 @@ impl Differences {
         }
     }
 
-    /// Queues all arrivals, and the departures that are due at `due`. Returns the users who had no queued change before.
+    /// Queues a report for all users who have come online, and for those who count as offline by the time `due`.
+    /// Returns the users who had no queued report before.
     pub(super) fn queue(&mut self, copies: &mut Copies, due: Duration) -> Vec<Key> {
         let (mut first, mut left_out) = (Vec::new(), 0_usize);
         let mut queue = |id: &Key, is_online| {

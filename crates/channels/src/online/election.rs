@@ -12,7 +12,8 @@ use wingbeat_base::{OutageCauses, random_u64};
 use super::link::{Link, TICK};
 use crate::cluster::{Claim, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, Leases, lease_request};
 
-/// The length of the topic that nodes claim. Nodes of different releases must agree on it.
+/// The length of the topic name that nodes claim to become the reporting node. Nodes of different releases must agree
+/// on it.
 pub(crate) const CLAIMED_TOPIC_BYTES: usize = 1_100;
 
 /// After this long without a renewal, the broker counts as unreachable.
@@ -28,10 +29,10 @@ pub(super) struct Election {
 #[derive(Clone, Copy)]
 struct Lease {
     id: u64,
-    /// When the last successful request was sent.
+    /// When the node sent the last successful request to begin or renew the lease.
     renewed_at: Instant,
     is_candidate: bool,
-    /// Set once the lease owns the topic.
+    /// The generation that the broker has granted; set once the lease owns the topic of the election.
     generation: Option<u64>,
 }
 
@@ -40,7 +41,7 @@ impl Election {
         Self { leases: link.cluster.as_ref().and_then(|cluster| cluster.leases()), link, lease: Mutex::new(None) }
     }
 
-    /// The generation of this node's claim, while it may report.
+    /// If this node has won the election and may still report, the generation that the broker has granted to it.
     pub(super) fn won(&self) -> Option<u64> {
         if self.leases.is_none() { Some(1) } else { self.renewed_within(LEASE_SERVES)?.generation }
     }
@@ -49,17 +50,17 @@ impl Election {
         self.leases.is_none() || (self.link.is_connected() && self.renewed_within(DOUBT_AFTER).is_some())
     }
 
-    /// Sets whether this node claims the topic after its next renewal.
+    /// Sets whether this node tries to win the election after the next renewal of its lease.
     pub(super) fn set_candidate(&self, is_candidate: bool) {
         self.change(|lease| lease.is_candidate = is_candidate);
     }
 
-    /// Holds one lease after the other.
+    /// Renews this node's lease without end, and begins a new lease whenever the old one is lost.
     pub(super) async fn run(&self) -> Infallible {
         let Some(leases) = &self.leases else { return std::future::pending().await };
         let mut causes = OutageCauses::default();
         loop {
-            // A request would fail now, and the adapter logs why.
+            // Wait for the connection without logging: a request would fail now, and the adapter logs the cause.
             while !self.link.is_connected() {
                 sleep(TICK).await;
             }
@@ -75,7 +76,7 @@ impl Election {
         }
     }
 
-    /// Lets another node win at once.
+    /// Ends this node's lease, so that another node can win the election at once.
     pub(super) async fn resign(&self) {
         let lease = self.lease.lock().take().filter(|_| self.link.is_connected());
         if let Some((leases, lease)) = self.leases.as_ref().zip(lease) {
@@ -93,8 +94,8 @@ impl Election {
             return Ok(());
         };
         if !lease_request(leases.renew(lease.id)).await? {
-            // Until the next lease, the broker counts as unavailable. The node's pause after that outlasts all leases
-            // that the broker may have lost.
+            // The lease is lost. Until the node has a new one, the broker counts as unavailable. The node then waits
+            // before it runs for election again, until all leases that the broker may have lost have expired.
             self.resign().await;
             return Ok(());
         }

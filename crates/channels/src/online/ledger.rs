@@ -8,22 +8,22 @@ use serde::{Deserialize, Serialize};
 use super::change::Record;
 use crate::presence::Key;
 
-/// The memory of all queued changes.
+/// The most memory that all queued changes may take, in bytes.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
 
-/// Keeps a user whose reports always fail from filling the queue.
+/// The most queued changes of one user, so that a user whose reports always fail cannot fill the queue.
 const MAX_CHANGES_PER_USER: usize = 16;
 
 /// See the [module](self).
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Ledger {
     online: HashSet<Key>,
-    /// For each user, the oldest first.
+    /// The changes that wait to be reported, by user, the oldest first.
     queued: HashMap<Key, Vec<Record>>,
     queued_bytes: usize,
 }
 
-/// One step of a ledger.
+/// One modification of a ledger. The reporting node sends these entries to the other nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Entry {
@@ -100,7 +100,7 @@ impl Entry {
         }
     }
 
-    /// The most bytes that its JSON takes. An escape has six bytes.
+    /// An upper bound of the entry's size as JSON, in bytes. Each byte of the id may need an escape of six bytes.
     pub(super) fn max_json_bytes(&self) -> usize {
         match self {
             Self::Queued(change) => 6 * change.id.len() + 128,
@@ -109,7 +109,7 @@ impl Entry {
     }
 }
 
-/// The memory of a queued change, with its places in the maps.
+/// The memory of a queued change, including its entries in the maps, in bytes.
 fn change_bytes(id: &str) -> usize {
     2 * id.len() + 256
 }

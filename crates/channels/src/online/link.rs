@@ -1,5 +1,5 @@
-//! Carries the messages about who is online between nodes. Those of `connected` are binary, and those of `copies` JSON.
-//! Both notice a lost message, so this file may drop any.
+//! Carries the messages about who is online between nodes. The messages of the module `connected` are binary, and those
+//! of `copies` are JSON. Both modules recover from a lost message, so this file may drop any message.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +17,12 @@ pub(super) const TICK: Duration = Duration::from_millis(250);
 /// A node that is silent for this long counts as crashed.
 pub(super) const DOWN_AFTER: Duration = Duration::from_secs(10);
 
-/// The memory of the envelopes that wait for the next tick, and what each takes beside its payload.
+/// The most memory for received envelopes that wait for the next tick, and the memory of an envelope without its
+/// payload.
 const MAX_INBOX_BYTES: usize = 128 << 20;
 const ENVELOPE_BYTES: usize = 256;
 
-/// Longer messages would hold up the broadcasts behind them.
+/// The largest message to other nodes, in bytes. Longer messages would delay the broadcasts behind them.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,7 +30,8 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// See the [module](self). Without an adapter, it sends nothing.
 pub(super) struct Link {
     pub(super) cluster: Option<Arc<Cluster>>,
-    /// An older release delivers the envelopes to the members of their topic, so no client may guess that.
+    /// The topic of this node's envelopes. It is random, because an older release would deliver the envelopes to any
+    /// client that joins this topic.
     topic: String,
     inbox: Arc<Mutex<Inbox>>,
 }
@@ -67,7 +69,8 @@ impl Link {
         max.unwrap_or(usize::MAX).min(MAX_MESSAGE_BYTES)
     }
 
-    /// Sends to the node `to`, or to all. During an outage, it leaves the adapter's queue to broadcasts.
+    /// Sends to the node `to`, or to all nodes. During an outage, drops the message, so that the adapter's queue has
+    /// space for broadcasts.
     pub(super) fn send(&self, to: Option<&str>, payload: PayloadRef<'_>) {
         if let Some(cluster) = self.cluster.as_ref().filter(|_| self.is_connected())
             && let Err(error) = cluster.send(Subsystem::Online, to, &self.topic, payload)
@@ -76,7 +79,7 @@ impl Link {
         }
     }
 
-    /// Returns whether the broker has taken the adapter's queue.
+    /// Waits for the adapter to send its queue. Returns whether the broker has received everything in it.
     pub(super) async fn confirm_sent(&self) -> bool {
         let Some(cluster) = &self.cluster else { return true };
         self.is_connected() && timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(None)).await == Ok(true)

@@ -47,7 +47,8 @@ pub(crate) use election::CLAIMED_TOPIC_BYTES;
 pub(crate) use service::Online;
 pub(crate) use sockets::OnlineSocket;
 
-/// Gets the users who come and go ([`Endpoint::with_online`](crate::Endpoint::with_online)).
+/// Receives a report when a user comes online or goes offline
+/// ([`Endpoint::with_online`](crate::Endpoint::with_online)).
 pub trait Reporter: Send + Sync + 'static {
     /// Reports one change, for example to a database or a webhook.
     ///
@@ -61,8 +62,9 @@ pub trait Reporter: Send + Sync + 'static {
     /// Return [`Retry`] to get the same change again later. Retries never end, so return `Ok` to give a change up.
     fn report(&self, change: &Change) -> impl Future<Output = Result<(), Retry>> + Send;
 
-    /// How many calls may run at a time, from 2 to 64. Default: 64. The answer may change, so that a reporter can
-    /// spare a slow backend. Changes that wait for their turn do not count as failures.
+    /// How many calls of `report` may run at a time, from 2 to 64. Default: 64. The result may change over time, so
+    /// that a reporter can reduce the load on a slow backend. Changes that wait because of this limit do not count as
+    /// failures.
     fn max_calls(&self) -> usize {
         calls::MAX_CALLS
     }

@@ -1,9 +1,10 @@
-//! The loop of one node. It follows the other nodes, and reports while it has won the election.
+//! The loop of one node. It receives the changes of the other nodes, and reports while it has won the election.
 //!
-//! - **A user is offline only if every node that is up has been heard after the user's time was over.** The user may
-//!   have moved to a node whose messages are late.
-//! - **The broker has a change before the reporter gets it.** The next node then repeats it with the same key.
-//! - **Time is counted in ticks.** If this process is paused, the others do not seem silent.
+//! - **A user is offline only if every running node has sent a message after the user's `offline_after` has passed.**
+//!   The user may have moved to a node whose messages are late.
+//! - **The broker has a change before the reporter gets it.** If another node takes over, it repeats the change with the
+//!   same key.
+//! - **Time is counted in ticks.** If this process is paused, the other nodes do not seem silent.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,10 +26,11 @@ use super::sockets::Sockets;
 use crate::cluster::LEASE_DURATION;
 use crate::presence::{Key, Replica};
 
-/// How long a new node listens until it has heard all others.
+/// How long a new node waits, so that it has received a message from every other node.
 const LISTEN_FOR: Duration = Duration::from_secs(1);
 
-/// How much longer it listens before it begins with an empty ledger, which would replace that of a node it has missed.
+/// How much longer a new node waits if it has received no ledger. If it began to report with an empty ledger too early,
+/// that could replace the ledger of a node whose messages it has missed.
 const LISTEN_WITHOUT_LEDGER: Duration = Duration::from_secs(2);
 
 /// A node that needs longer to reach the broker has started during an outage.
@@ -37,7 +39,8 @@ const START_WITHIN: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for calls of the reporter, and then for the broker.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Each of these two waits gets at most one of this many shares of the time that the shutdown has left.
+/// Divides the time that a shutdown has left. The wait for the reporter and the wait for the broker each get at most
+/// one share.
 const LEAVE_SHARES: u32 = 3;
 
 /// See the [module](self).
@@ -52,7 +55,8 @@ pub(super) struct Node {
     differences: Differences,
     role: Role,
     now: Duration,
-    /// Before this time, other nodes may not have reached the broker. This one claims nothing, and reports nobody offline.
+    /// Before this time, other nodes may not have reached the broker yet. Until then, this node does not run for
+    /// election, and reports nobody offline.
     settled_from: Duration,
 }
 
@@ -106,7 +110,7 @@ impl Node {
         self.handle_tick();
         let _ = timeout(patience, self.finish_calls()).await;
         self.role = Role::Following;
-        // Another node may have left its ledger meanwhile.
+        // Another node that shuts down may have sent its ledger meanwhile.
         self.receive();
         let users = self.copies.ledger().waiting().len();
         if users > 0 && self.copies.is_alone() {
@@ -129,14 +133,16 @@ impl Node {
                 }
                 () = self.end_call() => {}
             }
-            // Late in a drain, a call might not get the whole patience, and the next node would repeat it.
+            // Near the end of a drain, only the last node starts calls. The shutdown might not wait the whole
+            // `LEAVE_PATIENCE` for a call, and the next reporting node would repeat a call that is cancelled.
             if self.copies.is_alone() || !workers.must_end_within(LEAVE_SHARES * LEAVE_PATIENCE) {
                 self.start_calls();
             }
         }
     }
 
-    /// Waits for the calls that run, which the next node would repeat. The last node also starts those that are due.
+    /// Waits for the running calls of the reporter, so that the next reporting node does not repeat them. The last node
+    /// of the cluster also starts the calls that are due.
     async fn finish_calls(&mut self) {
         loop {
             if self.copies.is_alone() {
@@ -151,7 +157,7 @@ impl Node {
     }
 
     fn handle_tick(&mut self) {
-        // Before the time advances: the messages may have waited since the last tick.
+        // Receive before `now` advances, because the messages may have arrived as early as the last tick.
         self.receive();
         self.now += TICK;
         let movements = self.connected.handle_tick(&self.sockets, self.now);
@@ -235,7 +241,8 @@ impl Node {
         }
     }
 
-    /// Lets the calls start that wait for the broker. Cancel-safe.
+    /// Sends the new entries of the ledger. Once the broker has them, allows the calls of the reporter that waited for
+    /// that. Cancel-safe.
     async fn confirm(&mut self) {
         self.copies.flush();
         if let Role::Reporting(reporting) = &mut self.role

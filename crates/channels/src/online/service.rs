@@ -1,4 +1,4 @@
-//! The online reports of an endpoint, and their start.
+//! Holds the state for the online reports of an endpoint, and starts the loop that makes them.
 
 use std::cell::OnceCell;
 use std::fmt;
@@ -26,8 +26,8 @@ pub(crate) struct Online {
     is_ready: Arc<AtomicBool>,
 }
 
-/// Runs the [`Node`] for as long as the first worker exists. It has a thread, so that busy clients delay neither its
-/// lease nor its messages. In the testing kit, it is a task.
+/// Keeps the [`Node`] running for as long as the first worker exists. The node has its own thread, so that busy clients
+/// delay neither its lease nor its messages. In the testing kit, it runs as a task.
 struct Started {
     _thread: Option<Background>,
     _task: JoinSet<()>,
@@ -43,7 +43,7 @@ impl Online {
         self.sockets.count(id)
     }
 
-    /// Whether this node could continue the reports of the others. Stays `true`.
+    /// Whether this node could take over the reports from another node. Once `true`, it stays `true`.
     pub(crate) fn is_ready(&self) -> bool {
         self.is_ready.load(Ordering::Relaxed)
     }

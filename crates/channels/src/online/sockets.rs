@@ -8,7 +8,7 @@ use wingbeat_base::warn_throttled;
 
 use crate::presence::Key;
 
-/// The longest id that is reported. Each must fit into a message between nodes.
+/// The longest user id that is reported, in bytes. An id must fit into a message between nodes.
 const MAX_ID_BYTES: usize = 1_024;
 
 /// See the [module](self).
@@ -22,11 +22,12 @@ struct Counts {
     changed: HashSet<Key>,
 }
 
-/// A socket that counts until this is dropped. The box keeps it small for the sockets that have none.
+/// A guard that counts one socket of a user until it is dropped. It is boxed, so that its field takes little space in
+/// sockets that are not counted.
 pub(crate) struct OnlineSocket(Box<(Arc<Sockets>, Key)>);
 
 impl Sockets {
-    /// `None` if the id is too long.
+    /// Counts a socket of the user `id` until the result is dropped. `None` if the id is too long.
     pub(super) fn count(self: &Arc<Self>, id: &str) -> Option<OnlineSocket> {
         if id.len() > MAX_ID_BYTES {
             warn_throttled!(bytes = id.len(), max = MAX_ID_BYTES, "a socket's id is too long for online reports");

@@ -1,7 +1,7 @@
 //! Sends several broadcasts in order, all or none. Everything that can fail comes before the first delivery, and nothing
 //! waits in between, so a caller that is cancelled cannot leave half a batch.
 //!
-//! | the node has | the one step that decides |
+//! | the node has | the one step that decides whether the batch is sent |
 //! |---|---|
 //! | no adapter | a check of the inboxes and the history's queues; the batch may then exceed their limits |
 //! | an adapter, and no message is kept | the adapter takes one envelope, a [bundle] |
@@ -36,17 +36,17 @@ pub(crate) enum BatchError {
     /// Nobody got the batch.
     #[error("the broker refuses the shared log or does not answer; the log of the server has the reason")]
     LogRefused,
-    /// All members get the whole batch, or nobody gets any of it.
+    /// The outcome is unknown: either all members get the whole batch, or nobody gets any of it.
     #[error("the broker did not confirm the messages")]
     Unconfirmed,
 }
 
-/// Relates a batch to earlier calls with the same messages.
+/// Identifies the retries of a batch, so that the shared log stores the batch only once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Attempt {
-    /// The id of its entry in the shared log, if all attempts on all nodes have the same.
+    /// The id of the batch's entry in the shared log. Set if all attempts, on any node, must use the same id.
     pub(crate) id: Option<u64>,
-    /// Whether this node has queued that entry before.
+    /// Whether this node has queued the batch for the shared log before.
     pub(crate) is_retry: bool,
 }
 
@@ -85,7 +85,7 @@ impl PubSub {
         Ok(None)
     }
 
-    /// Checks that every worker takes events, and that `histories` take messages.
+    /// Checks that neither the inbox of a worker nor a queue of `histories` is full.
     fn check_queues(&self, histories: Option<&Arc<Histories>>) -> Result<(), SendError> {
         if histories.is_some_and(|histories| histories.feed().is_full()) {
             return Err(SendError::Busy);
@@ -93,8 +93,8 @@ impl PubSub {
         self.workers().map_or(Ok(()), post::check_inboxes)
     }
 
-    /// Delivers a message on this node, even if a queue is full. It fails only for a worker that has ended since the
-    /// check, and such a worker has no clients.
+    /// Delivers a message on this node, even if a queue is full. Errors are ignored: delivery fails only for a worker
+    /// that has ended since `check_queues`, and such a worker has no clients.
     fn deliver_always(&self, message: BatchMessage) {
         let history = self.history_keeping(&message.topic, &message.event);
         let (topic, event, payload) = (message.topic, message.event, Payload::Json(message.payload));
@@ -107,8 +107,8 @@ impl PubSub {
         };
     }
 
-    /// Queues one entry for the shared log. Messages that no history keeps are in it, too: on their usual way
-    /// they could arrive without the others.
+    /// Queues the batch as one entry for the shared log. The entry includes the messages that no history keeps: as
+    /// ordinary broadcasts, they could arrive without the rest of the batch.
     fn push_entry(
         &self,
         messages: Vec<BatchMessage>,
@@ -121,7 +121,8 @@ impl PubSub {
             |message: &BatchMessage| Ok(Message { author: None, sent_at, envelope: message.envelope(cluster)? });
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;
         TooLarge::check("a batch", entry.iter().map(Message::len).sum(), adapter.max_envelope_bytes())?;
-        // In the outbox the batch would wait for 45 s, and its outcome would then be unknown.
+        // Fail at once if the broker is unavailable. A queued batch would wait for 45 s, and its outcome would then be
+        // unknown.
         if !adapter.is_connected() {
             return Err(BatchError::BrokerAway);
         }
@@ -140,7 +141,8 @@ impl PubSub {
     }
 }
 
-/// Phoenix has no batches, so its nodes get each message by itself, and the cluster does not depend on that.
+/// Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because Wingbeat
+/// nodes never depend on Phoenix.
 fn forward(cluster: &Cluster, messages: &[BatchMessage]) {
     for BatchMessage { topic, event, payload } in messages {
         let _ = cluster.forward(topic, event, PayloadRef::Json(payload));

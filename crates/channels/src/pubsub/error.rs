@@ -17,7 +17,7 @@ pub enum BroadcastError {
     /// Nobody got it.
     #[error("the event {0} is reserved: it may not be broadcast from here")]
     Reserved(&'static str),
-    /// It is too large for the adapter. Nobody got it.
+    /// The broadcast is too large for the adapter. Nobody got it.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
     /// A worker has ended or its inbox is full. Members on other workers got the broadcast.

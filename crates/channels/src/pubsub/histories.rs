@@ -38,7 +38,8 @@ impl Histories {
         let has_unkept = cluster.is_some_and(|cluster| has_logouts || cluster.adapter().has_messages_in_log());
         let source = match cluster {
             Some(_) => Source::Shared { min_window: MIN_WINDOW },
-            // The mark is random, so positions of an earlier run are not valid.
+            // The mark, which identifies the log in each position, is random. Positions from before a restart are
+            // therefore invalid.
             None => Source::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
         let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
@@ -59,7 +60,7 @@ impl Histories {
         &self.feed
     }
 
-    /// The way to the shared log, if this node is in a cluster.
+    /// The driver that appends to the shared log and reads it, if this node is in a cluster.
     pub(crate) fn driver(&self) -> Option<&Driver> {
         self.driver.as_deref()
     }
@@ -93,7 +94,7 @@ impl Histories {
     }
 }
 
-/// Takes what the driver reads.
+/// Delivers the messages that the driver reads from the shared log.
 impl Destination for Arc<Histories> {
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
         if broadcast.event() == events::DISCONNECT {

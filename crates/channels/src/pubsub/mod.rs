@@ -3,11 +3,11 @@
 //! Broadcasts that are made one after the other arrive in this order everywhere, whichever threads make them. On a topic
 //! with [history](crate::Endpoint::with_history), even concurrent ones have the same order on all workers and nodes.
 //!
-//! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. This node never waits for it, and has no cost
-//! without one. Other nodes get a broadcast even if a worker of this one has failed, but nobody gets a broadcast that
-//! is too large for an envelope.
+//! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. A node never waits for its adapter, and does no
+//! work for other nodes if it has no adapter. Other nodes get a broadcast even if a worker of the sending node has
+//! failed. Nobody gets a broadcast that is too large for an envelope.
 
-// This folder only puts `worker`, `cluster` and `history` together, and chooses between them.
+// This folder only connects the modules `worker`, `cluster` and `history`, and chooses which of them get a broadcast.
 
 mod batch;
 mod error;
@@ -44,12 +44,13 @@ pub use crate::worker::{SubscribeError, TopicCount};
 /// The broadcasts of one endpoint.
 pub(crate) struct PubSub {
     local: Arc<Local>,
-    /// Both are set if there is an adapter.
+    /// `cluster` and `surveys` are set if there is an adapter.
     cluster: OnceLock<Arc<Cluster>>,
     surveys: OnceLock<Arc<Surveys>>,
     /// Set if a topic has a history, or the broker has messages of its own in the shared log.
     histories: OnceLock<Arc<Histories>>,
-    /// Set if there are rooms. It is weak, because the extension has a handle to the endpoint.
+    /// The code of the crate `wingbeat-rooms`, if the endpoint has rooms. The reference is weak, because that code has
+    /// a handle to the endpoint.
     extension: OnceLock<Weak<dyn Extension>>,
     /// The name of this node if there is no adapter.
     name: OnceLock<String>,
@@ -80,7 +81,7 @@ impl PubSub {
         self.local.subscribers.set_broker(&(cluster as Arc<dyn Broker>));
     }
 
-    /// Keeps the broadcasts of these topics. Called once, before the adapter starts.
+    /// Sets up a history for each of these topic patterns. Called once, before the adapter starts.
     pub(crate) fn keep_histories(&self, histories: Vec<(TopicPattern, History)>) -> Result<(), NoSharedLog> {
         if histories.is_empty() && !self.cluster().is_some_and(|cluster| cluster.adapter().has_messages_in_log()) {
             return Ok(());
@@ -90,7 +91,8 @@ impl PubSub {
         Ok(())
     }
 
-    /// Called once, before the adapter starts. Returns what [`Extension::connect`] returns.
+    /// Sets the extension that runs rooms. Called once, before the adapter starts. Returns `false` if there is an
+    /// adapter, and [`Extension::connect`] finds that it lacks what the extension needs.
     pub(crate) fn set_extension(&self, extension: &Arc<dyn Extension>) -> bool {
         let weak = self.extension.get_or_init(|| Arc::downgrade(extension)).clone();
         let Some(cluster) = self.cluster() else { return true };
@@ -203,7 +205,7 @@ impl PubSub {
         count_topics(&self.local).await
     }
 
-    /// The same on all nodes that answer in time.
+    /// Like [`topics`](Self::topics), summed over all nodes that answer in time.
     pub(crate) async fn topics_everywhere(&self) -> Vec<TopicCount> {
         match self.surveys.get() {
             Some(surveys) => surveys.topics().await,

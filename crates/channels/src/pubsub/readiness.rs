@@ -1,5 +1,5 @@
-//! What a node knows about its broker: whether it has read the shared log, whether the broker works, and whether it has
-//! all broadcasts.
+//! The state of a node's broker: whether the node has read the shared log, whether the broker works, and whether the
+//! broker has received all broadcasts of the node.
 
 use super::PubSub;
 use crate::cluster::Driver;
@@ -12,7 +12,7 @@ impl PubSub {
             && self.extension().is_none_or(|rooms| rooms.has_been_live())
     }
 
-    /// Waits until the node has read the old entries in the shared log. Returns whether there is one.
+    /// Waits until the node has read the old entries in the shared log. Returns `false` if the node uses no shared log.
     pub(crate) async fn ready(&self) -> bool {
         let Some(driver) = self.driver() else { return false };
         driver.ready().await;
@@ -41,7 +41,8 @@ impl PubSub {
         }
     }
 
-    /// Waits until the shared log has the notes that this node has begun to write for other nodes.
+    /// Waits until the shared log has the checkpoint that this node has begun to write, and this node's reports of
+    /// gaps.
     pub(crate) async fn finish_notes(&self) {
         if let Some(driver) = self.driver() {
             driver.finish_notes().await;

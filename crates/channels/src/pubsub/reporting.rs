@@ -1,5 +1,5 @@
-//! Publishes the metrics of an endpoint once a second. Workers publish them, too, but not while they are idle or stuck,
-//! and other threads count meanwhile.
+//! Publishes the metrics of an endpoint once a second. Workers also publish the metrics, but not while they are idle or
+//! stuck, and other threads keep changing the counters in that time.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -26,7 +26,8 @@ impl PubSub {
                 tracing::warn!(%error, "cannot start the thread for metrics; they will be late on a quiet server");
             }
         } else if self.cluster().is_some() {
-            // The endpoint of a test has a timer only for a broker, because each tick slows down a paused clock.
+            // In the testing kit, run this timer only if there is a broker, because each tick slows down a test with a
+            // paused clock.
             let keep_reporting = async move {
                 while report(&pubsub) {
                     tokio::time::sleep(INTERVAL).await;
@@ -38,7 +39,7 @@ impl PubSub {
     }
 }
 
-/// Returns whether the endpoint still exists.
+/// Publishes the metrics. Returns `false` if the endpoint no longer exists.
 fn report(pubsub: &Weak<PubSub>) -> bool {
     let Some(pubsub) = pubsub.upgrade() else { return false };
     pubsub.telemetry().publish_with_broker(pubsub.cluster().map(|_| !pubsub.is_broker_available()));

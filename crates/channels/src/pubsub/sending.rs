@@ -1,8 +1,8 @@
-//! Checks a broadcast, and chooses its way:
+//! Checks a broadcast, and chooses how it is delivered:
 //!
 //! | | without an adapter | with an adapter |
 //! |---|---|---|
-//! | no history keeps it | [`Local`](crate::worker::Local) | the same, and an envelope to the other nodes |
+//! | no history keeps it | [`Local`](crate::worker::Local) | `Local`, and an envelope to the other nodes |
 //! | a history keeps it | [`Histories::append`] | the shared log, from which every node reads it, also this one |
 
 use std::any::Any;
@@ -18,8 +18,8 @@ use crate::delivery::SubscriberId;
 use crate::history::{HistoryId, Kept};
 use crate::worker::Removal;
 
-/// Events that have a meaning for clients, so applications must not broadcast them. Neither may they broadcast those of
-/// a [`Subsystem`].
+/// Events that have a meaning for clients, so applications must not broadcast them. The events that nodes use among
+/// themselves ([`Subsystem`]) are reserved, too.
 const RESERVED: [&str; 7] =
     [events::JOIN, events::LEAVE, events::REPLY, events::CLOSE, events::ERROR, events::KICK, events::HISTORY];
 

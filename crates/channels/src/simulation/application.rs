@@ -14,7 +14,7 @@ use crate::params::Params;
 use crate::refusal::Refusal;
 use crate::socket::{ConnectInfo, Routes, Socket};
 
-/// Has the index of its client.
+/// The socket of the simulation. It holds the index of its client.
 pub(super) struct Visitor(usize);
 
 impl Socket for Visitor {
@@ -39,7 +39,8 @@ impl Channel for Sender {
     type Socket = Visitor;
     type In = RawEvent;
 
-    /// A room makes its snapshot at once, or later and perhaps on another thread.
+    /// For the room's topic, the join waits for its snapshot. The room makes it at once, or later and perhaps on
+    /// another thread.
     async fn join(topic: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let (client, (admit, admitted)) = (cx.socket().0, oneshot::channel());
         cx.state().lock().act_anywhere(cx.endpoint());
@@ -58,7 +59,8 @@ impl Channel for Sender {
         Ok(Self.into())
     }
 
-    /// The reply has the number of a broadcast that must come before it.
+    /// Broadcasts a message, and replies with that message's number. The client must get the broadcast before the
+    /// reply.
     async fn handle_in(&mut self, _: RawEvent, cx: &mut Context<Self>) -> Outcome {
         let world = &mut *cx.state().lock();
         world.act_anywhere(cx.endpoint());

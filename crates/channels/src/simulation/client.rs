@@ -13,11 +13,13 @@ pub(super) struct Client {
     index: usize,
     socket: TestSocket,
     refs: u64,
-    /// By topic: the ref of the current join, and the messages that came for it.
+    /// By topic: the ref of the current join, and the numbers of the messages that the client has received in that
+    /// join.
     channels: BTreeMap<Kind, (String, Vec<usize>)>,
-    /// The newest message that has arrived, or that a reply has followed.
+    /// The highest number of a message that the client has received, or that a reply has named as sent before it.
     newest: Option<usize>,
-    /// The last position that the history has sent, and the message with which the next join must go on.
+    /// The last position that the history has sent, and the number of the first message that the next join must
+    /// recover.
     position: Option<Value>,
     resumes_with: Option<usize>,
 }
@@ -27,7 +29,7 @@ impl Client {
         Self { index, socket, refs: 0, channels: BTreeMap::new(), newest: None, position: None, resumes_with: None }
     }
 
-    /// Joins one of the topics, or pushes to it if it has done so.
+    /// Chooses a topic and joins it, or pushes to it if the client has joined it already.
     pub(super) fn send(&mut self, world: &mut World) {
         self.refs += 1;
         let (kind, message_ref) = (world.choose_kind(), self.refs.to_string());
@@ -65,7 +67,8 @@ impl Client {
             (events::CLOSE, Some(_)) if join.ended_at.is_some() => self.handle_close(kind, world)?,
             (EVENT, Some(answered_at)) => {
                 let number = number(&payload["number"]).expect("each message has a number");
-                // A backlog or a replay follows the reply, so newer messages of other topics may have come before it.
+                // Messages that a room has held back for a join, or that a history replays, follow the reply to the
+                // join. Newer messages of other topics may therefore arrive before them.
                 let is_caught_up_on = join.first.is_some() && number < answered_at;
                 match (is_caught_up_on, kind) {
                     (false, _) if self.newest >= Some(number) => {
@@ -92,7 +95,7 @@ impl Client {
         Ok(())
     }
 
-    /// Call this when the worker is idle and the client has read all.
+    /// Checks each join that has not ended. Call this when the worker is idle and the client has read all messages.
     pub(super) fn check_open_joins(&self, world: &World) -> Result<(), String> {
         self.channels.keys().try_for_each(|kind| match &world.joins[&(self.index, *kind)] {
             Join { ended_at: Some(_), .. } => Err(format!("client {} is still in {kind:?} after its end", self.index)),
@@ -101,8 +104,8 @@ impl Client {
         })
     }
 
-    /// Checks that a join has got exactly its messages. Without a promised start, messages from before the reply may
-    /// come, too.
+    /// Checks that a join has received exactly the messages that are due to it. If the server has promised no first
+    /// message, the join may also receive messages that were sent before its reply.
     fn check_join(&self, kind: Kind, world: &World) -> Result<(), String> {
         let (join, (_, heard)) = (&world.joins[&(self.index, kind)], &self.channels[&kind]);
         let answered_at = join.answered_at.ok_or_else(|| format!("the join of {kind:?} has no reply"))?;

@@ -1,8 +1,8 @@
 //! Runs plain broadcasts, a history, a room and kicks together on one real worker, and checks their order. Messages come
 //! from the worker's callbacks, from its thread outside a turn, and from another thread, also while a callback runs.
 //!
-//! Each message has the next number, so each client must get rising numbers across all its topics. Within a topic, it
-//! must get exactly the messages between the start and the end of its join.
+//! Messages are numbered in the order in which they are sent, so each client must get rising numbers across all its
+//! topics. Within a topic, a client must get exactly the messages between the start and the end of its join.
 //!
 //! A seed determines the whole schedule: `DELIVERY_SEED=n` runs only the schedule with this seed, and
 //! `DELIVERY_SCHEDULES=n` runs n schedules. Each [`Fault`] breaks the order on purpose, and the simulation must notice it.
@@ -53,7 +53,7 @@ async fn run(seed: u64) -> Result<BTreeSet<&'static str>, String> {
         let socket = endpoint.connect::<Visitor>(json!({ "client": index })).await.expect("all may connect");
         clients.push(Client::new(index, socket));
     }
-    // A paused clock goes on only when the worker and all tasks are idle.
+    // This sleep waits until the worker and all tasks are idle, because only then does a paused clock advance.
     let run_until_idle = || endpoint.run(sleep(Duration::from_millis(1)));
     for _ in 0..STEPS {
         let (step, client) = world().choose_step();

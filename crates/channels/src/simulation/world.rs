@@ -39,7 +39,7 @@ impl Kind {
     }
 }
 
-/// One join of a client. Each number is that of the next message at that moment.
+/// One join of a client. Times are message numbers: the number that the next message had at that moment.
 #[derive(Default)]
 pub(super) struct Join {
     /// The first message that the client must get, if the server has promised one before its reply.
@@ -49,7 +49,7 @@ pub(super) struct Join {
     /// When the application has kicked the client, or the room has ended its channel.
     pub(super) ended_at: Option<usize>,
     pub(super) recipient: Option<Recipient>,
-    /// Lets a join go on that waits for its snapshot.
+    /// Resumes a join that waits for its snapshot.
     pub(super) waiting: Option<oneshot::Sender<()>>,
 }
 
@@ -67,7 +67,7 @@ impl World {
         Self { random: SeededRandom::new(seed), sent: Vec::new(), joins: BTreeMap::new(), reached: BTreeSet::new() }
     }
 
-    /// A number below 100, and a client.
+    /// Returns a random number below 100, which selects an action, and the index of a random client.
     pub(super) fn choose_step(&mut self) -> (u64, usize) {
         (self.random.within(0..100), self.random.index(CLIENTS))
     }
@@ -104,7 +104,7 @@ impl World {
         }
     }
 
-    /// Returns the number of the message.
+    /// Broadcasts the next message to the topic of this kind. Returns the number of the message.
     pub(super) fn broadcast(&mut self, kind: Kind, endpoint: &EndpointHandle) -> usize {
         let payload = self.next_message(kind, None);
         match kind {
@@ -138,7 +138,8 @@ impl World {
         self.reached.insert(case);
     }
 
-    /// Kicks only clients that have their reply, because a kick may miss a join that is on its way.
+    /// Kicks the client only if its join is answered, because a kick may miss a join that the server has not handled
+    /// yet.
     fn kick(&mut self, client: usize, kind: Kind, endpoint: &EndpointHandle) {
         let is_member = |join: &&mut Join| join.answered_at.is_some() && join.ended_at.is_none();
         if let Some(join) = self.joins.get_mut(&(client, kind)).filter(is_member) {

@@ -1,5 +1,6 @@
 //! The topics that a channel has subscribed to, besides its own. The registry of the channel's worker delivers their
-//! broadcasts; this adds the subscriptions there, and removes them at the latest when the channel ends.
+//! broadcasts. This module adds the subscriptions to that registry, and removes them at the latest when the channel
+//! ends.
 
 use std::sync::Arc;
 
@@ -38,8 +39,8 @@ struct SubscribedTopic {
     topic: Topic,
     /// How often the channel has subscribed. It gets each broadcast that many times.
     copies: usize,
-    /// The registry delivers as long as this exists, so a subscription ends even if the event that removes it overtakes
-    /// the one that adds it.
+    /// The registry holds a `Weak` of this `Arc`, and delivers only while the `Arc` exists. A subscription therefore
+    /// ends even if the event that removes it overtakes the event that adds it.
     wanted: Arc<()>,
     _interest: Interest,
     _at_broker: BrokerSubscription,

@@ -1,7 +1,7 @@
-//! All that one worker knows about its members. Only the worker's thread uses it, so there is no lock.
+//! The state that one worker keeps about its members. Only the worker's thread uses it, so there is no lock.
 //!
-//! Sending to a client first runs the events that the current callback has posted, so the methods here can be entered
-//! again. Each part therefore has its own `RefCell`.
+//! The methods in this file are reentrant, because sending to a client first runs the events that the current callback
+//! has posted. Each part of the state therefore has its own `RefCell`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::recipient::Joiners;
 use crate::delivery::{Interest, Lane, Member, MemberId, MemberIndex, Registry, SlowPolicy, fastlane};
 use crate::history::{Feed, Progress, Replay};
 
-/// The delivery of one worker.
+/// The members of one worker, and the state for delivering broadcasts, histories and changes of rooms to them.
 #[derive(Default)]
 pub(crate) struct Deliveries {
     registry: Registry,
@@ -28,7 +28,7 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    /// The delivery of the worker that has this turn.
+    /// The `Deliveries` of the worker that runs `turn`.
     #[inline]
     pub(crate) fn of(turn: &mut Turn) -> Rc<Self> {
         turn.local()
@@ -72,7 +72,7 @@ impl Deliveries {
                 drop(wanted);
             }
             Event::LateReply(channel, _) if dismissals.contains(channel) => {}
-            // A worker accepts all that it posts to itself.
+            // Ignore the result: a full inbox never refuses what a worker posts to itself.
             Event::LateReply(channel, reply) => drop(post::push(&turn.workers().handle(channel.connection), reply)),
             Event::Count(answer) => drop(answer.send(registry.counts())),
         }
@@ -91,7 +91,8 @@ impl Deliveries {
         self.registry.lane(intercepts, deaf_to, slow)
     }
 
-    /// Adds a member that has not asked for a history. `interest` is that of this worker in `topic`.
+    /// Adds a member that has not asked for a history. `interest` is this worker's registration for the broadcasts of
+    /// `topic`.
     pub(crate) fn add_member(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
         self.registry.subscribe(topic, member, interest)
     }
@@ -119,12 +120,13 @@ impl Deliveries {
         self.dismissals.note(channel)
     }
 
-    /// The connection has ended, so it gets no replies anyway.
+    /// Forgets the kicked and expired channels of a connection that has ended, and so gets no replies anyway.
     pub(crate) fn forget_dismissals(&self, connection: ConnectionId) {
         self.dismissals.forget(connection);
     }
 
-    /// The worker's progress in the log, after it has [caught up](Progress::catch_up).
+    /// Returns how far the worker has delivered the messages of histories, after [moving past](Progress::catch_up)
+    /// those for which it had no members.
     pub(crate) fn catch_up(&self, feed: &Feed, turn: &mut Turn) -> &Progress {
         let (worker, registry) = (turn.worker().index(), &self.registry);
         self.progress.catch_up(feed, worker, &mut HistoryMembers { feed, registry, turn });
@@ -136,7 +138,8 @@ impl Deliveries {
         Replay { feed, progress: &self.progress, registry: &self.registry, topic, member }
     }
 
-    /// Starts the timer that the worker's progress wants, if any. Call this after a member has joined with a replay.
+    /// Starts the timer for members whose position is ahead of this node, if one is needed. Call this after a member
+    /// has joined with a replay.
     pub(crate) fn start_timer(&self, feed: &Arc<Feed>, turn: &Turn) {
         let Some(at) = self.progress.take_timer() else { return };
         let (timeout, workers, worker) = (Event::HistoryTimeout(feed.clone()), turn.workers().clone(), turn.worker());

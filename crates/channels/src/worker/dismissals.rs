@@ -8,15 +8,15 @@ use wingbeat_transport::ConnectionId;
 
 use crate::delivery::MemberId;
 
-/// How many dismissed channels of one connection are remembered, in 40 KiB.
+/// How many kicked or expired channels of one connection are remembered. They take 40 KiB.
 const MAX_DISMISSED: usize = 4_096;
 
-/// The instances of the dismissed channels, by connection.
+/// The instance numbers of the kicked or expired channels, by connection.
 #[derive(Default)]
 pub(super) struct Dismissals(RefCell<HashMap<ConnectionId, HashSet<u32>>>);
 
 impl Dismissals {
-    /// Returns `false` if there is no space for `channel`.
+    /// Remembers `channel`. Returns `false` if its connection has reached [`MAX_DISMISSED`].
     pub(super) fn note(&self, channel: MemberId) -> bool {
         let mut dismissed = self.0.borrow_mut();
         let instances = dismissed.entry(channel.connection).or_default();
@@ -29,7 +29,7 @@ impl Dismissals {
         self.0.borrow().get(&channel.connection).is_some_and(|instances| instances.contains(&channel.instance))
     }
 
-    /// The connection has ended.
+    /// Forgets the channels of a connection that has ended.
     pub(super) fn forget(&self, connection: ConnectionId) {
         self.0.borrow_mut().remove(&connection);
     }

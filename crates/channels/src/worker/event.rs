@@ -1,4 +1,4 @@
-//! All that can happen to the delivery of a worker.
+//! The events that make a worker deliver messages, or change its members and subscriptions.
 
 use std::sync::{Arc, Weak};
 
@@ -16,16 +16,16 @@ use crate::history::{Feed, Serial};
 pub(super) enum Event {
     /// A broadcast without a history.
     Broadcast(Broadcast),
-    /// Such a broadcast as part of a batch, which must arrive whole.
+    /// A broadcast without a history that is part of a batch. All parts of a batch must arrive.
     BatchPart(Broadcast),
     /// Broadcasts from other nodes, each with the workers that need it.
     Inbound(Arc<[(WorkerSet, Broadcast)]>),
     /// A logout or a kick.
     Removal(Arc<PostedRemoval>),
 
-    /// The worker's queue in the feed has messages of histories.
+    /// Messages of histories wait in the worker's queue in the `Feed`. The worker delivers them up to the `LastItem`.
     History(Arc<Feed>, Arc<LastItem>),
-    /// The timer for clients that are ahead of this node has gone off.
+    /// The timer has expired for clients that joined with a position that this node has not reached yet.
     HistoryTimeout(Arc<Feed>),
 
     /// A room has made the snapshot for a joining channel. The channel must get each later change.
@@ -41,7 +41,8 @@ pub(super) enum Event {
 
     /// A channel subscribes to another topic than its own, for as long as the `Weak` has an owner.
     Listen(Topic, MemberId, Weak<()>),
-    /// A channel ends its subscriptions to a topic. The `Arc` keeps them until the worker has handled the event.
+    /// A channel ends its subscriptions to a topic. The `Arc` keeps the subscriptions active until the worker has
+    /// handled the event.
     Unlisten(Topic, MemberId, Arc<()>),
     /// A task replies to a push of a channel's client.
     LateReply(MemberId, EncodedMessage),
@@ -54,14 +55,14 @@ pub(super) struct PostedRemoval {
     pub(super) broadcast: Broadcast,
     /// The topic of a kick.
     pub(super) topic: Option<Topic>,
-    /// The result of [`Removals::note`](super::Removals::note).
+    /// When the node has learnt of the removal, as [`Removals::note`](super::Removals::note) has returned it.
     pub(super) time: u64,
-    /// Its share of the memory for such events.
+    /// Counts the event against the memory limit for waiting removals, until the event is dropped.
     pub(super) _bytes: OwnedSemaphorePermit,
 }
 
-/// The last item of its queue that a worker delivers for an [`Event::History`]. While the event waits in the inbox,
-/// later messages can extend it.
+/// The number of the last queued item of the histories that a worker delivers for one [`Event::History`]. While the
+/// event waits in the inbox, senders can raise the number, so that the event also delivers their messages.
 pub(super) struct LastItem(Mutex<Option<Serial>>);
 
 impl LastItem {
@@ -69,12 +70,13 @@ impl LastItem {
         Self(Mutex::new(Some(last)))
     }
 
-    /// Returns `false` if the worker has begun to handle the event.
+    /// Makes the event also deliver the items up to `to`. Returns `false` if the worker has already begun to handle the
+    /// event.
     pub(super) fn extend(&self, to: Serial) -> bool {
         self.0.lock().as_mut().map(|last| *last = to.max(*last)).is_some()
     }
 
-    /// The worker begins to handle the event.
+    /// Returns the number of the last item when the worker begins to handle the event. After that, `extend` fails.
     pub(super) fn take(&self) -> Option<Serial> {
         self.0.lock().take()
     }

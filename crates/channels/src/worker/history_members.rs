@@ -1,4 +1,5 @@
-//! Sends the messages of histories that a worker's [`Progress`](crate::history::Progress) releases.
+//! Sends the messages and gaps of histories to the members of one worker, when its
+//! [`Progress`](crate::history::Progress) asks for that.
 
 use std::collections::HashMap;
 
@@ -8,7 +9,7 @@ use wingbeat_transport::Turn;
 use crate::delivery::{self, Broadcast, DeliveryPath, Member, MemberId, Position, Registry, fastlane};
 use crate::history::{Excluded, Feed, Members, gap};
 
-/// The members of one worker, as the histories see them.
+/// Gives the code for histories access to the members of one worker.
 pub(super) struct HistoryMembers<'a> {
     pub(super) feed: &'a Feed,
     pub(super) registry: &'a Registry,
@@ -42,9 +43,10 @@ impl Members for HistoryMembers<'_> {
 }
 
 impl HistoryMembers<'_> {
-    /// A route may drop broadcasts for slow clients. But a client that gets positions must not miss a message, because a
-    /// later position would hide the loss. So this returns such members if they are congested, and a replay sends them
-    /// the message later.
+    /// Sends `broadcast` to `members`, and returns the congested members that must get it later from a replay.
+    ///
+    /// A route may drop broadcasts for slow clients. But a client that gets positions must not miss a message, because
+    /// a later position would hide the loss.
     fn send_to(
         &mut self,
         members: &delivery::Members,

@@ -16,7 +16,7 @@ use crate::history::Feed;
 /// The memory for removals that wait in the inboxes of workers, in bytes.
 const MAX_POSTED_REMOVAL_BYTES: usize = 128 << 20;
 
-/// The memory of such a removal besides its text, roughly.
+/// The approximate memory of a waiting removal, without its text, in bytes.
 const REMOVAL_OVERHEAD_BYTES: usize = 512;
 
 /// The subscribers and workers of this node.
@@ -51,7 +51,8 @@ impl Local {
         self.poster.get().map(Poster::workers)
     }
 
-    /// Whether a broadcast to `topic` could reach a member or a subscription now. A client counts from before its `join`.
+    /// Whether a broadcast to `topic` could reach a member or a subscription now. A joining client already counts
+    /// before its channel's `join` is called.
     pub(crate) fn has_subscribers(&self, topic: &str) -> bool {
         self.context.interests.workers(topic) != WorkerSet::NONE || self.subscribers.has(topic)
     }
@@ -81,7 +82,7 @@ impl Local {
             to_tasks(&self.subscribers);
             return self.post_broadcast(broadcast, Event::Broadcast);
         };
-        // A task that hears of a removal can rely on it.
+        // Record the removal before tasks receive it, so that it is already in force when a task acts on it.
         let posted = self.post_removal(removal, broadcast);
         to_tasks(&self.subscribers);
         posted

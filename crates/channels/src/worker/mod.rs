@@ -1,14 +1,14 @@
-//! The way from any thread to the clients of a worker. This folder decides the order in which clients get broadcasts,
-//! messages of histories and changes of rooms.
+//! Carries messages from any thread to the clients of a worker. This folder decides the order in which clients get
+//! broadcasts, messages of histories and changes of rooms.
 //!
 //! ```text
 //! any thread                                      │ the worker's thread
 //! Local, Recipient, … ─► Event ─► post ─► inbox ──┼─► Deliveries::handle ─► fastlane ─► connections
 //! ```
 //!
-//! Each worker has one [`Deliveries`], which owns its members and all that it knows about them. Code that runs on other
-//! threads, or outside a callback, changes that state only by posting an [`Event`](event::Event). The file [`post`] says
-//! for each event where it stands in the worker's order, and what a full inbox does to it.
+//! Each worker has one [`Deliveries`], which owns the worker's members and their state. Code that runs on other
+//! threads, or outside a callback, changes that state only by posting an [`Event`](event::Event). The file [`post`]
+//! defines for each event whether it may overtake the inbox, and whether a full inbox refuses it.
 
 mod channel_subscriptions;
 mod deliveries;

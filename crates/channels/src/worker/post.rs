@@ -1,9 +1,9 @@
-//! The only file that hands work to a worker. It decides the order of that work, and what a full inbox does to it.
+//! The only file that hands work to a worker. It decides the order of that work, and whether a full inbox refuses it.
 //!
-//! The work of one thread keeps its order, because it goes through the worker's inbox. The choice is about work that a
-//! worker posts to itself, in a callback. Such work runs right after the callback, so it can overtake what other
-//! threads have put into the inbox before. Whatever must stay in order with broadcasts therefore waits
-//! [behind the inbox](Order::BehindInbox).
+//! Work from another thread keeps its order, because it goes through the worker's inbox. But work that a worker posts
+//! to itself in a callback normally runs right after the callback, so it can overtake what other threads have put into
+//! the inbox before. Work that must stay in order with broadcasts therefore waits [behind the
+//! inbox](Order::BehindInbox).
 //!
 //! A full inbox refuses work whose sender can handle the error. It accepts work that must not be lost, and whose amount
 //! has another limit. [`rule`] has the table for events. The functions at the end post all other work.
@@ -23,7 +23,7 @@ use super::event::{Event, LastItem};
 use crate::delivery::WorkerSet;
 use crate::history::{Feed, Serial};
 
-/// Where an event stands if a worker posts it to itself.
+/// When a worker handles an event that it has posted to itself.
 #[derive(Clone, Copy)]
 enum Order {
     /// The worker first handles all that waits in its inbox.
@@ -44,24 +44,29 @@ enum WhenFull {
 fn rule(event: &Event) -> (Order, WhenFull) {
     use {Order::*, WhenFull::*};
     match event {
-        // The sender reports the error. A room ends the channels that have missed a message.
+        // A full inbox may refuse these events, because their senders handle the error. A room does so by ending the
+        // channels that have missed a message.
         Event::Broadcast(..) | Event::Inbound(..) => (BehindInbox, Refuse),
         Event::Snapshot(..) | Event::Change(..) | Event::Push(..) => (BehindInbox, Refuse),
-        // The sender has checked the inboxes before the first part, and a batch has a limited size.
+        // A full inbox can accept the parts of a batch: the sender has checked the inboxes before the first part, and a
+        // batch has a limited size.
         Event::BatchPart(..) => (BehindInbox, Accept),
-        // A busy worker must not keep a removed client. `Local` limits the memory of these events.
+        // A logout or kick must reach even a worker whose inbox is full. `Local` limits the memory of these events.
         Event::Removal(..) => (BehindInbox, Accept),
-        // The messages are in the log already, and the feed limits its queues.
+        // These events must not be refused, because their messages are already in the log of histories. The `Feed`
+        // limits how many messages wait.
         Event::History(..) => (BehindInbox, Accept),
-        // A channel ends once, and at most one kick follows.
+        // A full inbox can accept these events, because there are few: a channel ends once, and at most one kick
+        // follows.
         Event::End(..) => (BehindInbox, Accept),
-        // The application gets the error, and may try again.
+        // If a full inbox refuses one of these events, the application gets the error, and may try again.
         Event::Listen(..) | Event::LateReply(..) => (Next, Refuse),
-        // Each of these undoes an event that the worker has accepted.
+        // A full inbox can accept these events, because each undoes an event that the worker has accepted before.
         Event::Unlisten(..) | Event::ForgetJoiner(..) => (Next, Accept),
-        // A worker has one such timer.
+        // A full inbox can accept this event, because a worker has at most one such timer.
         Event::HistoryTimeout(..) => (Next, Accept),
-        // Callers may give up and ask again without end. The count then lacks this worker.
+        // A full inbox refuses this event, because callers may give up and ask again without limit. The total then
+        // lacks the members of this worker.
         Event::Count(..) => (Next, Refuse),
     }
 }
@@ -72,7 +77,8 @@ pub(super) fn event(workers: &Workers, worker: WorkerId, event: Event) -> Result
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
     match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
         (Order::BehindInbox, WhenFull::Refuse) => workers.run_in_order(worker, job(event)),
-        // The inbox is full only for a sender outside the worker's callbacks, whose work goes to its end anyway.
+        // `run_in_order` finds the inbox full only if the sender is outside the worker's callbacks. For such a sender,
+        // `run_always` also appends to the end of the inbox, so the order is kept.
         (Order::BehindInbox, WhenFull::Accept) => {
             workers.run_in_order(worker, job(event.clone())).or_else(|_| workers.run_always(worker, job(event)))
         }
@@ -84,21 +90,23 @@ pub(super) fn event(workers: &Workers, worker: WorkerId, event: Event) -> Result
 /// Posts the events of one endpoint to its workers.
 pub(super) struct Poster {
     workers: Workers,
-    /// By worker. Empty if no topic has a history.
+    /// The state for merging the events of histories, by worker. Empty if no topic has a history.
     histories: Arc<[HistoryEvents]>,
 }
 
-/// Merges the events of histories that follow each other in one inbox. Otherwise a burst of messages would fill the
-/// inbox of a busy worker, although the feed has space for them. In the worst case, every second event is of a history.
+/// Merges consecutive `Event::History` events in one inbox. Otherwise a burst of messages would fill the inbox of a
+/// busy worker, although the queues of the histories have space for them. In the worst case, every second event in the
+/// inbox is an `Event::History`.
 #[derive(Default)]
 #[repr(align(128))]
 struct HistoryEvents {
-    /// The number of other events that were posted to the worker. No message of a history may overtake one of them.
+    /// The number of events other than `Event::History` that were posted to the worker. No message of a history may
+    /// overtake such an event.
     others: AtomicU64,
-    /// The newest event of a history, and the number of other events before it.
+    /// The newest `Event::History`, and the value of `others` when it was posted.
     newest: Mutex<(Weak<LastItem>, u64)>,
-    /// The worker's own thread. Its messages must also stay in order with pushes and replies, which are not counted, so
-    /// they are never merged.
+    /// The worker's own thread. Events that this thread posts are never merged, because they must also stay in order
+    /// with pushes and replies, which `others` does not count.
     thread: OnceLock<ThreadId>,
 }
 
@@ -116,11 +124,12 @@ impl Poster {
         &self.workers
     }
 
-    /// Posts an event that is not [of a history](Self::post_history).
+    /// Posts any event except `Event::History`, which [`post_history`](Self::post_history) posts.
     #[inline]
     pub(super) fn post(&self, worker: WorkerId, posted: Event) -> Result<(), SendError> {
         event(&self.workers, worker, posted)?;
-        // Count only now, so that an event of a history that has read the new count is behind this event.
+        // Count the event only after posting it. A thread that reads the new count then posts its `Event::History`
+        // behind this event.
         if let Some(histories) = self.histories.get(worker.index()) {
             histories.others.fetch_add(1, Ordering::Release);
         }
@@ -152,8 +161,8 @@ impl Poster {
         event(&self.workers, worker, Event::History(feed.clone(), last))
     }
 
-    /// Calls `post` for all workers in `to`, and then returns the first error. Fails even without such a worker if the
-    /// endpoint has ended. Workers end together, so the first worker shows that.
+    /// Calls `post` for all workers in `to`, and then returns the first error. If `to` is empty, it still fails if the
+    /// endpoint has ended. All workers end together, so checking the first worker is enough.
     #[inline]
     fn for_each(&self, to: WorkerSet, post: impl Fn(WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
         if to == WorkerSet::NONE {
@@ -169,7 +178,7 @@ pub(crate) fn check_inboxes(workers: &Workers) -> Result<(), SendError> {
     workers.ids().try_for_each(|worker| workers.check(worker))
 }
 
-/// The worker for work that any worker can do.
+/// The first worker. It gets the jobs that any worker could run.
 pub(crate) fn first(workers: &Workers) -> WorkerId {
     workers.ids().next().expect("a server has at least one worker")
 }
@@ -183,7 +192,8 @@ pub fn job(workers: &Workers, worker: WorkerId, job: impl FnOnce(&mut Turn) + Se
     workers.run_always(worker, job)
 }
 
-/// As [`job`], but the job never runs inside a callback. So it may lock what callbacks lock, and sees every handler.
+/// As [`job`], but the job never runs inside a callback. So it may take the locks that callbacks take, and can access
+/// the handler of every connection.
 pub(crate) fn job_between_callbacks(
     workers: &Workers,
     worker: WorkerId,
@@ -232,14 +242,14 @@ pub(crate) fn info(connection: &ConnectionHandle, command: impl Any + Send) -> R
     connection.info(command)
 }
 
-/// Tells the handler of a connection that a task or a timer of its own has finished, that a channel has lost a push, that
-/// a question was given up, or that the node has fallen behind. A full inbox accepts the report, because each of these is
-/// reported once. A worker that has ended drops it.
+/// Sends an internal command to the handler of a connection: one of its tasks or timers has finished, a question was
+/// given up, or the node may have missed messages. A full inbox accepts the command, because each of these is reported
+/// once. A worker that has ended drops the command.
 pub(crate) fn report(connection: &ConnectionHandle, command: impl Any + Send) {
     let _ = connection.info_always(command);
 }
 
-/// Outside tests, no fault is planted.
+/// Outside tests, these functions inject no faults into the order of events.
 #[cfg(not(test))]
 mod planted {
     use super::{Event, Order, WhenFull};
@@ -255,7 +265,7 @@ mod planted {
 
 #[cfg(test)]
 pub(crate) mod planted {
-    //! Mistakes in the order, which the simulation must notice.
+    //! Deliberate mistakes in the order of events, which the simulation must notice.
 
     use std::cell::Cell;
 

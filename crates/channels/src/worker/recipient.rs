@@ -1,8 +1,9 @@
 //! Recipients: channels whose client gets a snapshot in the reply to its join, and then each later change of a room.
 //!
-//! The room marks the place of the snapshot among its broadcasts, with an event that goes the same way to the worker.
-//! Earlier broadcasts miss the channel, because it is no member yet. Later ones wait in a backlog until the join has its
-//! reply. From then on the channel is a member like any other, and broadcasts take the fastlane.
+//! When the room makes the snapshot, it posts an event that reaches the worker in order with the room's broadcasts.
+//! Earlier broadcasts do not reach the channel, because it is no member yet. Later broadcasts wait in a backlog until
+//! the join has its reply. From then on the channel is a member like any other, and broadcasts go directly to its
+//! connection.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -18,10 +19,11 @@ use super::local::Local;
 use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
 use crate::reason::Reason;
 
-/// The most broadcasts in a backlog, and their size in bytes. Beyond it the channel fails right after its reply.
+/// The most broadcasts that may wait for the reply to one join, and their size in bytes. Beyond either limit, the
+/// channel ends with `phx_error` right after its reply.
 const MAX_BACKLOG: (usize, usize) = (16_384, 16 << 20);
 
-/// The reason of a channel whose client must join again.
+/// The reason with which a channel ends if its client must join again.
 static FAILURE: Reason = Reason::Other(Cow::Borrowed("room ended"));
 
 /// One channel as a room sees it. Its methods take effect on the channel's worker, in order with broadcasts.
@@ -34,15 +36,17 @@ struct Inner {
     topic: Topic,
     id: MemberId,
     stage: Mutex<Stage>,
-    /// The last event that was posted to end the channel. Such events pass a full inbox, so each kind comes only once.
+    /// The last event that was posted to end the channel. A full inbox accepts such events, so each kind is posted only
+    /// once.
     ending: Mutex<Option<Ending>>,
 }
 
 #[derive(Debug)]
 enum Stage {
-    /// The join has no reply yet. These broadcasts follow it; the number is their size in bytes.
+    /// The join has no reply yet. The client gets these broadcasts after the reply; the number is their size in bytes.
     Joining(Vec<Broadcast>, usize),
-    /// The channel must end once the join has its reply, and these broadcasts have followed it.
+    /// The room has ended the channel before the join had its reply. The client gets the reply and these broadcasts,
+    /// and then the channel ends.
     Ended(Ending, Vec<Broadcast>),
     Joined(MemberIndex),
 }
@@ -50,11 +54,11 @@ enum Stage {
 /// Why a room ends a channel.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Ending {
-    /// The client has got all changes so far.
+    /// The channel ends with this reason, and its client has got all changes so far.
     InOrder(&'static Reason),
     /// The client may have missed a change, and must join again.
     Failure,
-    /// The room has kicked the member after such a failure, so the client may have joined again.
+    /// The room has kicked the member after a `Failure`, so the client may have joined again already.
     LateKick,
 }
 
@@ -65,8 +69,11 @@ impl Recipient {
         Self(Arc::new(Inner { local, topic, id, stage, ending }))
     }
 
-    /// Marks the place of the snapshot. The result of `join` must not overtake this: if another thread has called it,
-    /// `join` must be a task. Returns `false` if the worker's inbox is full.
+    /// Call this when the room makes the snapshot: the channel then gets all later broadcasts. Returns `false` if the
+    /// worker's inbox is full.
+    ///
+    /// The worker must handle this call before the result of `join`. If another thread calls `begin`, `join` must
+    /// therefore finish in a task, whose result passes through the same inbox.
     #[must_use]
     pub fn begin(&self) -> bool {
         self.0.post(Event::Snapshot(self.clone())).is_ok()
@@ -137,7 +144,8 @@ impl Recipient {
                 turn.info(id.connection, Box::new(SocketCommand::End(id.instance, reason)));
             }
             (Stage::Joining(backlog, _), Ending::InOrder(_)) => *stage = Stage::Ended(ending, std::mem::take(backlog)),
-            // After a failure the backlog may have a hole, and the client gets a new snapshot anyway.
+            // After a failure, discard the waiting broadcasts: some may be missing, and the client gets a new snapshot
+            // anyway.
             _ => *stage = Stage::Ended(ending, Vec::new()),
         }
     }
@@ -161,7 +169,8 @@ impl Inner {
     }
 }
 
-/// A join that was refused or cancelled never takes its recipient from the joiners.
+/// Removes the recipient from the worker's [`Joiners`] if its join was refused or cancelled. Only a successful join
+/// removes it otherwise.
 impl Drop for Inner {
     fn drop(&mut self) {
         if !matches!(self.stage.get_mut(), Stage::Joined(_)) {
@@ -189,14 +198,15 @@ pub(super) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<Inner>>>
 impl Joiners {
     /// Keeps all later changes of its room for `recipient`.
     pub(super) fn add(&self, Recipient(recipient): &Recipient) {
-        // An earlier attempt of the join may have had a snapshot, too.
+        // Discard the waiting broadcasts: an earlier attempt of the join may have had an older snapshot.
         if let stage @ Stage::Joining(..) = &mut *recipient.stage.lock() {
             *stage = Stage::Joining(Vec::new(), 0);
         }
         self.0.borrow_mut().entry(recipient.topic.clone()).or_default().insert(recipient.id, Arc::downgrade(recipient));
     }
 
-    /// Adds a change of a room to the backlog of each of its joiners.
+    /// Queues a change of a room for each client that has a snapshot of the room and still waits for the reply to its
+    /// join.
     pub(super) fn keep(&self, change: &Broadcast) {
         if let Some(joiners) = self.0.borrow().get(change.topic()) {
             let joiners = joiners.values().filter_map(Weak::upgrade);
@@ -211,7 +221,7 @@ impl Joiners {
         self.remove_if(topic, channel, |_| true)?.upgrade().map(Recipient)
     }
 
-    /// Removes a recipient that was dropped. The same join may have a newer one, which stays.
+    /// Removes a recipient that was dropped. If the same join has a newer recipient, that one stays.
     pub(super) fn forget(&self, topic: &Topic, channel: MemberId) {
         self.remove_if(topic, channel, |joiner| joiner.strong_count() == 0);
     }

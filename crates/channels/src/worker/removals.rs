@@ -1,8 +1,9 @@
 //! The logouts and kicks that this node has learnt of lately.
 //!
-//! A removal reaches an open connection as an event, in order with broadcasts. But the client's right ends earlier, when
-//! the removal is noted here. So all that starts work for a client first asks [`Removals::find`]: a login that was being
-//! checked, a connection whose event is still in the inbox, and work that has outlived its connection.
+//! A removal reaches an open connection as an event, in order with broadcasts. But the client loses its access earlier,
+//! as soon as this module records the removal. So all code that starts work for a client first calls
+//! [`Removals::find`]. This covers a login that was being checked, a connection whose event is still in the inbox, and
+//! work that has outlived its connection.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
@@ -18,10 +19,11 @@ use wingbeat_phoenix::{Payload, Topic, events};
 use crate::delivery::shrink;
 use crate::reason::Reason;
 
-/// How long a removal is remembered. By default, `connect` may take 10 s.
+/// How long a removal is remembered. It must outlast a `connect` that is running, which may take 10 s by default.
 const KEEP_FOR: Duration = Duration::from_secs(60);
 
-/// The number of keys that are remembered, in about 25 MiB. A logout has one key, and a kick has two.
+/// The most keys in the table of recent removals, which then takes about 25 MiB. A logout has one key, and a kick has
+/// two.
 const MAX_KEYS: usize = 1 << 19;
 
 /// A logout or a kick of all sockets with one id.
@@ -38,7 +40,8 @@ struct KickPayload {
 }
 
 impl Removal {
-    /// A removal travels as a broadcast to the topic that is named like the id. Returns `None` for other broadcasts.
+    /// Reads a removal from a broadcast to the topic whose name is the sockets' `id`. Returns `None` for other
+    /// broadcasts.
     #[inline]
     pub(crate) fn of(id: &Topic, event: &str, payload: &Payload) -> Option<Self> {
         match event {
@@ -54,19 +57,19 @@ impl Removal {
         Some(Self { id: id.clone(), topic: Some(topic.into()) })
     }
 
-    /// The event of its broadcast.
+    /// The event of the broadcast that carries this removal.
     pub(crate) fn event(&self) -> &'static str {
         if self.topic.is_some() { events::KICK } else { events::DISCONNECT }
     }
 
-    /// The payload of its broadcast.
+    /// The payload of the broadcast that carries this removal.
     pub(crate) fn payload(&self) -> Payload {
         let Some(topic) = &self.topic else { return Payload::empty() };
         Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string")
     }
 }
 
-/// The time up to which a client has been checked against the removals, in the time of [`Removals::note`].
+/// The time up to which a client has been checked against the removals, on the clock that [`Removals::note`] uses.
 #[derive(Debug)]
 pub(crate) struct CheckedUpTo(AtomicU64);
 
@@ -91,7 +94,7 @@ impl Clone for CheckedUpTo {
 /// See the [module](self).
 pub(crate) struct Removals {
     started_at: Instant,
-    /// Has a random key, because clients choose the topics.
+    /// Hashes with a random key, because clients choose the topics and could otherwise cause collisions.
     hasher: RandomState,
     recent: RwLock<Recent>,
     /// The time of the last change of `recent`, so that most checks take no lock.
@@ -101,10 +104,11 @@ pub(crate) struct Removals {
     misses: watch::Sender<u64>,
 }
 
-/// Keys are stored as hashes, so their memory does not depend on the length of ids and topics.
+/// The recent removals. Their keys are stored as hashes, so that the memory does not depend on the length of ids and
+/// topics.
 #[derive(Default)]
 struct Recent {
-    /// The newest time of each key.
+    /// The time of the newest removal, by the hash of its key.
     times: HashMap<u64, u64>,
     /// Times and keys, the oldest first.
     order: VecDeque<(u64, u64)>,
@@ -125,8 +129,9 @@ impl Removals {
         Self { started_at: Instant::now(), hasher, recent, changed_at, changed, misses }
     }
 
-    /// Remembers a removal. Call this before the workers are told: a socket that opens meanwhile then finds it here.
-    /// Returns its time, in nanoseconds since the start. No two removals have the same time.
+    /// Records a removal. Call this before the removal is posted to the workers, so that a socket that opens meanwhile
+    /// finds it in this table. Returns the time of the removal, in nanoseconds since the start. No two removals have
+    /// the same time.
     pub(crate) fn note(&self, Removal { id, topic }: &Removal) -> u64 {
         self.change(|recent, time| {
             let mut add = |key: Key<'_>| recent.add(self.hasher.hash_one(key), time);
@@ -143,18 +148,21 @@ impl Removals {
         self.misses.send_modify(|misses| *misses += 1);
     }
 
-    /// Follows the number of calls of [`note_missed`](Self::note_missed).
+    /// A receiver that changes with each call of [`note_missed`](Self::note_missed), and holds the number of calls.
     pub(crate) fn watch_misses(&self) -> watch::Receiver<u64> {
         self.misses.subscribe()
     }
 
-    /// Ends at the next removal or miss after this call.
+    /// A future that completes when the node next records a removal, or finds that it may have missed one.
     pub(crate) fn changed(&self) -> Notified<'_> {
         self.changed.notified()
     }
 
-    /// Checks a socket that opens, and whose login was checked at `login_time` or later. Call this only after a removal
-    /// would find the socket's worker. Earlier kicks do not concern the socket, because it has no channel yet.
+    /// Checks that no logout has followed the login of a socket that opens. The login was checked at `login_time` or
+    /// later.
+    ///
+    /// Call this only after the socket's worker has registered for the socket's id, so that later removals reach the
+    /// worker. Earlier kicks do not concern the socket, because it has no channel yet.
     pub(crate) fn check_login(&self, id: &str, login_time: Instant, checked: &CheckedUpTo) -> Result<(), StaleLogin> {
         let (since, recent) = (nanos(login_time.saturating_duration_since(self.started_at)), self.recent.read());
         checked.advance(self.changed_at.load(Ordering::Acquire));
@@ -164,7 +172,7 @@ impl Removals {
         if recent.unknown_until > since { Err(StaleLogin::Unknown) } else { Ok(()) }
     }
 
-    /// For a client that no removal so far concerns.
+    /// The current time of the removals, for a client that none of the removals so far concerns.
     pub(crate) fn up_to_now(&self) -> CheckedUpTo {
         CheckedUpTo(self.changed_at.load(Ordering::Acquire).into())
     }
@@ -177,8 +185,8 @@ impl Removals {
         self.look_up(id, topic, checked, None)
     }
 
-    /// As [`find`](Self::find), for work that no event reaches. If the node may have forgotten or missed a removal after
-    /// `checked`, the client counts as logged out.
+    /// As [`find`](Self::find), for work that can outlive its connection, and so is not stopped by the event of a
+    /// removal. If the node may have forgotten or missed a removal after `checked`, the client counts as logged out.
     pub(crate) fn find_or_assume(&self, id: &str, topic: &str, checked: &CheckedUpTo) -> Option<&'static Reason> {
         self.look_up(id, Some(topic), checked, Some(&Reason::Closed))
     }

@@ -1,28 +1,30 @@
-//! Decides whether a node was out of touch for too long to catch up. This file does no IO.
+//! Decides whether a node was cut off from the broker for too long to fetch the logouts and kicks that it has missed. A
+//! *cut* is such a time without a connection. This file does no IO.
 
 use super::message::Run;
 use super::series::Time;
 
-/// The longest cut after which a node catches up.
+/// The longest time without a broker after which a node still fetches the removals that it has missed, in milliseconds.
 pub(super) const MAX_CUT: Time = 5 * 60_000;
 
-/// How long nodes may need to notice a dead connection, and to catch up after it.
+/// How long nodes may need to notice a dead connection to the broker, and then to fetch the removals that they have
+/// missed, in milliseconds.
 pub(super) const MARGIN: Time = 60_000;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Cut {
-    /// Set while the node has no broker.
+    /// When the node lost its connection to the broker; `None` while it is connected.
     since: Option<Time>,
-    /// When the last cut or pause of the process ended.
+    /// When the node last reconnected to the broker, or its process last resumed after a pause.
     returned_at: Option<Time>,
     /// The beginning and the end of the last pause of the process. Pauses in close succession count as one.
     pause: Option<(Time, Time)>,
-    /// The runs that were alive when a cut began, until one of them is heard again. If all of them have crashed during the
-    /// cut, no node knows their last removals.
+    /// The other node processes that were alive when this node lost the broker. The list is cleared when one of them
+    /// sends a status again. If all of them have crashed meanwhile, no node knows their last removals.
     witnesses: Vec<Run>,
     witnesses_lost_at: Time,
-    /// For how long the node has been connected since then, in all.
+    /// For how long the node has been connected since `witnesses_lost_at`, in total.
     listened_for: Time,
 }
 
@@ -31,14 +33,16 @@ impl Cut {
         self.since.is_none()
     }
 
-    /// Whether the nodes have had time to catch up since the last cut.
+    /// Whether the node is connected, and the nodes have had time to exchange missed removals since its last outage or
+    /// pause.
     pub(super) fn is_over(&self, now: Time) -> bool {
         self.is_connected() && self.returned_at.is_none_or(|at| now - at > MARGIN)
     }
 
     pub(super) fn handle_disconnected(&mut self, alive: impl Iterator<Item = Run>, now: Time) {
         if self.is_connected() {
-            // A connection that was lost during a pause is noticed only afterwards, so the pause adds to the cut.
+            // If the process was paused shortly before, add the pause to the outage: a connection that was lost during
+            // a pause is noticed only afterwards.
             let since = now - self.take_pause(now);
             self.since = Some(since);
             if self.witnesses.is_empty() {
@@ -47,7 +51,7 @@ impl Cut {
         }
     }
 
-    /// Returns whether the cut was too long.
+    /// Returns whether the node was without a broker for longer than [`MAX_CUT`].
     pub(super) fn handle_connected(&mut self, now: Time) -> bool {
         let Some(since) = self.since.take() else { return false };
         self.returned_at = Some(now);
@@ -58,7 +62,7 @@ impl Cut {
         is_too_long
     }
 
-    /// The process has not run since `begin`. Returns whether that alone was too long.
+    /// The process has not run since `begin`. Returns whether this pause alone was longer than [`MAX_CUT`].
     pub(super) fn handle_pause(&mut self, begin: Time, now: Time) -> bool {
         let is_too_long = now - begin > MAX_CUT;
         self.returned_at = Some(now);
@@ -76,12 +80,14 @@ impl Cut {
         }
     }
 
-    /// Some node has all removals of this run, which has shut down.
+    /// The node process `run` has shut down, and some node has all its removals. This node no longer waits for a status
+    /// from it.
     pub(super) fn handle_ended(&mut self, run: Run) {
         self.witnesses.retain(|witness| *witness != run);
     }
 
-    /// Call this once a second. Returns whether the node gives up waiting for a witness.
+    /// Call this once a second. Returns whether the node gives up waiting for a status from the nodes that it knew
+    /// before it lost the broker.
     pub(super) fn handle_tick(&mut self, now: Time) -> bool {
         self.listened_for += if self.is_connected() { 1_000 } else { 0 };
         let is_late = self.is_connected() && self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;

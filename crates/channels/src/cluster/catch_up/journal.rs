@@ -10,15 +10,16 @@ use crate::worker::Removal;
 /// How long removals are kept.
 const KEEP_FOR: Time = MAX_CUT + MARGIN;
 
-/// How long the numbers of a run are kept after the last message about it. A run that has not shut down may return, and
-/// its old removals would then look as if they were missed.
+/// How long the node remembers the removal numbers of another node process after the last message about that process. A
+/// process that has not shut down is remembered for longer: it may return, and its old removals would then look as if
+/// they were missed.
 const KEEP_ENDED_RUNS_FOR: Time = 2 * KEEP_FOR;
 const KEEP_SILENT_RUNS_FOR: Time = 24 * 3_600_000;
 
 /// The memory for removals, in bytes. Beyond it, the oldest ones are forgotten.
 pub(super) const MAX_BYTES: usize = 128 << 20;
 
-/// The number of runs that are remembered, and of questions that wait for their answer.
+/// The most node processes that are remembered, and the most requests of other nodes that wait for their answer.
 const MAX_RUNS: usize = 16_384;
 
 /// How many ticks a connected node waits for missing removals. The other nodes send a status every 10 s, and
@@ -28,14 +29,15 @@ const PATIENCE: u32 = 35;
 /// After how many ticks without an answer a node asks again.
 const ASK_EVERY: u32 = 3;
 
-/// A node subscribes before it serves. So the removals that it lacks in its first ticks are older than its clients, unless
-/// it has lost its connection. Their ages would tell the same, but only once the node has fetched them all.
+/// For how many ticks a node counts as starting. A node subscribes at the broker before it serves clients. So the
+/// removals that it lacks in these ticks are older than its clients, unless it has lost its connection. The ages of the
+/// removals would show the same, but only after the node has fetched them all.
 const STARTING_FOR: u32 = 3;
 
-/// A run counts as alive for this many ticks after its last status.
+/// Another node process counts as alive for this many ticks after its last status message.
 const ALIVE_FOR: u32 = 45;
 
-/// Why a node cannot know whom it should have removed.
+/// Why a node may have missed logouts or kicks that it can no longer fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Miss {
     #[error("it was cut off from the broker for more than 5 minutes")]
@@ -46,21 +48,21 @@ pub(super) enum Miss {
     NoWitness,
 }
 
-/// One run of a node.
+/// The removals of one node process, and the state of fetching those that this node lacks.
 #[derive(Debug, Default)]
 struct Source {
     series: Series,
     has_ended: bool,
-    /// When the run itself has said that it ends.
+    /// When the process itself announced that it shuts down.
     ended_at: Option<Time>,
     mentioned_at: Time,
-    /// For how many more ticks the run counts as alive.
+    /// For how many more ticks the process counts as alive.
     alive_for: u32,
-    /// The node that has last offered removals that this one lacks.
+    /// The name of the node that has last offered removals of this process that this node lacks.
     offered_by: Option<String>,
-    /// A question for them is on its way.
+    /// Whether this node has requested the missing removals, and waits for the answer.
     has_asked: bool,
-    /// The ticks for which removals are lacking without any progress.
+    /// For how many ticks removals have been missing without any progress.
     waited: u32,
 }
 
@@ -71,9 +73,10 @@ pub(super) struct Journal {
     sources: BTreeMap<Run, Source>,
     bytes: usize,
     is_status_due: bool,
-    /// The number of this node's removals at its last status.
+    /// How many removals this node had made when it sent its last status message.
     announced: u64,
-    /// The questions of other nodes: the number after which each wants the removals of a run.
+    /// The unanswered requests of other nodes. Each key is the requesting node and a node process, and the value is the
+    /// number after which that node wants the removals of the process.
     questions: BTreeMap<(String, Run), u64>,
     cut: Cut,
     /// For how many more ticks the node counts as starting.
@@ -99,7 +102,7 @@ impl Journal {
         }
     }
 
-    /// The label for the next removal that this node makes.
+    /// The id in the cluster for the next removal that this node makes.
     pub(super) fn next_label(&self) -> Label {
         Label { run: self.own, number: self.made().saturating_add(1) }
     }
@@ -152,14 +155,16 @@ impl Journal {
 
     /// Call this once a second.
     pub(super) fn handle_tick(&mut self, now: Time) {
-        // A node that has lost the envelope of this node's newest removal learns of it only from a status.
+        // Send a status soon after each new removal. A node that has lost the envelope of the newest removal learns of
+        // it only from a status.
         self.is_status_due |= self.announced != self.made();
         if self.starting_for > 0 {
             self.starting_for -= 1;
             self.sources.values_mut().for_each(|source| source.series.excuse_lacking());
         }
         for run in Vec::from_iter(self.sources.keys().copied()) {
-            // No other node may have the removals that this one has accepted just before it noticed its cut.
+            // Keep this node's own removals during an outage and shortly after it. It may be the only node with the
+            // removals that it accepted just before it noticed the outage.
             let may_forget = run != self.own || self.cut.is_over(now);
             while let Some(old) = self.sources[&run].series.oldest().filter(|it| may_forget && now - it.time > KEEP_FOR)
             {
@@ -177,7 +182,8 @@ impl Journal {
         }
     }
 
-    /// Sends a status with the next messages. With `is_last`, it says that this node shuts down.
+    /// Makes the next [`take_messages`](Self::take_messages) include a status. With `is_last`, the status says that
+    /// this node shuts down.
     pub(super) fn announce(&mut self, is_last: bool) {
         self.is_status_due = true;
         self.sources.entry(self.own).or_default().has_ended |= is_last;
@@ -210,7 +216,7 @@ impl Journal {
         messages
     }
 
-    /// If this returns a cause, the caller must make all clients log in again.
+    /// Returns the cause if the node may have missed removals. The caller must then make all clients log in again.
     pub(super) fn take_miss(&mut self, now: Time) -> Option<Miss> {
         self.miss.take().inspect(|_| self.logins_since = now)
     }
@@ -219,7 +225,8 @@ impl Journal {
         self.sources[&self.own].series.newest.number
     }
 
-    /// Leaves out other runs that have nothing recent. Nodes would otherwise remind each other of them for ever.
+    /// The removals that this node can supply, for each node process. Leaves out other processes without recent
+    /// removals, or nodes would remind each other of these processes for ever.
     fn offers(&self, now: Time) -> Vec<Offer> {
         let offer = |(&run, Source { series, has_ended, ended_at, .. }): (&Run, &Source)| {
             let news_at = ended_at.or((series.complete.number > 0).then_some(series.complete.time));
@@ -232,7 +239,8 @@ impl Journal {
 
     fn handle_status(&mut self, node: &str, from: Run, offers: Vec<Offer>, now: Time) {
         for Offer { run, up_to, has_ended } in offers {
-            // Another node can have this node's newest removal a moment before the journal has it.
+            // Ignore offers of this node's own removals. Another node can have the newest one a moment before this
+            // journal has it.
             let is_own = run == self.own;
             let Some(source) = self.mention(run, now).filter(|_| !is_own) else { continue };
             let up_to = Dated::of(up_to, now);
@@ -250,7 +258,8 @@ impl Journal {
         self.cut.handle_status(from);
     }
 
-    /// Returns `None` if there is no space for another run.
+    /// Records that a message has mentioned the node process `run`, and returns its state. `None` if there is no space
+    /// for another process.
     fn mention(&mut self, run: Run, now: Time) -> Option<&mut Source> {
         if self.sources.len() >= MAX_RUNS && !self.sources.contains_key(&run) {
             self.miss = Some(Miss::Forgotten);
@@ -303,11 +312,12 @@ impl Source {
         now - self.mentioned_at <= if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR }
     }
 
-    /// Returns the newest removal if the node gives up waiting for those that it lacks.
+    /// Returns the newest known removal of the process if the node gives up waiting for the removals that it lacks.
     fn handle_tick(&mut self) -> Option<Dated> {
         self.alive_for = self.alive_for.saturating_sub(1);
         self.waited = if self.series.lacks_some() { self.waited + 1 } else { 0 };
-        // On a slow link, the answer may still be on its way, and its repetitions would delay the next one.
+        // Repeat a request only every few ticks. On a slow link, the answer may still be on its way, and duplicate
+        // answers would delay the next answer.
         self.has_asked &= !self.waited.is_multiple_of(ASK_EVERY);
         (self.waited > PATIENCE).then_some(self.series.newest)
     }

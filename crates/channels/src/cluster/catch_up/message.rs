@@ -3,20 +3,21 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Identifies one run of a node. A name would not do, because a node can restart under the same name.
+/// Identifies one run of a node: one process, from its start to its end. The node's name is not enough, because a node
+/// can restart under the same name.
 pub(super) type Run = u64;
 
 /// Identifies a removal in the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Label {
     pub(super) run: Run,
-    /// Each run counts its removals from 1.
+    /// The number of the removal. Each node process counts its removals from 1.
     pub(super) number: u64,
 }
 
 impl Label {
-    /// The label travels as the origin of the removal's envelope. Older releases ignore it there, and it leaves the payload
-    /// of a `disconnect` unchanged.
+    /// Encodes this id for the `origin` field of the removal's envelope. Older releases ignore that field's content,
+    /// and the payload of a `disconnect` stays unchanged.
     pub(super) fn to_origin(self) -> String {
         format!("\0{:x}:{:x}", self.run, self.number)
     }
@@ -32,25 +33,26 @@ impl Label {
 pub(crate) enum Message {
     /// To all nodes: the removals that the sender has.
     Status { from: Run, offers: Vec<Offer> },
-    /// To a node that has offered them: asks for the removals of `run` after this number.
+    /// Requests the removals of the node process `run` after this number. Sent to a node that has offered them.
     Ask { run: Run, after: u64 },
-    /// The next of these removals, and the newest one that the sender no longer has.
+    /// The answer to an `Ask`: the next of the requested removals, and the newest removal that the sender no longer
+    /// has.
     Answer { run: Run, forgotten: Aged, records: Vec<Record> },
-    /// To all nodes: a kick whose envelope has gone only to the nodes that subscribe to its topic.
+    /// To all nodes: a copy of a kick whose envelope has gone only to the nodes that subscribe to the kick's topic.
     Copy { run: Run, record: Record },
 }
 
-/// The removals of one run that a node can supply.
+/// The removals of one node process that the sender can supply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Offer {
     pub(super) run: Run,
-    /// The node has all removals up to this one, or has forgotten them.
+    /// The sender has received all removals up to this one, although it may have forgotten the oldest.
     pub(super) up_to: Aged,
-    /// The run has shut down, and this is its last removal.
+    /// Whether the process has shut down, and `up_to` is its last removal.
     pub(super) has_ended: bool,
 }
 
-/// The number of a removal, and the least age that it has.
+/// The number of a removal, and a lower bound of its age in milliseconds.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Aged(pub(super) u64, pub(super) u32);
 

@@ -8,9 +8,9 @@
 //!   Answer: number 8 ─────────────────►     closes the user's connections
 //! ```
 //!
-//! Each node numbers its removals, and keeps the recent ones of all nodes. So any node can answer, also for one that has
-//! stopped. A status follows each announcement, and each second in which the node has made a removal. A node that cannot
-//! get what it lacks makes all its clients log in again.
+//! Each node numbers its removals, and keeps the recent ones of all nodes. So any node can answer, also for a node that
+//! has stopped. A node sends a `Status` after each of its announcements, and after each second in which it has made a
+//! removal. A node that cannot fetch the removals that it lacks makes all its clients log in again.
 //!
 //! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a broker
 //! that restarts may lose it just when nodes need it.
@@ -53,14 +53,15 @@ pub(super) struct CatchUp {
     local: Arc<Local>,
     run: Run,
     journal: Mutex<Journal>,
-    /// Held from choosing a number until the journal has it. The journal itself must stay free for an adapter that
-    /// delivers on the sender's thread.
+    /// Held from choosing the number of a removal until the journal has the removal. The journal's own lock cannot be
+    /// held that long, because an adapter may deliver messages on the sender's thread.
     sending: Mutex<()>,
     started_at: Instant,
-    /// By the real clock and by tokio's. In a test, either can advance alone, which is no pause of the process.
+    /// The time of the last tick, by the real clock and by tokio's clock. In a test, either clock can advance alone,
+    /// which is no pause of the process.
     ticked_at: Mutex<Option<(std::time::Instant, Instant)>>,
-    /// Notified when the journal may have messages. An adapter may deliver on the sender's thread, so the code that
-    /// receives a message must not send one.
+    /// Notified when the journal may have messages to send, so that the announcer's task sends them. The code that
+    /// receives a message must not send the answer itself, because an adapter may deliver on the sender's thread.
     pub(super) has_messages: Notify,
 }
 
@@ -80,13 +81,15 @@ impl CatchUp {
 
     /// Takes a removal that has come in an envelope with this origin. Returns `false` if the node has had it before.
     pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
-        // Older releases and `direct_broadcast` give no label.
+        // Removals from older releases and from `direct_broadcast` have no id in their origin, so they always count as
+        // new.
         let Some(label) = Label::from_origin(origin) else { return true };
         label.run != self.run && self.change(|journal, now| journal.add(label, removal, now))
     }
 
     pub(super) fn handle_message(&self, node: &str, message: Message) {
-        // This node gets the kick's own envelope, which stays in order with the broadcasts of the topic.
+        // Ignore the copy of a kick if this node subscribes to the topic. The node then gets the kick's own envelope,
+        // which stays in order with the broadcasts of the topic.
         if let Message::Copy { record: Record { topic: Some(topic), .. }, .. } = &message
             && self.local.has_subscribers(topic)
         {
@@ -94,7 +97,7 @@ impl CatchUp {
         }
         for removal in self.change(|journal, now| journal.handle_message(node, message, now)) {
             let broadcast = self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None);
-            // After an error, the workers have ended or close all their clients.
+            // Ignore an error: it means that the workers have ended, or are closing all their clients anyway.
             let _ = self.local.deliver(&broadcast);
         }
         self.has_messages.notify_one();
@@ -136,20 +139,22 @@ impl Cluster {
         self.labelled_envelope(Label { run: u64::MAX, number: u64::MAX }, removal, payload).map(drop)
     }
 
-    /// Sends a removal to all nodes. One without sockets of this id needs it, too: such a socket may be connecting.
+    /// Sends a removal to all nodes. Even a node without sockets of this id needs it, because such a socket may be
+    /// connecting.
     pub(crate) fn send_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
         let (adapter, catch_up) = (self.adapter(), &self.nodes().catch_up);
         let _sending = catch_up.sending.lock();
         let (label, was_connected) = (catch_up.journal.lock().next_label(), adapter.is_connected());
         let envelope = self.labelled_envelope(label, removal, payload)?;
-        // A kick goes the same way as the broadcasts of its topic, so that none of the later ones overtakes it.
+        // Route a kick like the broadcasts of its topic, so that no later broadcast overtakes the kick.
         let route = removal.topic.as_ref().filter(|_| !self.nodes().need_all(&removal.id, removal.event()));
         let sent = match route {
             Some(route) => adapter.topic_broadcast(route, envelope),
             None => adapter.broadcast(&removal.id, envelope),
         };
-        // The caller repeats such a call, so it must not take effect minutes later. After other errors, some node may
-        // have seen the number, and the next removal must not get it again.
+        // If sending fails while the adapter is disconnected, keep the removal out of the journal. The caller will
+        // retry, so the failed call must not take effect minutes later. After any other error, some node may have seen
+        // the removal's number, so the journal must record it and give the next removal a new number.
         if sent.is_err() && !was_connected {
             return sent;
         }
@@ -165,13 +170,14 @@ impl Cluster {
         Envelope::encode(&label.to_origin(), &removal.id, removal.event(), payload, self.adapter().max_envelope_bytes())
     }
 
-    /// Tells the other nodes which removals this one has. With `is_last`, it will make no more.
+    /// Tells the other nodes which removals this node has. `is_last` means that this node will make no more removals.
     pub(super) fn offer_removals(&self, is_last: bool) {
         self.nodes().catch_up.change(|journal, _| journal.announce(is_last));
         self.send_catch_up();
     }
 
-    /// Sends the messages that the journal has. Nodes repeat a status and a question, so a lost message does no harm.
+    /// Sends the messages that the journal has queued. Nodes repeat their status and their requests, so a lost message
+    /// does no harm.
     pub(super) fn send_catch_up(&self) {
         let max_bytes = MAX_ANSWER_BYTES.min(self.adapter().max_envelope_bytes() / 2);
         for (to, message) in self.nodes().catch_up.change(|journal, now| journal.take_messages(max_bytes, now)) {

@@ -1,4 +1,4 @@
-//! The numbered removals of one run of a node, as far as this node has them.
+//! The numbered removals that one node process has made, as far as this node has received them.
 
 use std::collections::BTreeMap;
 
@@ -45,9 +45,9 @@ impl Record {
 pub(super) struct Series {
     removals: BTreeMap<u64, (Time, Removal)>,
     pub(super) bytes: usize,
-    /// The removals up to this one are no longer kept.
+    /// The newest removal that is no longer kept.
     pub(super) forgotten: Dated,
-    /// The node lacks no removal up to this one.
+    /// The last removal up to which the node has missed none.
     pub(super) complete: Dated,
     /// The newest removal that is known to exist.
     pub(super) newest: Dated,
@@ -60,7 +60,7 @@ impl Series {
         self.complete.number < self.newest.number
     }
 
-    /// Notes that a removal exists.
+    /// Records that a removal with this number exists, even if this node has not received it.
     pub(super) fn hear_of(&mut self, removal: Dated) {
         if removal.number > self.newest.number {
             self.newest = removal;
@@ -70,7 +70,8 @@ impl Series {
         }
     }
 
-    /// Notes that the removals that the node lacks now were made before it started.
+    /// Records that the removals that the node lacks now were made before it started, so they cannot concern its
+    /// clients.
     pub(super) fn excuse_lacking(&mut self) {
         self.before_start = self.newest.number;
     }
@@ -91,8 +92,8 @@ impl Series {
         self.removals.first_key_value().map(|(&number, &(time, _))| Dated { number, time })
     }
 
-    /// Forgets the removals up to `last`, and no longer waits for them. Returns whether the node has missed one that may
-    /// concern its clients.
+    /// Forgets the removals up to `last`, and no longer waits for them. Returns whether the node has missed one of them
+    /// that may concern its clients.
     pub(super) fn forget(&mut self, last: Dated) -> bool {
         self.hear_of(last);
         let since_start = self.complete.number.max(self.before_start);

@@ -74,7 +74,8 @@ impl Hub {
 pub struct HubNode {
     hub: Hub,
     name: Arc<str>,
-    /// Whether this node is connected. `nodes` cannot tell, because another node may have the same name.
+    /// Whether this node is connected. The hub's map of nodes cannot show that, because another node may have the same
+    /// name.
     is_connected: Arc<AtomicBool>,
 }
 
@@ -86,7 +87,7 @@ impl HubNode {
             return Err(AdapterError::Closed);
         }
         for (_, inbound) in nodes.0.iter().filter(|(name, _)| is_for(name)) {
-            // The other node logs the error.
+            // Ignore the error, because the receiving node logs it.
             let _ = inbound.deliver(envelope);
         }
         Ok(())
@@ -124,7 +125,7 @@ impl Adapter for HubNode {
         }
     }
 
-    /// The log has the limit of size, but none of age.
+    /// The hub's log applies the limit of size, but not the limit of age.
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         let (entries, is_connected) = (self.hub.log.clone(), self.is_connected.clone());
         Some(Arc::new(HubLog { entries, is_connected, max_bytes: limits.max_bytes.into() }))

@@ -30,7 +30,7 @@ struct Kept {
     bytes: usize,
     /// The ids of the latest entries.
     ids: HashSet<u64>,
-    /// The same ids with the time of their entries, oldest first.
+    /// The contents of `ids`, each with the time when its entry was appended, oldest first.
     known: VecDeque<(Instant, u64)>,
     last: u64,
 }
@@ -116,7 +116,8 @@ impl SharedLog for HubLog {
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         Box::pin(async move {
             loop {
-                // Created before the entries are read, so that it also notices an entry that is appended right after.
+                // Create the future before reading the entries, so that it also completes for an entry that is appended
+                // right after the read.
                 let appended = self.entries.appended.notified();
                 self.check()?;
                 let entries = self.entries.after(after);

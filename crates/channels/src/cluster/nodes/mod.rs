@@ -1,11 +1,11 @@
-//! What a node knows of the other nodes from their announcements. It warns of each difference, and
-//! bridges those that would lose a broadcast:
+//! The settings of the other nodes, from their announcements. This node warns of each setting that differs from its
+//! own, and compensates for the differences that would lose a broadcast:
 //!
 //! | the other node | this node |
 //! |---|---|
 //! | does not read the shared log | sends it a copy of each broadcast that goes to the log |
 //! | lacks a history of this node | reports a gap for each broadcast that the history should have kept |
-//! | keeps a broadcast that this node does not | sends that to all nodes, so that the other can report the gap |
+//! | keeps a broadcast that this node does not | sends it to all nodes, so that the other node can report the gap |
 //! | does not subscribe by topic | does not send by topic |
 //!
 //! Older releases announce nothing, so a node does not know of them.
@@ -29,7 +29,7 @@ use crate::envelope::Envelope;
 use crate::history::Feed;
 use crate::worker::Local;
 
-/// The payload of an envelope.
+/// The payload of an envelope in which a node announces itself, or exchanges removals with other nodes.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Announcement {
@@ -44,16 +44,17 @@ pub(super) enum Announcement {
 pub(crate) struct Nodes {
     local: Arc<Local>,
     roster: RwLock<Roster>,
-    /// Set if this node reads the shared log: its feed, and what wakes the task that appends.
+    /// Set if this node reads the shared log: the node's view of the log, and the `Notify` that wakes the task that
+    /// appends.
     log: OnceLock<(Arc<Feed>, Arc<Notify>)>,
     /// A copy of [`Roster::has_differences`], so that a broadcast takes no lock while all nodes are alike.
     has_differences: AtomicBool,
     have_answered: AtomicBool,
-    /// Whether the other nodes know this one, as far as it can tell.
+    /// Whether this node has announced itself to the other nodes since it last connected to the broker.
     pub(super) is_known: AtomicBool,
-    /// Whether this node has said goodbye.
+    /// Whether this node has announced that it shuts down.
     pub(super) has_left: AtomicBool,
-    /// Notified when another node says hello, or this one has to.
+    /// Notified when this node must announce itself: another node has sent a `Hello`, or this node has reconnected.
     pub(super) asked: Notify,
     pub(super) catch_up: CatchUp,
 }
@@ -71,12 +72,12 @@ impl Nodes {
         self.log.get_or_init(|| (feed, wake));
     }
 
-    /// The feed of the shared log, if this node reads it.
+    /// This node's view of the shared log, if it reads the log.
     pub(super) fn feed(&self) -> Option<&Feed> {
         Some(&self.log.get()?.0)
     }
 
-    /// Call this before the adapter starts.
+    /// Sets the settings that this node announces. Call this before the adapter starts.
     pub(super) fn set_own(&self, own: Profile) {
         self.change(|roster| *roster = Roster::new(own));
     }
@@ -85,12 +86,13 @@ impl Nodes {
         self.roster.read().own().clone()
     }
 
-    /// Whether the other nodes have had time to answer this node's first hello.
+    /// Whether the other nodes have had time to answer this node's first announcement.
     pub(super) fn have_answered(&self) -> bool {
         self.have_answered.load(Ordering::Acquire)
     }
 
-    /// Whether a broadcast that does not go to the shared log must go to all nodes, whichever have subscribed to it.
+    /// Whether a broadcast that does not go to the shared log must go to all nodes, even to those that have not
+    /// subscribed to its topic.
     pub(crate) fn need_all(&self, topic: &str, event: &str) -> bool {
         let needs = |(_, node): (&str, &Profile)| !node.subscribes_by_topic || node.keeps(topic, event);
         self.has_differences.load(Ordering::Relaxed) && self.roster.read().others().any(needs)
@@ -104,13 +106,15 @@ impl Nodes {
         self.roster.read().others().filter(|(_, node)| !node.reads_log).map(|(name, _)| name.to_owned()).collect()
     }
 
-    /// Call this before a broadcast of `node` is delivered that has not come through the shared log. If a history of this
-    /// node should have kept it, clients that are away get a gap.
+    /// Call this before delivering a broadcast of `node` that has not come through the shared log. If a history of this
+    /// node should have kept the broadcast, clients that are away get a gap.
     pub(super) fn handle_broadcast(&self, node: &str, topic: &Topic, event: &str) {
         let Some((feed, wake)) = self.log.get() else { return };
         let Some(history) = feed.patterns().find_keeping(topic, event) else { return };
         let keeps = self.roster.read().get(node).map(|node| node.keeps(topic, event));
-        // A node with the history has used `direct_broadcast`. And a node that shuts down must finish its reports.
+        // Report no gap in two cases. A sender that has the history has bypassed the log on purpose, with
+        // `direct_broadcast`. And if this node shuts down, new reports would keep it from finishing those that it has
+        // begun.
         if keeps == Some(true) || self.has_left.load(Ordering::Relaxed) {
             return;
         }
@@ -126,8 +130,9 @@ impl Nodes {
         }
     }
 
-    /// The other nodes have had time to answer a hello. Before this node started, one of them may have broadcast past a
-    /// history that it lacks. If no third node has reported that, all clients that were away get a gap.
+    /// Call this when the other nodes have had time to answer this node's `Hello`. A node that lacks a history may have
+    /// sent broadcasts that bypassed the log before this node started. If no third node has reported that, all clients
+    /// that were away get a gap.
     pub(super) fn handle_answered(&self) {
         if let Some(feed) = self.feed().filter(|_| !self.have_answered()) {
             let histories = feed.patterns().iter().filter(|(_, history)| self.roster.read().has_unseen_strays(history));
@@ -144,7 +149,8 @@ impl Nodes {
         others.iter().for_each(|node| self.handle_unheard(node));
     }
 
-    /// This node has been serving clients while it could not hear `node`. If that lacks a history, all clients get a gap.
+    /// Call this if this node has served clients while it could not receive messages of `node`. If `node` lacks a
+    /// history of this node, its broadcasts may be lost, so all clients get a gap.
     fn handle_unheard(&self, node: &Profile) {
         let Some((feed, wake)) = self.log.get().filter(|_| self.have_answered()) else { return };
         let lacked = feed.patterns().iter().filter(|(_, history)| !node.has(history));
@@ -167,12 +173,13 @@ impl Nodes {
         let node = envelope.origin();
         let profile = match envelope.payload().parse() {
             Ok(Announcement::Hello(profile)) => {
-                // An adapter may deliver on the sender's thread, so this must not send.
+                // Let the announcer's task answer. This code must not send, because an adapter may deliver on the
+                // sender's thread.
                 self.asked.notify_one();
                 profile
             }
             Ok(Announcement::Alive(profile)) => {
-                // This node has missed the other one's hello, or gets a late answer to its own.
+                // If the sender is unknown, this node has missed its `Hello`, or gets a late answer to its own `Hello`.
                 if self.roster.read().get(node).is_none() {
                     self.handle_unheard(&profile);
                 }

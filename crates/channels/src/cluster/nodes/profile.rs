@@ -19,7 +19,7 @@ pub(crate) struct Profile {
     pub(crate) has_caught_up: bool,
 }
 
-/// The name of a setting, how to show its value, and what to say if it differs.
+/// The name of a setting, a function that formats its value, and the advice to log if two nodes differ in it.
 type Setting = (&'static str, fn(&Profile) -> String, &'static str);
 
 impl Profile {

@@ -1,11 +1,11 @@
-//! The other nodes that this node has heard of lately. This file does no IO.
+//! The other nodes that have announced themselves lately. This file does no IO.
 
 use std::collections::{HashMap, HashSet};
 
 use super::profile::Profile;
 use crate::history::Summary;
 
-/// A node is forgotten after this many ticks without an announcement. It has then missed three.
+/// A node is forgotten after this many ticks without an announcement. By then, three of its announcements are missing.
 const MAX_SILENT_TICKS: u32 = 35;
 
 /// The number of nodes that are remembered. Further ones count as unknown.
@@ -17,7 +17,8 @@ pub(super) struct Roster {
     own: Profile,
     /// The profile of each node, and the number of ticks since its last announcement.
     nodes: HashMap<String, (Profile, u32)>,
-    /// The differences to the current nodes. Each is reported once, however many nodes have it.
+    /// The warnings about settings in which the current nodes differ from this node. Each is logged once, however many
+    /// nodes it applies to.
     differences: HashSet<String>,
 }
 
@@ -47,7 +48,8 @@ impl Roster {
         self.nodes.iter().map(|(node, (profile, _))| (&**node, profile))
     }
 
-    /// Whether a node lacks `history`, and no other node has been there to report its broadcasts.
+    /// Whether another node lacks `history`, and no node with that history has been running to report the broadcasts
+    /// that bypassed it.
     pub(super) fn has_unseen_strays(&self, history: &Summary) -> bool {
         self.others().any(|(_, node)| !node.has(history))
             && !self.others().any(|(_, node)| node.has(history) && node.has_caught_up)
@@ -57,7 +59,7 @@ impl Roster {
         self.own.has_caught_up = has_caught_up;
     }
 
-    /// Returns the differences that are new.
+    /// Stores the settings of `node`. Returns the warnings about differing settings that have not been logged yet.
     pub(super) fn handle_announcement(&mut self, node: &str, profile: Profile) -> Vec<String> {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(node) {
             return Vec::new();

@@ -28,7 +28,7 @@ const BYPASSED: u8 = 6;
 
 const HEAD_BYTES: usize = 5;
 
-/// The size of a run in a checkpoint, in bytes.
+/// The size of one encoded [`Run`] (a range of log entries from one node) in a checkpoint, in bytes.
 pub(super) const RUN_BYTES: usize = HEAD_BYTES + 24;
 
 /// See the [module](self).

@@ -1,5 +1,5 @@
-//! Reads a checkpoint for one history of this node. It takes only what lies before the first entry that the node has read
-//! itself, and changes the node's memory only if the checkpoint is complete.
+//! Reads a checkpoint for one history of this node. The loader takes only the messages that are older than the first
+//! log entry that the node has read itself. It changes the node's history only if the checkpoint is complete.
 
 use std::time::Instant;
 
@@ -55,7 +55,8 @@ impl Loader {
         Ok(())
     }
 
-    /// What the writer has dropped after `start`, this node knows better: its limits may be higher.
+    /// Applies one item of the checkpoint. Losses after `start` are ignored: this node has read those log entries
+    /// itself, and its limits may be higher than those of the node that wrote the checkpoint.
     fn handle_item(&mut self, item: Item<'_>, history: &Summary, now: Moment) -> Result<(), Malformed> {
         match item {
             Item::Topic { name, dropped } => {

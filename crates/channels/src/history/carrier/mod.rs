@@ -1,4 +1,5 @@
-//! Carries what the nodes keep forward in the shared log, so that a node that starts later answers as they do.
+//! Writes checkpoints of the histories into the shared log, and reads them, so that a node that starts later gives
+//! clients the same messages as the running nodes do.
 //!
 //! A node drops messages by topic, but a broker drops the oldest entries of the whole log. So a busy topic pushes the
 //! messages of quiet topics out of the log. Before that happens, one node appends a *checkpoint* of the history, as Raft
@@ -8,13 +9,15 @@
 //!  dropped by the broker │ messages │ claim │ part │ messages │ part │ messages ... one window ... │ claim │ part
 //! ```
 //!
-//! The other way would be a capped list for each topic in the broker. But each broker would need its own code for that,
-//! and on NATS a message could not enter the log and its list in one step. Checkpoints need only what every log offers.
+//! The alternative would be a capped list for each topic in the broker. But each broker would need its own code for
+//! that, and on NATS a message could not enter the log and its list in one step. Checkpoints need only what every log
+//! offers.
 //!
-//! A checkpoint is due after one [window](Needs::window) of messages, or when a new node says that it lacks what this node
-//! has. Only one checkpoint is written at a time. A node that finds one due appends a *claim*, which counts only if no other
-//! claim has counted, and no part has come, since the last entry that this node had read. All nodes read the same log, so
-//! they agree on the winner without a lock or a leader. If the winner stops, another node claims after [`STALL`].
+//! A checkpoint is due after a certain amount of new messages (one [window](Needs::window)), or when a new node
+//! announces that it lacks messages that this node has. Only one checkpoint is written at a time. A node that finds a
+//! checkpoint due appends a *claim*. The claim wins only if the log has no other winning claim, and no part of a
+//! checkpoint, after the last entry that the claiming node had read. All nodes read the same log, so they agree on the
+//! winner without a lock or a leader. If the winner stops, another node claims after [`STALL`].
 
 mod format;
 mod loader;
@@ -37,13 +40,15 @@ use super::runs::Runs;
 use super::summary::Summary;
 use crate::delivery::Place;
 
-/// The smallest window of a real log, in bytes. A single entry can have 1 MiB.
+/// The fewest bytes of messages between two regular checkpoints of a history, outside tests. A single log entry can
+/// have 1 MiB.
 pub(crate) const MIN_WINDOW: u64 = 2 << 20;
 
 /// What a broker stores for an entry beside its bytes. NATS counts this towards the limit of the log.
 pub(super) const ENTRY_OVERHEAD: usize = 192;
 
-/// How long the next part of a checkpoint may take, also on the slowest link that the outbox allows for.
+/// How long nodes wait for the next part of a checkpoint before another node takes over. This is enough for the slowest
+/// link to the broker that the outbox allows for.
 const STALL: Duration = Duration::from_secs(15);
 
 /// How long a new node that lacks messages waits for another node to begin a checkpoint.
@@ -52,33 +57,36 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time for which a new node waits for checkpoints.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
-/// A node spreads a checkpoint over time, because the messages of nodes with slow links wait behind its parts. It writes
-/// this many bytes a second, or more for a history whose checkpoint would take longer than [`MAX_SPREAD`].
+/// The rate at which a node writes a checkpoint. The rate is limited, because the messages of nodes with slow links
+/// wait behind the checkpoint's parts. It is higher for a history whose checkpoint would take longer than
+/// [`MAX_SPREAD`].
 const BYTES_PER_SECOND: u64 = 8 << 20;
 const MAX_SPREAD: Duration = Duration::from_secs(8);
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Carrier {
-    /// In the order of the node's memories.
+    /// The checkpoint state of each history, in the order of `LogState::memories`.
     histories: Box<[Carried]>,
     needs: Needs,
-    /// The bytes of all entries that the node has read since the first note, without the checkpoints.
+    /// The bytes of all log entries that the node has read since the first [`Note`] (a message between nodes), without
+    /// the checkpoints.
     written: u64,
-    /// Without a note, only an older release has written the log. Its nodes keep the log short, so a checkpoint would push
-    /// out the messages that they need after a rollback.
+    /// Whether the log has a [`Note`] (a message between nodes). If not, only an older release has written the log.
+    /// That release keeps the log short, so a checkpoint would push out messages that its nodes need after a rollback.
     has_read_note: bool,
     /// The checkpoint that is being written.
     current: Option<Checkpoint>,
-    /// The offset of the newest part, or of the newest claim that has counted.
+    /// The offset of the newest part of a checkpoint, or of the newest winning claim to write one.
     last_part: u64,
-    /// No node claims before this time.
+    /// Until this time, a checkpoint counts as being written, and no node claims the next one.
     busy_until: Option<Instant>,
-    /// The id and the history of this node's claim, until the node reads it back or gives up at that time.
+    /// This node's claim to write a checkpoint, until the node reads it back from the log: the claim's id, the index of
+    /// the history, and the time at which the node stops waiting.
     claim: Option<(u64, usize, Instant)>,
-    /// When the node has first named its histories, or found that needless.
+    /// When the node first checked whether it must announce its histories in the log, to ask for checkpoints.
     asked_at: Option<Instant>,
-    /// When the node last read a claim or a part.
+    /// When the node last read a part of a checkpoint, or a winning claim to write one.
     heard_at: Option<Instant>,
 }
 
@@ -86,46 +94,50 @@ pub(super) struct Carrier {
 #[derive(Debug)]
 struct Carried {
     own: Holding,
-    /// How good the checkpoint is from which the node has its older messages.
+    /// The quality of the checkpoint from which the node has loaded its older messages; `None` if it has loaded none.
     loaded: Option<Rank>,
-    /// The offset of the claim of the newest checkpoint that has all that this node has, and `written` at that claim.
+    /// Where the newest checkpoint began that contains all of this node's messages of the history: the offset in the
+    /// log, and the value of `Carrier::written` there.
     covered_at: (u64, u64),
-    /// A node that has begun to read after this offset lacks messages that this node has.
+    /// Another node has announced that it lacks messages up to this offset, and this node has some of them. A
+    /// checkpoint is due unless one has begun after this offset.
     wanted_after: u64,
-    /// When to name the history in the log again; `None` at once.
+    /// When to announce the history in the log again; `None` means at once.
     named_until: Option<Instant>,
 }
 
-/// A checkpoint with higher limits is better, as far as this node can use them. Next, one that lacks less is better.
+/// The quality of a checkpoint. Higher limits of the history are better, up to this node's own limits. With equal
+/// limits, the checkpoint that lacks fewer old messages is better.
 type Rank = ([u64; 3], Reverse<u64>);
 
 #[derive(Debug)]
 struct Checkpoint {
     id: u64,
     of: Holding,
-    /// The offset of its claim, and `written` at that claim.
+    /// Where the checkpoint began: the offset of the winning claim to write it, and the value of `Carrier::written`
+    /// there.
     claimed_at: (u64, u64),
-    /// When the node has read the claim.
+    /// When the node read the winning claim to write this checkpoint.
     began_at: Instant,
     /// The number of parts that the node has read.
     parts: u32,
-    /// For each history of this node that gains from it.
+    /// The index and the loader of each history of this node that this checkpoint would improve.
     loaders: Vec<(usize, Loader)>,
-    /// Set on the node that writes it.
+    /// The index of the history and its writer; set only on the node that writes the checkpoint.
     writer: Option<(usize, Writer)>,
 }
 
-/// Where and when the node reads a note.
+/// Where in the log, and when, the node reads a message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reading {
     pub(super) place: Place,
-    /// Zero if the note is new.
+    /// The age of the message. It is zero unless the node is still reading the old entries of the log.
     pub(super) age: Duration,
     pub(super) now: Moment,
 }
 
 impl Carrier {
-    /// For a node that reads the log from the entry after the offset `start`.
+    /// Creates the state for a node that reads the log from the entry after the offset `start`.
     pub(super) fn new(histories: &[Summary], start: u64, min_window: u64) -> Self {
         let carried = |history: &Summary| Carried {
             own: Holding { history: history.clone(), lacks: start },
@@ -161,16 +173,18 @@ impl Carrier {
         }
     }
 
-    /// The log has a message with this age. A history that would not keep it lacks nothing from before the log's start.
+    /// Call this with the age of each message in the log. A history whose age limit is lower needs no checkpoint,
+    /// because all messages that the log has dropped are even older.
     pub(super) fn handle_age(&mut self, age: Duration) {
         for Carried { own, .. } in self.histories.iter_mut().filter(|it| age > it.own.history.max_age()) {
             own.lacks = 0;
         }
     }
 
-    /// Whether a new node should wait for a checkpoint before it answers clients. It has had all old entries `since` then.
+    /// Whether a new node should wait for a checkpoint before it answers clients. `since` is when the node finished
+    /// reading the old entries of the log.
     pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
-        // If a writer stops, another node claims only after `busy_until`.
+        // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
         let may_come = now < self.heard_at.max(self.busy_until).map_or(since, |at| at.max(since)) + ANSWER_TIMEOUT;
         self.histories.iter().any(Carried::is_lacking) && may_come && now < since + MAX_WAIT
     }
@@ -185,12 +199,13 @@ impl Carrier {
         self.is_busy(now) && (self.claim.is_some() || self.current.as_ref().is_some_and(|it| it.writer.is_some()))
     }
 
-    /// The note that names this node's histories; `None` if it has none.
+    /// The message that announces this node's histories to the other nodes; `None` if the node has no histories.
     pub(super) fn histories_note(&self) -> Option<Note> {
         (!self.histories.is_empty()).then(|| Note::Histories(self.histories.iter().map(|it| it.own.clone()).collect()))
     }
 
-    /// Returns the [note with the histories](Self::histories_note), if the log needs it or this node lacks messages.
+    /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
+    /// is getting old, or this node is new and lacks messages.
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
         let asks = self.asked_at.is_none() && self.histories.iter().any(Carried::is_lacking);
         self.asked_at.get_or_insert(now);
@@ -201,8 +216,8 @@ impl Carrier {
         self.histories_note()
     }
 
-    /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if it is due by `now`. Without a time, it
-    /// is due at once.
+    /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if the rate limit allows it at `now`.
+    /// If `now` is `None`, there is no rate limit.
     pub(super) fn poll_part(
         &mut self,
         memories: &[Memory],
@@ -214,19 +229,21 @@ impl Carrier {
         let (index, writer) = writer.as_mut()?;
         let rate = BYTES_PER_SECOND.max(of.history.max_bytes / MAX_SPREAD.as_secs());
         let by_time = now.map_or(u64::MAX, |now| (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64);
-        // The checkpoint must be complete before the messages have filled the next window.
+        // Exceed the rate limit if needed to write twice as fast as new messages arrive. The checkpoint must be
+        // complete before the next one is due.
         if writer.taken_bytes() > by_time.max(2 * (self.written - *written)) {
             return None;
         }
         writer.take_part(&memories[*index], runs, max_bytes).map(Note::Part)
     }
 
-    /// Returns a claim if a checkpoint is due. The node has read the log up to the offset `seen`.
+    /// If a checkpoint is due, returns this node's claim to write it. The node has read the log up to the offset
+    /// `seen`.
     pub(super) fn poll_claim(&mut self, seen: u64, now: Instant, random: impl FnOnce() -> u64) -> Option<Note> {
         if self.is_busy(now) {
             return None;
         }
-        // A checkpoint that has stalled holds memory for its loaders.
+        // Drop a checkpoint whose writer has stopped, because its loaders hold memory.
         self.current = None;
         let is_due = |Carried { covered_at: (offset, written), wanted_after, .. }: &Carried| {
             self.written - written >= self.needs.window() || *wanted_after >= (*offset).max(1)
@@ -246,7 +263,8 @@ impl Carrier {
                 if history.own.history == *other {
                     history.handle_named(age, now.instant);
                 }
-                // A note that waited in an outbox can name an offset of a former log. No checkpoint would ever cover it.
+                // Ignore a `lacks` that is not before this entry. The announcement has then waited in an outbox while
+                // the log was replaced, and no checkpoint would ever cover that offset of the former log.
                 if history.own.history.includes(other) && history.own.lacks < *lacks && *lacks < place.offset {
                     history.wanted_after = history.wanted_after.max(*lacks);
                 }
@@ -278,7 +296,8 @@ impl Carrier {
     pub(super) fn handle_part(&mut self, part: &Part, memories: &mut [Memory], runs: &mut Runs, reading: Reading) {
         self.handle_progress(reading);
         let Some(mut checkpoint) = self.current.take_if(|current| current.id == part.id) else {
-            // The claim was before this node's first entry, or a later claim has replaced it.
+            // The checkpoint of this part began before the first entry that this node has read, or a later checkpoint
+            // has replaced it.
             self.busy_until.take_if(|_| part.is_last && self.current.is_none());
             return;
         };
@@ -310,7 +329,8 @@ impl Carrier {
             match loader.finish(&mut memories[index], runs, now) {
                 Ok(()) => {
                     *loaded = Some(rank(&of, &own.history));
-                    // Otherwise this node's checkpoints would count for nodes that have more.
+                    // Lower `lacks` only if the checkpoint has all that this history keeps. Otherwise this node's own
+                    // checkpoints would seem complete, and nodes that have more messages would not write theirs.
                     if has_all_of(&of.history, &own.history) {
                         own.lacks = own.lacks.min(of.lacks);
                     }

@@ -1,8 +1,8 @@
 //! How much the shared log must keep for the histories of all nodes. If each node trimmed the log by its own limits, the
 //! node with the lowest ones would cut what the others keep.
 //!
-//! Nodes name their histories in the log itself. So a node knows them before it first trims, even if the other nodes are
-//! just restarting.
+//! Nodes announce their histories in the log itself. So a node knows the limits of the other nodes before it first
+//! trims the log, even if those nodes are restarting.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -10,14 +10,17 @@ use std::time::{Duration, Instant};
 use crate::history::log::{LogLimits, max_quiet};
 use crate::history::summary::Summary;
 
-/// The size of the log, in windows. One window each is for the last checkpoints, the messages since then, the next
-/// checkpoints, and the messages that are appended while these are written.
+/// The size of the log, as a multiple of the [bytes between two checkpoints](Needs::window). The log needs that much
+/// space for each of: the last checkpoints, the messages since then, the next checkpoints, and the messages that are
+/// appended while these are written.
 const WINDOWS_IN_LOG: u64 = 4;
 
-/// The position of a client can be older than its last connection, by the time between two heartbeats.
+/// The log keeps entries longer by the time between two heartbeats. A client's position can be that old already when
+/// its connection ends.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
-/// A history that no node names any more still counts for its own age limit and this time. Its nodes may come back.
+/// After the last announcement of a history, the log still keeps space for it for its age limit plus this time, because
+/// the nodes that have the history may come back.
 const GRACE: Duration = Duration::from_secs(30 * 60);
 
 /// The number of different histories that are remembered.
@@ -26,7 +29,7 @@ const MAX_HISTORIES: usize = 1_024;
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Needs {
-    /// Each history, and until when it counts; `None` for ever.
+    /// Each history that the log must have space for, and until when; `None` means for ever.
     histories: Vec<(Summary, Option<Instant>)>,
     min_window: u64,
     window: u64,
@@ -48,12 +51,13 @@ impl Needs {
     }
 
     pub(super) fn limits(&self) -> LogLimits {
-        // The entry of a client's position is older than the messages that the client has missed.
+        // Keep entries longer than the histories keep messages. A client's position names an entry that is older than
+        // the messages that the client has missed.
         let max_age = self.max_age.saturating_add(max_quiet(self.max_age) + HEARTBEAT);
         LogLimits::new(max_age, self.window.saturating_mul(WINDOWS_IN_LOG).try_into().unwrap_or(usize::MAX))
     }
 
-    /// A node has named `history` in a note with this age.
+    /// Records that a node has announced `history` in the log. `age` is the age of that announcement.
     pub(super) fn add(&mut self, history: &Summary, age: Duration, now: Instant) {
         let until = now.checked_add(history.max_age().saturating_add(GRACE).saturating_sub(age));
         if let Some((_, known)) = self.histories.iter_mut().find(|(known, _)| known == history) {

@@ -1,8 +1,8 @@
-//! Writes the checkpoint of one history, a part at a time, so that the node neither copies its memory nor locks it for
+//! Writes the checkpoint of one history, a part at a time, so that the node neither copies the history nor locks it for
 //! long.
 //!
-//! The memory changes between two parts. New messages are not part of the checkpoint. A message that is dropped meanwhile
-//! may be missing, and so the checkpoint ends with what has been dropped by then.
+//! The history changes between two parts. New messages are not part of the checkpoint. A message that the history drops
+//! meanwhile may be missing, so the checkpoint ends with a list of what the history has dropped by then.
 
 use bytes::BytesMut;
 
@@ -12,10 +12,12 @@ use crate::history::memory::Memory;
 use crate::history::note::Part;
 use crate::history::runs::Runs;
 
-/// The runs of marks may add one part in this many to a history's limit of memory.
+/// The [`Runs`] in a checkpoint, which validate old positions, may take the history's memory limit divided by this
+/// number.
 const RUNS_SHARE: u64 = 16;
 
-/// The number of runs that a checkpoint may contain, however small its history is.
+/// A checkpoint may always contain this many [`Runs`] (ranges of log entries from one node), however small its history
+/// is.
 const MIN_RUNS: usize = 256;
 
 /// See the [module](self).
@@ -25,7 +27,8 @@ pub(super) struct Writer {
     /// The checkpoint has the messages up to this place.
     upto: Place,
     max_runs: usize,
-    /// The slot of the topic that comes next, and its last message that has been written. `None` after the last item.
+    /// Where to continue: the slot of the next topic, and the place of its last message that has been written. `None`
+    /// once the whole checkpoint is encoded.
     next: Option<(usize, Place)>,
     output: BytesMut,
     parts: u32,
@@ -33,7 +36,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// `max_bytes` is the limit of the history.
+    /// Begins the checkpoint `id`, with the messages up to `upto`. `max_bytes` is the memory limit of the history.
     pub(super) fn new(id: u64, upto: Place, max_bytes: u64) -> Self {
         let max_runs = usize::try_from(max_bytes / RUNS_SHARE).unwrap_or(usize::MAX) / RUN_BYTES;
         let next = Some((0, Place::default()));

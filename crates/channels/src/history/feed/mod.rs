@@ -1,4 +1,5 @@
-//! The log as one node has it: it keeps the recent messages, and feeds the queue of each worker.
+//! One node's view of the log of histories. The [`Feed`] keeps the recent messages, and adds each new message to the
+//! queues of the workers.
 //!
 //! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.
@@ -38,24 +39,24 @@ pub(crate) struct Feed {
     started: OnceLock<Started>,
     /// The senders on this node, so that they do not get their own messages from the shared log.
     senders: Mutex<Authors<SubscriberId>>,
-    /// Set if the broker adds messages of its own to the log.
+    /// Set if the log has messages that no history keeps and no node may miss, such as logouts or broadcasts from SQL.
     unkept: Option<Mutex<Unkept>>,
     strays: Mutex<Strays>,
-    /// When the node had first read the old entries of the shared log.
+    /// When the node first finished reading the old entries of the shared log.
     live_since: OnceLock<Instant>,
     /// Set once the node waits for no checkpoint any more.
     is_settled: AtomicBool,
-    /// Set once the node waits for its last notes.
+    /// Set once the node shuts down, and only waits to finish its checkpoint and its reports of gaps.
     is_ending: AtomicBool,
 }
 
 /// Where the entries of a feed come from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Source {
-    /// From this node alone. All entries have this mark.
+    /// The entries come from this node alone. `mark` is a random number that identifies this log in positions.
     Own { mark: u32 },
-    /// From the shared log, through a [`Reader`](super::Reader). A history gets a checkpoint after no fewer bytes than
-    /// `min_window`.
+    /// The entries come from the shared log, through a [`Reader`](super::Reader). At least `min_window` bytes of
+    /// messages lie between two regular checkpoints of a history.
     Shared { min_window: u64 },
 }
 
@@ -71,7 +72,7 @@ impl Source {
 }
 
 struct Started {
-    /// The newest message from before there were workers.
+    /// The position of the newest message when the workers started.
     start: Position,
     queues: Mutex<Queues>,
 }
@@ -84,7 +85,7 @@ pub(crate) struct Kept<'a> {
     pub(crate) payload: Payload,
 }
 
-/// The queue of a worker, or the outbox, is full.
+/// The queue of a worker is full, or the queue of messages for the shared log (the outbox).
 #[derive(Debug)]
 pub(crate) struct Full;
 
@@ -106,17 +107,19 @@ impl Feed {
         }
     }
 
-    /// Delivers the [unkept](super::unkept) messages from `start` on, also while the node reads old entries.
+    /// Makes the feed deliver the messages that [no history keeps](super::unkept) and that were sent after `start`,
+    /// even while the node reads old entries.
     pub(crate) fn with_unkept_since(self, start: Option<SystemTime>) -> Self {
         Self { unkept: start.map(|start| Unkept::since(start).into()), ..self }
     }
 
-    /// Whether the log has [unkept](super::unkept) messages.
+    /// Whether the log has messages that [no history keeps](super::unkept), such as logouts.
     pub(crate) fn has_unkept(&self) -> bool {
         self.unkept.is_some()
     }
 
-    /// Whether an unkept message with this time was sent while the node was running.
+    /// For a message that no history keeps: whether it was sent while the node was running, and the node has not
+    /// delivered it yet.
     pub(super) fn is_new_unkept(&self, sent_at: SystemTime) -> bool {
         self.unkept.as_ref().is_some_and(|unkept| unkept.lock().is_new(sent_at))
     }
@@ -146,7 +149,7 @@ impl Feed {
         self.patterns.find(topic).map(|history| self.state().recent(history, topic, now)).unwrap_or_default()
     }
 
-    /// Makes a message for the shared log. `except` will not get it when it comes back from there.
+    /// Makes a message for the shared log. `except` will not get the message when this node reads it back from the log.
     pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>, now: Moment) -> Message {
         let author = except.map(SubscriberId::author);
         if let (Some(author), Some(except)) = (author, except) {
@@ -155,7 +158,7 @@ impl Feed {
         Message { author, sent_at: now.wall, envelope }
     }
 
-    /// Adds a message to the log of a single node. `publish` gets it in the order of the log.
+    /// Adds a message to the log of a single node. `publish` is called with each message, in the order of the log.
     pub(crate) fn append(
         &self,
         message: Kept<'_>,
@@ -193,7 +196,7 @@ impl Feed {
         self.post(&Item::Message(broadcast));
     }
 
-    /// Drops what waits for a worker that has ended.
+    /// Empties the queue of a worker that has ended.
     pub(crate) fn discard(&self, worker: usize) {
         self.take_items(worker, Serial::MAX);
     }
@@ -202,7 +205,8 @@ impl Feed {
         self.state.lock()
     }
 
-    /// The position at which workers start. `None` in a cluster, where an [`Item::Resume`] tells them.
+    /// The position at which workers start. `None` in a cluster, where workers get that position from an
+    /// [`Item::Resume`].
     pub(super) fn first_position(&self) -> Option<Position> {
         matches!(self.source, Source::Own { .. })
             .then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
@@ -212,7 +216,8 @@ impl Feed {
         self.queues().map(|mut queues| queues.take_items(worker, last)).unwrap_or_default()
     }
 
-    /// The position up to which the log has no message for the worker with this index, if it has skipped any.
+    /// The position that the worker with this index can skip to, because the log has no message for that worker up to
+    /// there.
     pub(super) fn passed(&self, worker: usize) -> Option<Position> {
         self.queues()?.passed(worker)
     }
@@ -233,7 +238,8 @@ impl Feed {
 
     fn post(&self, item: &Item) {
         let Some(mut queues) = self.queues() else { return };
-        // Under the lock of the queues: a worker that has not skipped this message when it joins must get it.
+        // Choose the workers under the lock of the queues. If a client joins meanwhile, its worker has then either
+        // skipped this message already, so that a replay sends it, or finds it in its queue.
         let to = match item {
             Item::Message(broadcast) => self.context.interests.workers(broadcast.topic()),
             Item::Passed(_) => WorkerSet::NONE,

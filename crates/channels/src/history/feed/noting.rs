@@ -1,4 +1,5 @@
-//! The [notes](Note) that this node has to append to the shared log, and how long it waits for those of other nodes.
+//! Decides which [notes](Note) this node appends to the shared log, and how long the node waits for checkpoints of
+//! other nodes. Notes are messages between nodes: checkpoints, announcements of histories, and reports of gaps.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -16,12 +17,14 @@ use crate::history::state::HistoryId;
 /// The largest entry with a part of a checkpoint, in bytes. Messages of this node wait for one such entry at a time.
 const MAX_PART_BYTES: usize = 512 << 10;
 
-/// How often a node looks for notes that are due: while it waits for something, and otherwise.
+/// How often a node checks whether a message for other nodes is due: while a checkpoint or a report of a gap is
+/// pending, and otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Feed {
-    /// How much the shared log must keep for this node and for all that it has read of.
+    /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
+    /// log.
     pub(crate) fn log_limits(&self, now: Instant) -> LogLimits {
         self.state().carrier.limits(now)
     }
@@ -31,8 +34,9 @@ impl Feed {
         self.is_settled.load(Ordering::Acquire)
     }
 
-    /// Call this while the node [is live](crate::history::Reader::is_live): after each read, and at the returned time.
-    /// Then call [`poll_note`](Self::poll_note).
+    /// Checks whether the node still waits for a checkpoint, and returns when to call again. While the node [delivers
+    /// new messages](crate::history::Reader::is_live), call this after each read and at the returned time. Then call
+    /// [`poll_note`](Self::poll_note).
     pub(crate) fn handle_time(&self, now: Instant) -> Instant {
         let (state, since) = (self.state(), *self.live_since.get_or_init(|| now));
         if !self.is_settled() && !state.carrier.awaits_checkpoint(since, now) {
@@ -42,7 +46,7 @@ impl Feed {
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
 
-    /// The next note to append, for a log whose entries may have `max_entry_bytes`.
+    /// The next message for other nodes to append, if one is due. Entries of the log may have up to `max_entry_bytes`.
     pub(crate) fn poll_note(
         &self,
         max_entry_bytes: usize,
@@ -55,13 +59,15 @@ impl Feed {
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
             .or_else(|| state.carrier.poll_histories(now.instant))
             .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
-            // Before that, this node's checkpoint would lack messages, and delay the one that it waits for.
+            // Claim no checkpoint while this node still waits for one. Its own checkpoint would lack messages, and
+            // would delay the checkpoint that it waits for.
             .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(seen, now.instant, &mut random))?)?;
         drop(state);
         encode(&note, max_entry_bytes, now, random())
     }
 
-    /// A note for the first entry of an empty log; `None` if the node has no histories.
+    /// The announcement of this node's histories, as the first entry of an empty log; `None` if the node has no
+    /// histories.
     pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Message> {
         let note = self.state().carrier.histories_note()?;
         encode(&note, max_entry_bytes, now, random)
@@ -72,29 +78,33 @@ impl Feed {
         self.is_ending.store(true, Ordering::Relaxed);
     }
 
-    /// Whether this node has begun a checkpoint that is not complete yet, or has broadcasts to report.
+    /// Whether this node has begun a checkpoint that is not complete yet, or still has to report broadcasts that
+    /// bypassed the log.
     pub(crate) fn is_writing(&self, now: Instant) -> bool {
         self.state().carrier.is_writing(now) || !self.strays.lock().is_empty()
     }
 
-    /// A broadcast with this topic and event has bypassed the log, although `history` should keep it. Call this before
-    /// the node delivers it. With `None`, any broadcast may have done so.
+    /// Records that a broadcast with this topic and event has bypassed the log, although `history` should keep it. Call
+    /// this before the node delivers the broadcast. `None` means that any broadcast of the history may have bypassed
+    /// the log.
     pub(crate) fn handle_stray(&self, history: HistoryId, broadcast: Option<(&Topic, &str)>) {
         self.strays.lock().add(broadcast, self.patterns.text(history));
     }
 
-    /// This node may not even have got such broadcasts, so its connected clients get a gap, too.
+    /// Records that broadcasts of `history` may have bypassed the log while this node could not receive them. Its
+    /// connected clients then get a gap, too.
     pub(crate) fn handle_missed_strays(&self, history: HistoryId) {
         self.strays.lock().add_missed(self.patterns.text(history));
     }
 
-    /// Whether `topic` has had such a broadcast, and the memory does not show that yet.
+    /// Whether a broadcast to `topic` has bypassed the log, and the history has not recorded the resulting gap yet.
     pub(in crate::history) fn has_stray(&self, history: HistoryId, topic: &str) -> bool {
         self.strays.lock().contains(topic, self.patterns.text(history))
     }
 }
 
-/// `None` if the broker would refuse the note, which would hold up the messages behind it.
+/// Encodes a message for other nodes. `None` if it is too large: the broker would refuse it, which would hold up the
+/// messages behind it.
 fn encode(note: &Note, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Message> {
     let message = note.encode(random, now.wall);
     let bytes = message.len();

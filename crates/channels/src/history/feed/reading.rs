@@ -25,7 +25,8 @@ pub(crate) enum Unreadable {
 }
 
 impl Feed {
-    /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks that it had.
+    /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks (the random
+    /// identifiers) of the entries that the node had read.
     pub(in crate::history) fn restart(&self, after: u64) -> Marks {
         let mut state = self.state();
         let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
@@ -42,8 +43,8 @@ impl Feed {
         self.post(&Item::Resume(state.last()));
     }
 
-    /// Adds the next entry of the shared log. Without `is_live` it is an old one, which workers do not deliver. With
-    /// `is_first`, there are no old entries, and workers resume before this one.
+    /// Adds the next entry of the shared log. If `is_live` is `false`, the entry is an old one, which workers do not
+    /// deliver. `is_first` means that the log was empty before this entry, so workers begin to deliver with it.
     pub(in crate::history) fn add_entry(
         &self,
         entry: Result<Entry, EntryError>,
@@ -88,7 +89,8 @@ impl Feed {
                     continue;
                 }
             };
-            // The clocks of nodes differ, so they count only where the node has not seen the message arrive.
+            // The clocks of nodes differ, so compute the age from the sender's clock only for old entries. A new
+            // message has the age zero.
             let age =
                 if is_live { Duration::ZERO } else { now.wall.duration_since(message.sent_at).unwrap_or_default() };
             state.carrier.handle_age(age);
@@ -109,19 +111,20 @@ impl Feed {
         unreadable
     }
 
-    /// Returns whether the connected clients must be told of a gap.
+    /// Handles a message between nodes. Returns whether the clients that are connected to this node must get a gap.
     fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: Reading) -> bool {
         match note {
             Some(Note::Claim { .. } | Note::Part(_)) => {}
             _ => state.carrier.count(bytes),
         }
-        // A join that no longer finds its topic there waits for the lock of the state, which then has the gap.
+        // `handle_read` removes the topics from `strays` before `state` records their gap. No join misses the gap: a
+        // join that no longer finds its topic in `strays` waits for the lock of `state`, which the caller holds.
         let is_gap = matches!(note, Some(Note::Strays { id, .. }) if self.strays.lock().handle_read(id));
         state.add_note(note, &self.patterns, reading);
         is_gap
     }
 
-    /// Returns the broadcast if the node delivers it.
+    /// Adds a message to its history, if it has one. Returns the broadcast if the node must deliver it.
     fn add_message(
         &self,
         state: &mut LogState,
@@ -140,7 +143,8 @@ impl Feed {
         let unkept = self.unkept.as_ref().filter(|_| history.is_none());
         match unkept.is_some_and(|unkept| unkept.lock().handle_message(sent_at)) {
             _ if is_live => Some(broadcast),
-            // A position would let a client skip the gap that it is about to be told of.
+            // The node still reads old entries, and will then send its clients a gap. Deliver the message without a
+            // position, with which a client could join again and skip that gap.
             true => Some(broadcast.without_position()),
             false => None,
         }

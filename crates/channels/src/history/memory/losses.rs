@@ -1,5 +1,5 @@
-//! Topics that have lost messages, each with the place of its last loss. Without them, a client of a quiet topic would be
-//! told of a gap whenever any other topic has lost a message.
+//! Topics that have lost messages, each with the place of its last loss in the log. Without this list, a client of a
+//! quiet topic would get a gap whenever any other topic has lost a message.
 //!
 //! Only a hash of each name is kept. Topics with the same hash share the later place, so a collision can cause a
 //! needless gap, but never hides one.
@@ -11,22 +11,23 @@ use fnv::FnvHasher;
 
 use crate::delivery::Place;
 
-/// The memory of a topic in a table that may be half empty, in bytes.
+/// The memory that one topic takes in a hash table, in bytes. It allows for a table that is half empty.
 const TOPIC_BYTES: usize = 48;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Losses {
-    /// Any topic may have lost messages up to here.
+    /// Any topic may have lost messages up to this place in the log.
     floor: Place,
-    /// When `newer` is full, it replaces `older`, whose topics then raise the floor.
+    /// The topics are stored in two generations. When `newer` is full, it replaces `older`, and `floor` rises to the
+    /// latest loss among the topics that are forgotten.
     older: HashMap<u64, Place>,
     newer: HashMap<u64, Place>,
     max_newer: usize,
 }
 
 impl Losses {
-    /// Takes up to `max_bytes`. All messages up to `floor` count as lost.
+    /// An empty list that uses up to `max_bytes` of memory. All messages up to `floor` count as lost.
     pub(super) fn new(floor: Place, max_bytes: usize) -> Self {
         Self { floor, older: HashMap::new(), newer: HashMap::new(), max_newer: max_bytes / TOPIC_BYTES / 2 }
     }

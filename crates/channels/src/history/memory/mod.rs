@@ -21,14 +21,14 @@ pub(super) use self::record::Record;
 use super::options::History;
 use crate::delivery::{Broadcast, Place, Position};
 
-/// Each list of [`Losses`] may take one part in this many of the memory.
+/// Each list of [`Losses`] may use the history's memory limit divided by this number.
 const LOSSES_SHARE: usize = 8;
 
 /// The kept messages by topic.
 #[derive(Debug)]
 pub(crate) struct Memory {
     limits: History,
-    /// The expiry of a record counts from here.
+    /// The instant from which the expiry times of the records are measured.
     epoch: Instant,
     /// The node has read the log itself only after this place. Older messages come from a checkpoint.
     start: Place,
@@ -36,17 +36,19 @@ pub(crate) struct Memory {
     /// The slots of `topics`, by name. A map with names as keys would take half as much memory again.
     slots: HashTable<u32>,
     hasher: RandomState,
-    /// One item for each topic.
+    /// A heap with one item for each topic, which finds the topic with the oldest message.
     oldest: BinaryHeap<Reverse<Oldest>>,
     /// The memory of `topics`, in bytes.
     bytes: usize,
     /// The topics that have lost all their messages.
     dropped: Losses,
-    /// The topics whose broadcasts have [bypassed the log](super::strays). They keep their other messages.
+    /// The topics with broadcasts that have [bypassed the log](super::strays), so that the history lacks them. These
+    /// topics keep their other messages.
     bypassed: Losses,
 }
 
-/// The topic in `slot` has no message before this place. A [`Place`] as a field would waste four bytes.
+/// An item of the heap that finds the oldest message: the topic in `slot` has no message before this offset and index.
+/// A [`Place`] as a field would waste four bytes of padding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Oldest {
     offset: u64,
@@ -61,7 +63,7 @@ impl Oldest {
 }
 
 impl Memory {
-    /// An empty memory. Messages up to `start` count as dropped.
+    /// An empty store for the messages of one history. Messages up to `start` count as dropped.
     pub(crate) fn new(limits: History, start: Place, epoch: Instant) -> Self {
         Self {
             limits,
@@ -82,7 +84,7 @@ impl Memory {
         self.bytes + self.dropped.bytes() + self.bypassed.bytes()
     }
 
-    /// Drops all messages. All others up to `place` count as dropped, too.
+    /// Drops all messages. Every message up to `place` then counts as dropped, even one that was never added.
     pub(crate) fn clear(&mut self, place: Place) {
         *self = Self::new(self.limits, self.start, self.epoch);
         self.dropped.raise_floor(place);
@@ -96,7 +98,8 @@ impl Memory {
         self.expire(now);
     }
 
-    /// Drops the messages of `topic` up to `place`. All its other messages up to there count as dropped, too.
+    /// Drops the messages of `topic` up to `place`. Its messages up to there that were never added count as dropped,
+    /// too.
     pub(crate) fn drop_upto(&mut self, topic: &str, place: Place) {
         let slot = self.slot(topic).unwrap_or_else(|| self.insert(Recent::new(topic, None), place));
         self.change(slot, |recent| recent.drop_upto(place));
@@ -116,7 +119,7 @@ impl Memory {
         while self.drop_oldest_if(|record| record.expiry() < now) {}
     }
 
-    /// Drops the oldest messages until the others fit the limit of memory.
+    /// Drops the oldest messages until the history fits its limit of memory.
     pub(crate) fn shrink(&mut self) {
         while self.bytes() > self.limits.max_bytes && self.drop_oldest_if(|_| true) {}
     }
@@ -185,7 +188,8 @@ impl Memory {
         self.bytes += recent.bytes();
     }
 
-    /// Takes one step towards dropping the oldest message. Returns `false` if there is none, or it is not due.
+    /// Drops the oldest message if `is_due` accepts it, or first repairs an outdated item at the top of the heap. Call
+    /// this in a loop. Returns `false` if there is no message, or the oldest is not due.
     fn drop_oldest_if(&mut self, is_due: impl Fn(&Record) -> bool) -> bool {
         let Some(&top @ Reverse(Oldest { slot, .. })) = self.oldest.peek() else { return false };
         let recent = &self.topics[slot as usize];
@@ -212,7 +216,7 @@ impl Memory {
     }
 }
 
-/// What the writer and the loader of a checkpoint need.
+/// Methods for the writer and the loader of a checkpoint.
 impl Memory {
     pub(super) fn start(&self) -> Place {
         self.start
@@ -231,7 +235,7 @@ impl Memory {
         &mut self.dropped
     }
 
-    /// An empty memory for the messages up to the [start](Self::start) of this one.
+    /// An empty `Memory` into which a checkpoint loads the messages up to the [start](Self::start) of `self`.
     pub(super) fn for_older_messages(&self) -> Self {
         Self::new(self.limits, Place::default(), self.epoch)
     }
@@ -242,7 +246,8 @@ impl Memory {
         self.push(topic, record);
     }
 
-    /// Replaces all that this memory knows of the log up to its [start](Self::start) with `older`.
+    /// Replaces the messages and losses up to the [start](Self::start) with those of `older`, which a checkpoint has
+    /// filled.
     pub(super) fn continue_from(&mut self, older: Self, now: Instant) {
         let start = self.start;
         if self.dropped.floor() > start {

@@ -1,5 +1,5 @@
-//! The kept messages of one topic, oldest first. With an inbox for each user, most topics have a single message, so
-//! such a topic has no list.
+//! The kept messages of one topic, oldest first. If an application has a topic for each user, most topics have a single
+//! message, so such a topic allocates no list.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,8 @@ use crate::delivery::Place;
 /// The memory of a topic in the tables of a [`Memory`](super::Memory), in bytes.
 const TOPIC_BYTES: usize = 60;
 
-/// The memory of a record in a list, in bytes. The list may be half empty.
+/// The memory that a record takes in its topic's list, without its content, in bytes. It allows for a list that is half
+/// empty.
 const ITEM_BYTES: usize = 24;
 
 /// See the [module](self).
@@ -43,7 +44,7 @@ impl Recent {
         &self.name
     }
 
-    /// The newest message that has been dropped while the topic was in the memory.
+    /// The place of the newest message that the topic has dropped since this `Recent` was created.
     pub(crate) fn dropped(&self) -> Place {
         match &self.records {
             Records::One(_) => Place::default(),
@@ -100,7 +101,7 @@ impl Recent {
         }
     }
 
-    /// Drops the messages up to `place`. All others up to there count as dropped, too.
+    /// Drops the messages up to `place`. Messages up to there that were never added count as dropped, too.
     pub(super) fn drop_upto(&mut self, place: Place) {
         let count = (0..).take_while(|index| self.get(*index).is_some_and(|record| record.place() <= place)).count();
         let list = self.list();

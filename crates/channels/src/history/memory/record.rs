@@ -103,8 +103,8 @@ impl Record {
         self.optional_author(AUTHOR)
     }
 
-    /// The member of this node that sent the message, as [`SubscriberId::author_of`] names it. This differs from the
-    /// author if the member's client has brought an author from an earlier join.
+    /// The member of this node that sent the message, as [`SubscriberId::author_of`] identifies it. This differs from
+    /// [`author`](Self::author) if the client has joined with the sender id of an earlier join.
     pub(crate) fn sender(&self) -> Option<Author> {
         self.optional_author(SENDER)
     }
@@ -152,7 +152,7 @@ impl Record {
     }
 }
 
-/// The largest value is 584 years, which serves as "never".
+/// Converts to nanoseconds, and saturates at 584 years, which serves as "never".
 fn nanos(duration: Duration) -> u64 {
     duration.as_nanos().try_into().unwrap_or(u64::MAX)
 }

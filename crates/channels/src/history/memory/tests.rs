@@ -86,7 +86,7 @@ fn the_stored_form_of_a_record() {
 }
 
 proptest! {
-    /// Whatever the limits drop, an answer is either complete or a gap.
+    /// Whatever the limits make a history drop, a client gets either all messages that it has missed, or a gap.
     #[test]
     fn a_memory_never_hides_a_dropped_message(
         topics in prop::collection::vec(0..12_u8, 0..150),

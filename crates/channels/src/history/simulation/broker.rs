@@ -16,7 +16,7 @@ use crate::history::{LogBounds, LogEntry};
 pub(super) struct Broker {
     entries: Vec<Bytes>,
     ids: HashSet<u64>,
-    /// The number of old entries that it has dropped.
+    /// The number of old entries that the broker has dropped.
     dropped: u64,
     is_away: bool,
     /// How often all connections were cut.
@@ -66,7 +66,7 @@ impl Broker {
         self.dropped = self.dropped.max(self.entries.len().saturating_sub(kept.count().max(1)) as u64);
     }
 
-    /// The size of all entries that it ever had.
+    /// The size of all entries in the log, including those that the broker has dropped as too old.
     pub(super) fn written(&self) -> u64 {
         self.entries.iter().map(|entry| (entry.len() + ENTRY_OVERHEAD) as u64).sum()
     }
@@ -83,7 +83,8 @@ impl Broker {
         let after = after.max(self.dropped);
         let entries = (after + 1..).zip(self.entries.iter().skip(after as usize)).take(1 + world.random.index(4));
         let entries: Vec<_> = entries.map(|(offset, entry)| LogEntry { offset, entry: entry.clone() }).collect();
-        // The node has to notice a shorter log itself.
+        // A read fails only if the new log is long enough to look like the old one. The node has to notice a shorter
+        // log itself.
         let is_long_enough = self.entries.len() as u64 >= after;
         let is_replaced = is_long_enough && std::mem::replace(&mut session.flushes, self.flushes) != self.flushes;
         (!is_replaced || world.has(Fault::ReadsAnyLog)).then_some(entries)

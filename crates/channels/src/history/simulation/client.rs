@@ -16,7 +16,7 @@ enum Frame {
     Message(Position, u64),
     Heartbeat(Position),
     Gap(Position),
-    /// Of another topic. It only fills the connection.
+    /// A frame of another topic. It only fills the connection.
     Other,
 }
 
@@ -26,7 +26,7 @@ struct Link {
     worker: usize,
     member: Member,
     request: HistoryRequest,
-    /// Set while `Channel::join` runs.
+    /// The worker's registration for the topic; set while `Channel::join` runs.
     interest: Option<Interest>,
     /// Set once the worker has handled the join.
     index: Option<MemberIndex>,
@@ -40,12 +40,12 @@ struct Link {
 pub(super) struct Client {
     index: usize,
     topic: usize,
-    /// The last position that it got, which it sends when it joins again.
+    /// The last position that the client got, which it sends when it joins again.
     at: Option<Position>,
     author: Option<Author>,
-    /// The messages that it got since it last loaded its state.
+    /// The numbers of the messages that the client got since it last loaded its state.
     numbers: HashSet<u64>,
-    /// How many messages had been sent when it last loaded its state.
+    /// How many messages had been sent when the client last loaded its state.
     loaded_after: u64,
     link: Option<Link>,
     has_announcement: bool,
@@ -100,7 +100,8 @@ impl Client {
         }
     }
 
-    /// Sends a new message, and returns `true`. Every third client has a route that sends nothing while it is congested.
+    /// Sends a new message to the client, and returns whether it was sent. Every third client has a route that sends
+    /// nothing while the connection is congested.
     pub(super) fn offer(&mut self, broadcast: &Broadcast) -> bool {
         let may_wait = self.index.is_multiple_of(3);
         self.link.as_mut().is_some_and(|link| !(may_wait && link.is_congested()) && link.send(broadcast))
@@ -140,7 +141,8 @@ impl Client {
         link.frames.extend(at.map(Frame::Heartbeat));
     }
 
-    /// Connects and sends a join. If the client has done so, the worker begins the join, or finishes it.
+    /// Advances the join by one step: the client connects and sends it, the worker begins it, or the worker finishes
+    /// it.
     pub(super) fn join(&mut self, nodes: &mut [Node], world: &mut World) {
         let Some(link) = &mut self.link else { return self.connect(nodes, world) };
         let Node { feed, interests, workers, .. } = &mut nodes[link.node];
@@ -229,7 +231,8 @@ impl Client {
         Ok(true)
     }
 
-    /// Takes the position `to`, which came with the message `heard`. There must be no other for this client on the way.
+    /// Moves the client to the position `to`, which came with the message `heard`. Fails if the log has any other
+    /// message for this client between the two positions.
     fn move_to(&mut self, to: Position, heard: Option<u64>, world: &World) -> Result<(), String> {
         let (index, Some(from)) = (self.index, self.at.replace(to)) else { return Err("no answer".into()) };
         let mut due =
@@ -246,7 +249,8 @@ impl Client {
         topic == self.topic && author != Some(self.index)
     }
 
-    /// A confirmed message needs a gap if the log has lost it, even if no node had read it.
+    /// Checks that the client has got a message that the broker has confirmed, or else a gap. This holds even if the
+    /// log lost the message before any node had read it.
     pub(super) fn check_confirmed(&self, number: u64, world: &World) -> Result<(), String> {
         match self.is_due(number, world) && number >= self.loaded_after && !self.numbers.contains(&number) {
             true => Err(format!("{} lacks the confirmed message {number}, without a gap", self.index)),

@@ -1,5 +1,5 @@
-//! Replaces nodes while a busy topic turns the log over many times. The broker loses only answers, so no client needs a
-//! gap for that: each new node must answer as a node does that has run all the time.
+//! Replaces nodes while a busy topic pushes all other entries out of the log, many times over. The broker loses only
+//! its answers and no data, so each new node must give clients the same messages as a node that has run all the time.
 
 use super::*;
 use crate::history::marks::Check;
@@ -8,17 +8,18 @@ use crate::history::note::{Holding, Note};
 const SCHEDULES: u64 = 100;
 const STEPS: usize = 600;
 
-/// The first topic is the busy one.
+/// The number of topics. The first topic is the busy one.
 const TOPICS: usize = 12;
 
-/// With this limit in bytes, only the limit of messages drops any. Beyond it, nodes may differ by a few messages.
+/// A memory limit, in bytes, so high that only the limit on the number of messages drops any. With a lower limit, nodes
+/// may differ by a few messages.
 const ROOMY: usize = 8_000;
 
 struct Cluster {
     broker: Broker,
-    /// The first has the full limits. The others may have lower ones.
+    /// The first node has the full limits of the history. The other nodes may have lower limits.
     nodes: Vec<Node>,
-    /// It has the full limits and runs all the time, but appends nothing.
+    /// The node that new nodes are compared with. It has the full limits and runs all the time, but appends nothing.
     witness: Node,
     history: History,
     /// Positions that clients may have.
@@ -71,7 +72,8 @@ impl Cluster {
         self.check(world)
     }
 
-    /// Compares the first node with what was sent, and with the witness.
+    /// Compares the messages that the first node recovers with those that were sent, and with those of the node that
+    /// has run all the time.
     fn check(&self, world: &World) -> Result<(), String> {
         if !self.nodes.iter().all(Node::is_ready) {
             return Err("a node is not ready".into());
@@ -156,8 +158,8 @@ fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
     assert!(broker.has_dropped() && late.is_ready());
 }
 
-/// Returns a new node and a running one, whose log has lost all but its last entry. An operator, or a node of an older
-/// release, may keep the log shorter than the nodes ask for.
+/// Returns a cluster with a new node and a running node, whose log has lost all but its last entry. An operator, or a
+/// node of an older release, may keep the log shorter than the nodes ask for.
 fn with_short_log(max_messages: usize, world: &mut World) -> Cluster {
     let mut cluster = Cluster::new(world);
     cluster.history = cluster.history.with_max_bytes(ROOMY).with_max_messages(max_messages);
@@ -195,7 +197,7 @@ fn a_checkpoint_takes_time_and_a_new_node_waits_for_the_next_writer_if_the_first
     world.has_faults = false;
     while cluster.nodes.iter_mut().fold(false, |works, node| works | node.work(Some(&mut cluster.broker), world)) {}
     assert!(world.reach.checkpoint_bytes > before.checkpoint_bytes && world.reach.checkpoints == before.checkpoints);
-    // The witness has all messages, but appends nothing before it is one of the nodes.
+    // Replace the node that writes the checkpoint with `witness`, which has all messages and from now on may append.
     cluster.nodes[1] = std::mem::replace(&mut cluster.witness, new_node(cluster.history, world));
     work_until_the_first_is_ready(&mut cluster, world);
     assert_eq!(world.reach.checkpoints, before.checkpoints + 1);

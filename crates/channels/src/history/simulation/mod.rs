@@ -44,10 +44,10 @@ const TOPICS: [&str; 2] = ["log:0", "log:1"];
 /// The time at the end of a schedule in which nothing fails and nobody sends.
 const QUIET: Duration = Duration::from_secs(15);
 
-/// A rule for the code around the state machines that is broken on purpose.
+/// A deliberate mistake in the code around the state machines, which the simulation must notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
-    /// A client joins again without its author.
+    /// A client joins again without the sender id that it got in its earlier join.
     ForgetsAuthor,
     /// A client takes the position of a heartbeat before its join is answered.
     EagerHeartbeat,
@@ -101,7 +101,7 @@ struct World {
     reach: Reach,
 }
 
-/// Counts events: one that never happens is not tested.
+/// Counts how often each interesting case occurs: a case that never occurs is not tested.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reach {
     heard: u64,
@@ -206,7 +206,8 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
     broker.iter_mut().for_each(Broker::recover);
     pass_quiet_time(broker.as_mut(), &mut nodes, &mut clients, world)?;
     clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
-    // A second loss can take the notice of the first. A node that is behind a drop cannot tell it from a loss.
+    // Check confirmed messages only if the log has lost entries at most once, and has dropped no old ones. A second
+    // loss can remove the notice of the first, and a node that is behind cannot tell dropped entries from lost ones.
     if broker.is_some_and(|broker| !broker.has_dropped()) && world.reach.lost_ends + world.reach.flushes <= 1 {
         for number in nodes.iter().flat_map(|node| &node.confirmed) {
             clients.iter().try_for_each(|client| client.check_confirmed(*number, world))?;
@@ -220,7 +221,8 @@ fn random_history(world: &mut World) -> History {
     History::new().with_max_messages(world.random.within(3..40) as usize).with_max_age(max_age)
 }
 
-/// Returns a client, whose worker has caught up in order to answer it.
+/// Moves the client's worker past the messages that it has skipped, as a worker does before it answers. Returns the
+/// client.
 fn prepare<'a>(client: usize, clients: &'a mut [Client], nodes: &[Node], world: &mut World) -> &'a mut Client {
     if let Some((node, worker)) = clients[client].worker().filter(|_| !world.has(Fault::NoCatchUp)) {
         world.reach.caught_up += u64::from(nodes[node].catch_up(worker, clients));
@@ -228,7 +230,7 @@ fn prepare<'a>(client: usize, clients: &'a mut [Client], nodes: &[Node], world: 
     &mut clients[client]
 }
 
-/// Lets [`QUIET`] pass. Everyone does what is due, and clients without a connection join.
+/// Lets [`QUIET`] pass. All nodes, workers and clients do their pending work, and clients without a connection join.
 fn pass_quiet_time(
     mut broker: Option<&mut Broker>,
     nodes: &mut [Node],

@@ -7,7 +7,7 @@ use super::*;
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
 
-/// The largest entry of a note, in bytes. It is small, so that checkpoints have several parts.
+/// The largest entry with a message between nodes, in bytes. It is small, so that checkpoints have several parts.
 const MAX_NOTE_BYTES: usize = 1_500;
 
 /// How long a read waits for an entry.
@@ -18,7 +18,7 @@ pub(super) struct Worker {
     pub(super) progress: Progress,
     pub(super) registry: Registry,
     pub(super) timer: Option<Instant>,
-    /// For each event in its inbox, the last item that the event delivers.
+    /// For each event in the worker's inbox, the number of the last queued item that the event delivers.
     events: VecDeque<Serial>,
 }
 
@@ -26,12 +26,12 @@ pub(super) struct Node {
     pub(super) feed: Feed,
     pub(super) interests: Arc<Interests>,
     pub(super) workers: Vec<Worker>,
-    /// It reports the number of each message.
+    /// The messages that wait for the shared log. A confirmation returns the number of each message.
     outbox: Outbox<u64>,
     /// The messages that the broker has confirmed while this node was ready.
     pub(super) confirmed: Vec<u64>,
     reader: Reader,
-    /// The limits with which it appends.
+    /// The limits that the node asks the broker to apply when it appends.
     limits: Option<LogLimits>,
     session: Session,
     reads_since: Option<Instant>,
@@ -94,7 +94,7 @@ impl Node {
         self.post_events();
     }
 
-    /// Gives each worker that has items an event for them.
+    /// Posts an event to each worker that has queued items, which makes the worker deliver them.
     fn post_events(&mut self) {
         let (to, last) = self.feed.waiting();
         for (_, worker) in self.workers.iter_mut().enumerate().filter(|(index, _)| to.contains(*index)) {
@@ -173,7 +173,7 @@ impl Node {
         true
     }
 
-    /// A worker handles up to `most` events, or its timer runs out if it is due.
+    /// Lets a worker handle its timer if that is due, and otherwise up to `most` events.
     pub(super) fn turn(&mut self, index: usize, most: usize, clients: &mut [Client], world: &World) {
         let Worker { progress, registry, timer, events } = &mut self.workers[index];
         let mut members = Wires { registry, clients };

@@ -1,5 +1,5 @@
-//! Every entry that was ever appended, also to logs that are lost. Each entry knows the one before it, so the entries
-//! form trees, and a client has missed nothing only if it walks along one branch.
+//! Every entry that was ever appended, also to logs that are lost. Each entry links to the one before it, so the
+//! entries form trees. A client has missed nothing only if all its positions are on one branch.
 
 use std::collections::HashMap;
 
@@ -7,7 +7,7 @@ use super::*;
 
 #[derive(Default)]
 pub(super) struct Truth {
-    /// By mark and offset.
+    /// All entries, by their mark (their random identifier) and offset.
     entries: HashMap<(u32, u64), Appended>,
     /// The newest entry of the log that exists now.
     pub(super) head: Option<(u32, u64)>,
