@@ -6,8 +6,8 @@ use axum::{Json, Router};
 use wingbeat::ApiOptions;
 use wingbeat::prelude::*;
 
-/// Mounts the API, if there is a key. No other route of `app` is under `/api`, so other paths there get an error of
-/// the API's form.
+/// Mounts the HTTP API at `/api`, unless all `keys` are empty. An unknown path under `/api` gets a 404 in the API's
+/// JSON format, because `app` has no routes of its own there.
 pub(crate) fn mount(keys: &[&str], endpoint: Endpoint, app: Router) -> (Endpoint, Router) {
     if keys.iter().all(|key| key.trim().is_empty()) {
         return (endpoint, app);

@@ -3,7 +3,7 @@
 use std::env;
 use std::net::SocketAddr;
 
-/// Runs the program `wingbeat`, which has all other options and commands.
+/// The shell command that runs the program `wingbeat`, which has all the options and commands that this program lacks.
 const WINGBEAT: &str = "cargo run --release -p wingbeat-cli";
 
 /// The settings that only a node with a broker has.
@@ -44,7 +44,8 @@ pub(crate) enum Arguments {
 }
 
 impl Arguments {
-    /// Reads the command line. If only `wingbeat` has what it or a variable asks for, the error names that command.
+    /// Parses the command line. If an argument or an environment variable needs the full program `wingbeat`, the error
+    /// says how to run that program.
     pub(crate) fn read() -> Result<Self, String> {
         let mut words = env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
         let mut listen = None;
@@ -61,7 +62,8 @@ impl Arguments {
             let expected = "expected an address and a port such as 127.0.0.1:4000";
             listen = Some(address.parse().map_err(|_| format!("--listen is {address:?}, {expected}"))?);
         }
-        // A node that ignored its broker would serve its clients apart from the other nodes.
+        // Refuse to start if a broker is configured. Without the broker, this node's clients would be cut off from the
+        // clients of the other nodes.
         match BROKER_VARIABLES.into_iter().find(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
             Some(name) => Err(format!("{name} is set, but this program has no brokers. Run `{WINGBEAT}` instead.")),
             None => Ok(Self::Serve { listen }),

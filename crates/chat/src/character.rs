@@ -8,8 +8,8 @@ use wingbeat::token::{SignError, TokenError, Tokens};
 
 use crate::room::ChatChannel;
 
-/// The maximum rate of all pushes of a character to one room. No person needs more, and everybody in the room receives
-/// them.
+/// The maximum rate of all pushes of one user to one room. No person needs more, and a flood of pushes would reach
+/// every member of the room.
 const PUSHES: Rate = Rate::per_second(10).with_burst(100);
 /// The maximum rate of messages. It allows bursts, because after a reconnect, the page sends at once all messages that
 /// were written in the meantime.
@@ -25,8 +25,8 @@ const MAX_NAME_CHARS: usize = 24;
 /// The largest id. JavaScript cannot represent all larger integers exactly.
 const MAX_ID: u64 = (1 << 53) - 1;
 
-/// A user who has logged in. Several users can have the same name, but not the same id. Tokens, messages in the history
-/// and the page's scripts contain the fields, so they keep their names.
+/// A user who has logged in. Several users can have the same name, but not the same id. Do not rename the fields:
+/// tokens, messages in the history and the page's scripts contain their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Character {
     pub(crate) id: u64,
@@ -87,7 +87,7 @@ pub(crate) fn is_unprintable(letter: char) -> bool {
         || matches!(letter, '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
-/// The connection of a character, or of a guest without a token.
+/// The socket of a logged-in user, or of an anonymous client without a token.
 pub(crate) struct CharacterSocket {
     pub(crate) character: Option<Arc<Character>>,
 }

@@ -18,7 +18,7 @@ use character::CharacterSocket;
 pub use server::{Server, readiness};
 
 /// How long a presence stays after its connection has ended. If the client returns within this time, for example after
-/// a reload of the page, the others do not notice.
+/// a reload of the page, the other members do not see it leave.
 const LINGER: Duration = Duration::from_secs(5);
 
 /// The history of each topic, for clients that return: messages of one day, and at most as many as the page shows.

@@ -1,5 +1,5 @@
 //! The login: returns a token for a name, and checks whether a token is still valid. Browsers do not tell a page why a
-//! WebSocket handshake failed, so the page asks here.
+//! WebSocket handshake failed, so the page has to check its token with an HTTP request.
 
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{DefaultBodyLimit, State};
@@ -31,8 +31,8 @@ struct LoggedIn<'a> {
     character: &'a Character,
 }
 
-/// Serves `POST /login` and `POST /session`. Both accept only JSON. Browsers do not let pages of other origins send it,
-/// unless the server allows that (CORS).
+/// Serves `POST /login` and `POST /session`. Both accept only JSON, which protects them from pages of other origins:
+/// browsers let such a page send JSON only if the server allows that (CORS).
 pub(crate) fn router(endpoint: EndpointHandle) -> Router {
     Router::new()
         .route("/login", post(login))

@@ -25,9 +25,11 @@ async fn main() -> ExitCode {
 
 async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
-    // Each client takes a file descriptor. If this fails, the log warns near the old limit.
+    // Each client takes a file descriptor. If the limit cannot be raised, the server logs a warning when it nears the
+    // limit.
     let _ = wingbeat::transport::raise_open_files_limit();
-    // Nothing is to be reloaded, but SIGHUP must not end the server without closing its connections.
+    // Ignore SIGHUP. This program has nothing to reload, and by default the signal would end the process without
+    // closing the connections in an orderly way.
     let _hangup = Signals::new([Signal::Hangup])?;
     let mut config = Config::from_env()?;
     if let Some(listen) = listen {
@@ -43,7 +45,7 @@ async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::
         error => error.to_string(),
     })?;
     let line = format!("listening on http://{}", server.running().local_addr());
-    // If standard output hangs, signals must still work.
+    // Print on another thread, so that signals are still handled if a write to standard output blocks.
     std::thread::spawn(move || {
         print(&line).map_err(|error| tracing::warn!("cannot write to standard output: {error}"))
     });
@@ -52,7 +54,7 @@ async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::
     Ok(())
 }
 
-/// Prints a line. Unlike `println!`, it lets the server go on if the reader has stopped, as `head` does.
+/// Prints a line. Unlike `println!`, this does not panic if the reader of the pipe, such as `head`, has exited.
 fn print(line: &str) -> Result<(), Box<dyn std::error::Error>> {
     match writeln!(io::stdout(), "{line}") {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),

@@ -36,7 +36,7 @@ pub(crate) enum Said {
     Away { away: bool },
 }
 
-/// The payload of a `broadcast` event, which everybody in the room receives. The fields keep their names, because the
+/// The payload of a `broadcast` event, which everybody in the room receives. Do not rename the fields, because the
 /// history may still contain messages of an earlier version.
 #[derive(Serialize)]
 struct ChatMessage<'a> {

@@ -12,8 +12,8 @@ use wingbeat::{CloseCode, Drain, Running};
 
 use crate::{api, login, page, typing};
 
-/// How long the drain after a signal to stop may take. With 1 s more for a broker, the process ends
-/// within 5 s, which is the time that Windows gives it when its console is closed.
+/// How long the drain may take after Ctrl-C or SIGTERM. A broker gets 1 s more, so the process ends within the 5 s that
+/// Windows allows after the console is closed.
 const SHUTDOWN: Duration = Duration::from_secs(3);
 
 /// A chat that accepts clients.
@@ -41,7 +41,8 @@ impl Server {
     /// # Errors
     /// As [`start`](Self::start).
     pub fn start_with(app: Router, endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
-        // Signals are handled before the first client can connect, so each of them ends the server in an orderly way.
+        // Install the signal handlers before the first client can connect, so that a signal always closes the
+        // connections in an orderly way.
         let signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)?;
         let app = app.merge(readiness(endpoint.handle()));
         let (endpoint, app) = api::mount(api_keys, endpoint, app);
@@ -60,7 +61,8 @@ impl Server {
         self.signals.recv().await;
     }
 
-    /// Closes all connections within 3 s, or at once at another signal. A broker gets up to 1 s more. Clients are told to reconnect.
+    /// Closes all connections within 3 s, or immediately if another signal arrives. A broker gets up to 1 s more.
+    /// Clients are told to reconnect.
     pub async fn stop(self) {
         let Self { mut running, mut signals } = self;
         tracing::info!(connections = running.connections(), "shutting down: closing all connections");

@@ -36,7 +36,7 @@ pub(crate) fn relay(endpoint: EndpointHandle) -> impl Future<Output = ()> + Send
     let mut others = endpoint.subscribe(TOPIC);
     async move {
         loop {
-            // An error means that events were lost. Later ones matter more.
+            // An error means that this subscription has missed typing events. They are outdated anyway, so continue.
             let Ok(broadcast) = others.recv().await else { continue };
             let Ok(TypingEvent { node, room, from }) = broadcast.payload().parse() else { continue };
             if node != endpoint.node_name() {

@@ -25,7 +25,7 @@ impl Completions {
     /// Prints the script for all commands of `program`.
     pub(crate) fn run(self, mut program: Command) -> Result<(), Box<dyn std::error::Error>> {
         let name = program.get_name().to_owned();
-        // `generate` panics if it cannot write, for example to a closed pipe.
+        // Generate into a buffer, because `generate` panics if it cannot write, for example to a closed pipe.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut program, name, &mut script);
         Ok(output::print(String::from_utf8(script)?.trim_end())?)

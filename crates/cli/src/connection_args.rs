@@ -104,7 +104,8 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 /// Parses a header as in an HTTP request: `Name: value`.
 fn field(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     let (name, value) = text.split_once(':').ok_or("expected a name and a value, as in 'Authorization: Bearer ..'")?;
-    // Without the colon after the name, both parts may be a secret. So the errors repeat neither.
+    // If the user forgot the colon after the name, the text was split at a colon in the value, and both parts may be
+    // secret. So the errors quote neither an invalid name nor a value.
     let name: HeaderName =
         name.trim().parse().map_err(|_| "expected a header name, without spaces, before the colon")?;
     let mut value: HeaderValue =

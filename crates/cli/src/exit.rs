@@ -50,7 +50,7 @@ impl Failure {
         Self { status: 4, message: message.into() }
     }
 
-    /// The connection was lost, or messages or answers were.
+    /// The connection was lost, or some messages or answers were lost.
     pub(crate) fn lost(message: impl Into<String>) -> Self {
         Self { status: 5, message: message.into() }
     }
@@ -82,7 +82,7 @@ impl From<&ConnectError> for Failure {
     fn from(error: &ConnectError) -> Self {
         match error {
             ConnectError::Uri(_) | ConnectError::Request(_) => Self::usage(error.to_string()),
-            // The body of a redirect repeats its URL, with the secrets in it.
+            // Do not print the body of a redirect: it repeats the URL, which may contain secrets.
             ConnectError::Refused(_) if error.location().is_some() => Self { status: 4, message: error.to_string() },
             ConnectError::Refused(response) => {
                 let body = String::from_utf8_lossy(response.body());
@@ -113,7 +113,7 @@ pub(crate) fn check_end(closed: &WebSocketEnd, said: Option<CloseCode>) -> Resul
     }
 }
 
-/// The reason of a close, for the end of a message.
+/// Formats the reason of a Close frame as `: REASON`, to append to an error message. Empty if there is no reason.
 pub(crate) fn reason_suffix(reason: &str) -> String {
     if reason.is_empty() { String::new() } else { format!(": {}", Escaped(reason)) }
 }

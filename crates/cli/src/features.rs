@@ -1,5 +1,5 @@
-//! Cargo features that a build has left out. Their options and commands stay, and fail with the name of the feature:
-//! the program would ignore the variable of an option that it does not know.
+//! Errors for cargo features that a build has left out. The options and commands of such a feature still exist, and
+//! fail with the feature's name. If an option were removed, the program would silently ignore its environment variable.
 
 use crate::exit::Failure;
 

@@ -5,11 +5,11 @@ use crate::console::{Console, Palette};
 /// The output format.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Form {
-    /// For pipes: what was received, without marks.
+    /// For pipes: only the received data, without prefixes.
     Plain,
     /// Everything in both directions, as lines of JSON.
     Json,
-    /// For terminals: with marks, and with control characters escaped.
+    /// For terminals: with a prefix before each line, and with control characters escaped.
     Terminal(Palette),
 }
 

@@ -13,7 +13,7 @@ type Failure = Box<dyn std::error::Error>;
 #[derive(Args, Debug)]
 pub(crate) struct Listen {
     /// Listens on this address and port [default: 127.0.0.1:4000, or none if --unix is given]
-    // Parsed in `apply`, whose error is a single line.
+    // A string and not a `SocketAddr`, so that `apply` parses it and reports an error in a single line.
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
     /// Lets a second server listen on all the same addresses (SO_REUSEPORT), for a restart without downtime

@@ -78,7 +78,7 @@ fn main() -> ExitCode {
     let matches = without_empty_variables(Cli::command()).try_get_matches();
     let cli =
         matches.and_then(|matches| Cli::from_arg_matches(&matches)).unwrap_or_else(|error| secret::mask(error).exit());
-    // If this fails, the default stays, and the server warns when it gets near it.
+    // If the limit on open files cannot be raised, the server logs a warning when it nears the limit.
     let _ = wingbeat::transport::raise_open_files_limit();
     let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {
         Command::Serve(serve) => {

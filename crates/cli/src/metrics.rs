@@ -27,13 +27,14 @@ pub(crate) fn parse(text: &str) -> Result<SocketAddr, String> {
 /// The upper bounds of the buckets of all histograms, in seconds.
 const BUCKETS: [f64; 12] = [0.000_025, 0.000_1, 0.000_25, 0.001, 0.002_5, 0.01, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0];
 
-/// How often measured values are sorted into the buckets. Until then, or until a scrape, each takes memory.
+/// How often measured values are sorted into the histograms' buckets. Each value takes memory until it is sorted, which
+/// also happens at a scrape.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many connections may wait to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// The recorder, and the socket at which it will be served.
+/// The recorder of the metrics, and the bound TCP socket on which they will be served.
 pub(crate) struct Exporter {
     metrics: PrometheusHandle,
     socket: TcpSocket,
@@ -42,8 +43,8 @@ pub(crate) struct Exporter {
 }
 
 impl Exporter {
-    /// Starts to record metrics, and binds the address. Call it before the server starts, so that an address in use
-    /// costs no client its connection.
+    /// Starts to record metrics, and binds the address. Call this before the server starts: if the address is in use,
+    /// the program then fails before any client has connected.
     pub(crate) fn bind(address: SocketAddr, is_shared: bool) -> Result<Self, Box<dyn std::error::Error>> {
         let metrics = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
         let bind = || {
@@ -63,7 +64,8 @@ impl Exporter {
     /// the server's other addresses.
     pub(crate) fn serve(self, probes: Router, others: &[SocketAddr]) -> Result<JoinHandle<()>, String> {
         let Self { metrics, socket, address, started_at } = self;
-        // With a shared port, both listeners would start, and each would get some of the connections.
+        // Refuse an address that the server already listens on. With `--shared-port`, both listeners would start
+        // without an error, and each would get some of the connections.
         if let Some(other) = others.iter().find(|other| overlap(address, **other)) {
             return Err(format!("--metrics: expected a port of its own, found that of {other}"));
         }
@@ -95,7 +97,8 @@ async fn keep_up(metrics: PrometheusHandle) {
 
 fn router(metrics: PrometheusHandle, started_at: SystemTime) -> Router {
     let render = move || async move {
-        // Counting many descriptors takes long, and this thread also answers probes.
+        // Use a blocking thread, because counting many file descriptors takes long, and the current thread also answers
+        // probes.
         let process = tokio::task::spawn_blocking(move || render_process(started_at)).await.unwrap_or_default();
         ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics.render() + &process)
     };

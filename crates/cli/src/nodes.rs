@@ -12,7 +12,8 @@ use wingbeat::redis::Routing;
 use crate::exit::Failure;
 use crate::secret::Secret;
 
-/// `--routing` requires a broker that this build lacks, so its value is never used.
+/// A placeholder for builds without NATS and Redis. `--routing` requires one of these brokers, so its value is never
+/// used.
 #[cfg(not(any(feature = "nats", feature = "redis")))]
 type Routing = String;
 
@@ -108,7 +109,8 @@ impl Nodes {
         self.cluster.as_deref().unwrap_or("default")
     }
 
-    /// A template that has lost one of these values would split or merge clusters without a sign.
+    /// Logs a warning if the variable for the broker or the cluster is set but empty. Otherwise a deployment template
+    /// that has lost the value would silently split or merge clusters.
     fn warn_of_empty_variables(&self) {
         let is_empty = |name: &&str| std::env::var_os(name).is_some_and(|value| value.is_empty());
         if self.nats.is_none() && self.redis.is_none() && self.postgres.is_none() {

@@ -1,5 +1,5 @@
-//! Creates secrets, and keeps those of a command line out of `Debug` output and out of the errors of clap, which repeat
-//! arguments.
+//! Creates random secrets. Also keeps secrets from the command line out of `Debug` output, and out of clap's errors,
+//! which quote arguments.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 /// The options whose values may hold a password or a token.
 const SECRET_OPTIONS: [&str; 7] = ["--header", "--inspect", "--param", "--params", "--proxy", "--set", "--token"];
 
-/// An unexpected argument of this length may be a secret. The shortest one that a command accepts has 16 bytes.
+/// An unexpected argument of at least this many bytes may be a secret. No command accepts a shorter secret.
 const SECRET_BYTES: usize = 16;
 
 /// The value of an option that is, or may hold, a secret.
@@ -49,7 +49,7 @@ pub(crate) fn mask(mut error: clap::Error) -> clap::Error {
     let text = context(kind);
     if !text.is_empty() && (is_secret || may_be_secret(&text)) {
         error.insert(kind, ContextValue::String("***".into()));
-        // The tips repeat the argument, too.
+        // Remove clap's suggestions, because they quote the argument too.
         error.remove(ContextKind::Suggested);
     }
     error

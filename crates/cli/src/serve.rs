@@ -59,7 +59,7 @@ pub(crate) struct Serve {
     nodes: Nodes,
     #[command(flatten)]
     supabase: Supabase,
-    // Last, because its heading in the help also applies to later options.
+    // This field must be the last, because its heading in `--help` would also apply to the options after it.
     #[command(flatten)]
     standalone: Box<Standalone>,
 }
@@ -145,7 +145,8 @@ async fn serve(
         }
     }
     if let Some(exporting) = exporting.filter(|_| transport.shared_port) {
-        // The next server answers at this address. A probe that came here would find the node not ready.
+        // With a shared port, the replacement server also listens on the metrics address. Stop answering there before
+        // the drain, or a probe that reaches this process would report the node as not ready.
         exporting.abort();
         let _ = exporting.await;
     }
@@ -153,12 +154,14 @@ async fn serve(
     Ok(())
 }
 
-/// Standard output is often the same file as the log. If it is full or hangs, probes and signals must still work.
+/// Prints the lines on another thread, so that probes and signals still work if standard output blocks. It is often the
+/// same file as the log, and may be full.
 fn announce(lines: Vec<String>) {
     std::thread::spawn(move || lines.iter().try_for_each(output::print).map_err(|error| tracing::warn!("{error}")));
 }
 
-/// Reads the certificates and the keys of Supabase again. A bad file of one does not keep the other from changing.
+/// Reloads the TLS certificates and Supabase's JWKS file. An error in one of them does not stop the other from being
+/// reloaded.
 fn reload_files(running: &wingbeat::Running, config: &wingbeat::transport::Config, jwks: Option<&JwksFile>) {
     let has_tls = config.listeners.iter().any(wingbeat::transport::Listener::has_tls);
     match has_tls.then(|| running.reload_tls()) {

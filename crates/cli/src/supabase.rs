@@ -50,7 +50,7 @@ pub(crate) struct Realtime {
 /// The file of `--supabase-jwks`, and the server that uses its keys.
 pub(crate) struct JwksFile {
     path: PathBuf,
-    /// The keys of the other options.
+    /// The keys that come from other options than `--supabase-jwks`.
     others: Keys,
     in_use: SharedKeys,
 }
@@ -89,7 +89,8 @@ impl Supabase {
         Ok(Some(Realtime { dialect, example: ClientExample { key: given_key.or(key) }, jwks }))
     }
 
-    /// Refuses keys that are swapped: the server prints the anonymous key, and every page has it.
+    /// Adds the API keys to `keys`. Fails if the anonymous key and a secret key are swapped, because the anonymous key
+    /// is public: the server prints it, and every web page contains it.
     fn with_api_keys(&self, keys: Keys, anon_key: &str) -> Result<Keys, &'static str> {
         if anon_key.starts_with("sb_secret_") {
             return Err(
@@ -134,7 +135,8 @@ impl JwksFile {
     /// Reads the file again, and logs the result.
     pub(crate) fn reload(&self) {
         let keys = read_jwks(&self.path).and_then(|jwks| match self.others.clone().with_jwks(&jwks) {
-            // A set without a usable key withdraws the old keys, too. `with_jwks` has logged each of its keys.
+            // If the new file has no usable key, the keys of the old file are still withdrawn. `with_jwks` has already
+            // logged why each new key is unusable.
             Err(KeyError::Unusable(..) | KeyError::Short(_)) => Ok(self.others.clone()),
             keys => keys.map_err(|error| jwks_error(&self.path, error)),
         });

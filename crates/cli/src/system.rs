@@ -1,4 +1,5 @@
-//! Settings of the operating system for this process, and its use of resources, which only Linux reports.
+//! Operating system settings for this process, and the process's use of memory and file descriptors, which only Linux
+//! reports.
 
 /// Sets the options of a listener before it is bound. With `is_shared`, other processes may listen on its port, too.
 #[cfg(unix)]
@@ -7,7 +8,7 @@ pub(crate) fn prepare_listener(socket: &tokio::net::TcpSocket, is_shared: bool) 
     socket.set_reuseport(is_shared)
 }
 
-/// Windows cannot share ports. The server says so when it binds its own listeners.
+/// Does nothing, because Windows cannot share ports. The server reports that when it binds its main listeners.
 #[cfg(not(unix))]
 pub(crate) fn prepare_listener(_: &tokio::net::TcpSocket, _: bool) -> std::io::Result<()> {
     Ok(())
@@ -24,7 +25,7 @@ pub(crate) fn resident_bytes() -> Option<u64> {
 }
 
 pub(crate) fn open_descriptors() -> Option<u64> {
-    // The listing has a descriptor itself.
+    // Skip one entry: reading the directory takes a file descriptor itself.
     Some(std::fs::read_dir("/proc/self/fd").ok()?.skip(1).count() as u64)
 }
 

@@ -194,7 +194,7 @@ impl Verify {
     }
 }
 
-/// Why there is no data to print.
+/// Why `token verify` cannot print a token's data.
 enum Refused {
     Token(TokenError),
     /// The token is valid, but JSON cannot represent its data, such as bytes or a map with numbers as keys.

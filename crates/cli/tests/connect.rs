@@ -13,7 +13,7 @@ use wingbeat::websocket::Received;
 use wingbeat_engine::testing::HeldPort;
 use wingbeat_testkit::{Folder, Identity, Program, read_some, signal};
 
-/// Runs a server on its own thread. Tests join the thread, to check that the server has finished its part.
+/// Runs a server on its own thread. Tests join the thread, to check that the server ran to its end without a panic.
 fn serving<T: Send + 'static>(serve: impl FnOnce() -> T + Send + 'static) -> thread::JoinHandle<T> {
     thread::spawn(serve)
 }
@@ -73,8 +73,8 @@ fn json_has_the_messages_of_both_sides() {
     server.join().expect("its part");
 }
 
-/// The last bytes of the server, the exit status, and the error message. The server closes after it has received all
-/// lines.
+/// Each case has the server's last bytes, and the expected exit status and error message. The server closes after it
+/// has received all lines.
 #[test]
 fn an_abnormal_end_has_an_error_status() {
     for (last, status, said) in [
@@ -100,7 +100,7 @@ fn an_abnormal_end_has_an_error_status() {
 fn a_close_before_the_end_of_the_input_is_an_error() {
     let (listener, url) = listen();
     let server = serving(move || Peer::accept_on(&listener).close(1000, ""));
-    // More than fits into the output buffer.
+    // The input is larger than the output buffer, so some of it is still unsent when the server closes.
     let ended = run(&["connect", &url], "a line\n".repeat(1_000_000).as_bytes());
     let said = "wingbeat: the server closed with 1000 before all of the input was sent\n";
     assert_eq!((ended.status, &*ended.stderr), (Some(5), said));

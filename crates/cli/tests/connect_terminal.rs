@@ -24,7 +24,7 @@ fn typed_lines_are_sent_and_answers_are_shown() {
     screen.see("there is no command /nothing");
     screen.press("/help\r");
     screen.see("/close [CODE] [WHY]");
-    // The history of the line editor returns the first message.
+    // Go back in the line editor's history to the first message, and send it again.
     screen.press(&UP.repeat(5));
     screen.press("\r");
     screen.watch("a second hello", |shown| shown.matches("< hello").count() == 2);

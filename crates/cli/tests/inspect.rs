@@ -113,7 +113,7 @@ fn recorded_text_stays_text_at_a_terminal() {
         let (shown, _) = Screen::start(args).end();
         assert!(shown.contains(expected), "{args:?}: {shown}");
     }
-    // Programs get the characters as they are.
+    // In a pipe, the character that reverses the direction of text is not escaped.
     let ended = run(&["inspect", &one, "--text"], b"");
     assert!(ended.stdout.contains("\"b\":\"\u{202e}\""), "{}", ended.stdout);
 }

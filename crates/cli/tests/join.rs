@@ -152,7 +152,8 @@ fn presences_are_printed_and_in_the_prompt() {
     assert_eq!(lines.next().as_deref(), Some("+ bob"));
     bob.press("status {\"status\":\"away\"}\r");
     bob.see("= status ok {}");
-    // The diff of the status may come up to 50 ms after its reply, but not after that of a later join.
+    // The presence diff for the new status may arrive up to 50 ms after the reply, but always before the diff for a
+    // later join. So the test lets carol join, and waits for her diff.
     let mut carol = wingbeat(&["join", &url, "presence:hall", "--params", &hall("carol")]).spawn().expect("the binary");
     bob.see("[ada, bob, carol] > ");
     assert_eq!(lines.next().as_deref(), Some("+ carol"));
@@ -241,8 +242,9 @@ fn a_topic_without_a_history_is_reported() {
     assert!(ended.status == Some(2) && ended.stderr.contains("must be a JSON object"), "{ended:?}");
 }
 
-/// After SIGCONT, the timers fire before the program knows that its socket is readable. The other replies
-/// must come within the timeout, so it is long enough for a busy machine.
+/// The program is stopped for longer than its timeout. After SIGCONT, its timers fire before it sees that its TCP
+/// socket is readable. All other replies must really arrive within the timeout, so the timeout is long enough for a
+/// busy machine.
 #[test]
 fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() {
     let check = |stopped_at: &str| {
@@ -258,7 +260,8 @@ fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() 
             }
             peer.send_text(&reply.to_string());
             if event == stopped_at {
-                // The timeout must pass, which no event shows.
+                // Sleep until the program's timeout has passed. There is no event to wait for, because the program is
+                // stopped.
                 std::thread::sleep(Duration::from_millis(6_500));
                 signal(&child, "CONT");
             }

@@ -43,7 +43,8 @@ fn sighup_reads_the_tls_files_again() {
     let (chain, key) = (folder.arg("chain.pem"), folder.arg("key.pem"));
     let renew = || {
         let own = Identity::localhost();
-        // As Windows PowerShell 5 saves a file, and as an environment variable holds one.
+        // Write the certificate in UTF-16, as Windows PowerShell 5 does, and the key in quotes with `\n` for line
+        // breaks, as in an environment variable.
         let utf16: Vec<_> = format!("\u{FEFF}{}", own.certificate).encode_utf16().flat_map(u16::to_le_bytes).collect();
         std::fs::write(&chain, utf16).expect("a file");
         std::fs::write(&key, format!("{:?}", own.key)).expect("a file");

@@ -1,4 +1,4 @@
-//! The resident memory of `wingbeat serve`, which its allocator decides.
+//! Tests the resident memory of `wingbeat serve`, which depends on the program's allocator.
 #![cfg(target_os = "linux")]
 
 use wingbeat_testkit::frame::{FIN, TEXT, masked};

@@ -44,7 +44,7 @@ fn assert_is_finished(place: &Place) {
     rustfmt.args(["--check", "--edition", "2024", "src/main.rs"]).current_dir(place.0.join("chat"));
     let formatted = rustfmt.output().unwrap();
     assert!(formatted.status.success(), "{}", String::from_utf8_lossy(&formatted.stdout));
-    // The JSDoc of the client has double braces.
+    // Skip the vendored browser client: its JSDoc has double braces, which would look like placeholders.
     for (path, content) in place.files().iter().filter(|(path, _)| !path.starts_with("chat/vendor/")) {
         assert!(!content.contains("{{"), "{path}");
     }

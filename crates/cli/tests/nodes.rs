@@ -52,7 +52,8 @@ fn nats_replicas_are_asked_for() {
     let Some(nats) = Server::nats("") else { return };
     let url = nats.url();
     let _first = Program::start(&mut wingbeat(&["serve", "--listen", "127.0.0.1:0", "--nats", &url]));
-    // One server cannot have three replicas. The second node says so once the first has created the log.
+    // A single NATS server cannot keep three replicas. The second node logs that error once the first node has created
+    // the shared log.
     logs(&["--nats", &url, "--nats-replicas", "3"], "expected 3 replicas, it has 1");
 }
 
@@ -81,13 +82,14 @@ fn an_option_without_its_broker_is_an_error() {
         &["--nats-replicas", "3", "--redis", "redis://127.0.0.1:1"],
         &["--nats-replicas", "0", "--nats", "nats://127.0.0.1:1"],
     ] {
-        // The address is wrong, so the server ends also if it accepts the options.
+        // The address is invalid, so that the server exits even if it wrongly accepts the options.
         let ended = run(&[&["serve", "--listen", "no address"], options].concat(), b"");
         assert!(ended.status == Some(2) && ended.stderr.contains(options[0]), "{ended:?}");
     }
 }
 
-/// The server refuses names that it does not know before it reads their values, or `--listen`.
+/// The server checks for unknown `WINGBEAT_*` variables before it parses their values or `--listen`. So an error about
+/// a value shows that it knows all the names.
 #[test]
 fn every_variable_in_the_help_is_a_setting() {
     let help = run(&["serve", "--help"], b"").stdout;

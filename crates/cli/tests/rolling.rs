@@ -13,7 +13,7 @@ use crate::support::serve;
 
 const SOCKET: &str = "/socket/websocket?vsn=2.0.0";
 
-/// The time in which the process must end.
+/// The time within which the old server must exit after the signal.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 fn start(listen: &str) -> Program {
@@ -116,7 +116,7 @@ fn restart(signal: &str, clients: usize) -> (Tally, Duration, bool) {
     (tally, took, is_in_order)
 }
 
-/// The old server gives its clients only three seconds to close.
+/// This test depends on the real clock: the old server gives its clients only three seconds to close.
 #[test]
 fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
     const CLIENTS: usize = 300;
@@ -128,7 +128,7 @@ fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
     assert_eq!(tally.opened.into_inner(), 2 * CLIENTS);
 }
 
-/// Shows that the clients notice a broken connection, for which a few are enough.
+/// Shows that the test's clients do detect broken connections. A few clients are enough for that.
 #[test]
 fn a_killed_server_breaks_all_connections() {
     const CLIENTS: usize = 5;

@@ -1,12 +1,12 @@
-//! Gives the program a marked secret in every place that takes one, and in places where users put one by mistake. No
-//! error, help text or log line may show it.
+//! Gives the program a recognizable secret wherever it takes a secret, and where users put one by mistake. No error,
+//! help text or log line may show the secret.
 
 use wingbeat_engine::testing::Server;
 use wingbeat_testkit::{Folder, Identity, Program, ask, upgrade};
 
 use crate::support::{Ended, wingbeat};
 
-/// It is base64, so that it can be the content of a key.
+/// The secret that the tests search for. It is valid base64, so that it can also be the content of a PEM key.
 const MARKER: &str = "MarkedSecret0MarkedSecret0Marked";
 
 #[track_caller]
@@ -99,7 +99,7 @@ fn log_of(args: &[&str], requests: &[String], expected: &[&str]) -> Ended {
     for request in requests {
         assert!(ask(server.address(), request).starts_with("HTTP/1.1 "));
     }
-    // A worker may answer before it logs.
+    // Wait for the log lines, because a worker may send its response before it logs.
     let log = server.stderr.read_until(&expected.join(", "), |log| expected.iter().all(|text| log.contains(text)));
     server.signal("KILL");
     Ended { stderr: log + &server.stderr.rest(), stdout: server.stdout.rest(), status: None }
@@ -148,7 +148,7 @@ fn the_log_shows_no_password_of_postgres() {
 
 #[test]
 fn the_log_shows_no_password_of_redis() {
-    // A Redis without HELLO repeats the arguments of that command.
+    // A Redis server without the command HELLO quotes the command's arguments, including the password, in its error.
     for config in ["requirepass another", "rename-command HELLO \"\""] {
         let Some(server) = Server::redis(config) else { return };
         assert_password_is_hidden("--redis", &server);

@@ -156,7 +156,8 @@ fn empty_variables_count_as_not_set() {
     let help = String::from_utf8(wingbeat(&["serve", "--help"]).output().unwrap().stdout).unwrap();
     let words = help.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
     let mut empty: Vec<_> = words.filter(|word| word.contains('_') || *word == "PORT").map(|name| (name, "")).collect();
-    // Even an empty variable of the standalone server turns the chat off, and that server needs a key or a public topic.
+    // A variable of the standalone server selects that server instead of the chat, even if the variable is empty. The
+    // standalone server needs a key or a public topic to start, so set a public topic.
     empty.push(("WINGBEAT_PUBLIC", "news:*"));
     assert!(empty.contains(&("WINGBEAT_REDIS", "")) && empty.contains(&("WINGBEAT_SECRET", "")));
     for args in [&["serve", "--listen", "127.0.0.1:0"][..], &["--listen", "127.0.0.1:0"]] {
@@ -266,7 +267,7 @@ fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
     let server = Program::listening(command.env("WINGBEAT_SECRET", SECRET).env("WINGBEAT_THREADS", "1"));
     let waiting: Vec<_> = (0..100).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
     assert!(get(&server, "/").starts_with("HTTP/1.1 200"));
-    // The first connection has not had to end to make space for the last.
+    // The first connection is still open, so the server did not have to close it to accept the last one.
     waiting[0].set_nonblocking(true).unwrap();
     assert_eq!(waiting[0].peek(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
 }
@@ -283,8 +284,9 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
         format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address(), login["token"].as_str().unwrap());
     let mut socket = wingbeat::client::connect(&url).await.unwrap();
 
-    // 8 MiB may wait for the broker, for 45 s. A room accepts a burst of 30 messages, and each has 4 kB. On a busy machine,
-    // a round trip for each message would take too long.
+    // Fill the queue for the broker, which holds 8 MiB for up to 45 s. Each message has 4 kB, and the rate limit allows
+    // a burst of 30 per topic, so the test uses many topics. It sends each burst before reading the replies, because a
+    // round trip per message would take too long on a busy machine.
     let (message, mut refusal) = (json!({ "message": "😀".repeat(1000) }), None);
     'rooms: for topic in (0..100).map(|room| format!("chat:{room}")) {
         for (event, payload) in [("phx_join", &json!({}))].into_iter().chain([("broadcast", &message); 30]) {

@@ -8,10 +8,10 @@
 //!                                                 └─► the page, the terminal
 //! ```
 //!
-//! The recorder masks secrets before anyone reads a frame. Only messages that a fault rule holds for a decision are
-//! complete.
+//! The recorder masks secrets before anyone reads a frame. The exception is a message that a fault rule holds for the
+//! user's decision: it is shown unmasked, so that it can be edited.
 
-/// The examples of the README compile.
+/// Compiles the examples of the README as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

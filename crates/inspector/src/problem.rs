@@ -1,12 +1,14 @@
-//! Decides which frames and ends of connections show a problem, for the marks in lists and for the filter `is:error`.
+//! Decides which frames and which ends of connections count as errors. Lists highlight them, and the filter `is:error`
+//! finds them.
 
 use std::ops::Deref;
 
 use crate::decode::Decoded;
 use crate::record::Frame;
 
-/// Whether a frame shows a problem. Lists mark such frames, and the filter `is:error` finds them. `decoded` may be a
-/// [`LazyCell`](std::cell::LazyCell), because the other conditions need no decoding.
+/// Whether a frame counts as an error. Lists highlight such frames, and the filter `is:error` finds them. `decoded` may
+/// be a [`LazyCell`](std::cell::LazyCell): the frame is then only decoded if it has no protocol violation and no
+/// abnormal close code.
 pub(crate) fn is_error(frame: &Frame, decoded: &dyn Deref<Target = Decoded>) -> bool {
     let is_failure = |status: &String| status.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("error"));
     frame.violation.is_some() || is_bad_close(frame) || decoded.status.as_ref().is_some_and(is_failure)
@@ -17,7 +19,8 @@ fn is_bad_close(frame: &Frame) -> bool {
     frame.opcode == 8 && code.is_some_and(|code| !is_normal_code(u16::from_be_bytes(*code)))
 }
 
-/// Whether a connection ended as intended. A restart of the server is announced with 1012, like a shutdown with 1001.
+/// Whether a close code means that the connection ended as intended. This includes 1001 (shutdown) and 1012 (restart of
+/// the server).
 pub(crate) fn is_normal_code(code: u16) -> bool {
     matches!(code, 1000 | 1001 | 1005 | 1012)
 }

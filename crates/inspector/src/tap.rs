@@ -100,7 +100,8 @@ impl wingbeat_transport::Observer for Tap {
     }
 
     fn handle_refusal(&self, exchange: &Exchange<'_>) {
-        // Mounts also serve files. A successful response or redirect was no attempt to open a WebSocket.
+        // The observer also sees plain HTTP requests, such as those for files. A successful response or a redirect is
+        // no refused WebSocket, so skip it.
         if exchange.status.is_success() || exchange.status.is_redirection() {
             return;
         }

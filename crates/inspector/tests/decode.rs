@@ -1,5 +1,5 @@
 //! Decoding messages: every payload gets a description, and none causes a panic. Damaged [`EXAMPLES`] reach parts of
-//! the decoders that random bytes do not, so each protocol needs one.
+//! the decoders that random bytes do not, so each protocol needs an example.
 //!
 //! A test called `cl_in12_..` covers row IN12 of `conformance/rows/clients.tsv`; `cargo xtask spec` finds it by name.
 

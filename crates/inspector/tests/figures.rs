@@ -95,7 +95,7 @@ fn cl_in11_answers_find_their_own_questions() {
     assert_eq!(latencies.unanswered().len(), 0);
 }
 
-/// RFC 6455 §5.5.2, §5.5.3.
+/// Matches Pongs to Pings as in RFC 6455 §5.5.2 and §5.5.3.
 #[test]
 fn cl_in11_pongs_find_their_pings() {
     let mut latencies = Latencies::default();
@@ -141,7 +141,8 @@ fn cl_in17_rates_over_a_window() {
         assert_eq!((rates.frames, rates.messages, rates.wire_bytes), (frames, frames, frames * 12.0), "{now} {window}");
     }
     assert_eq!(statistics.rates(Side::Server, at(10), Duration::from_secs(10)).frames, 0.0);
-    // Frames older than the window are forgotten, and late ones are not added to it.
+    // A frame an hour later moves the window, so the old frames no longer count for the rates. Neither does an old
+    // frame that arrives after it.
     statistics.observe(&text(Side::Client, 3_600_000_000, ""), None);
     statistics.observe(&text(Side::Client, 0, ""), None);
     assert_eq!(statistics.rates(Side::Client, at(10), Duration::from_secs(10)).frames, 0.0);

@@ -253,13 +253,13 @@ fn cl_in10_a_selection_has_no_handshake() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// NDJSON keeps everything.
+    /// Writing and reading NDJSON loses nothing.
     #[test]
     fn cl_in10_lines_are_read_as_they_were_written(entries in any_recording()) {
         prop_assert_eq!(ndjson::read(&as_ndjson(&entries)), Ok(entries));
     }
 
-    /// HAR keeps everything, too.
+    /// Writing and reading a HAR loses nothing.
     #[test]
     fn cl_in10_a_har_is_read_as_it_was_written(entries in any_recording()) {
         prop_assert_eq!(har::read(&as_har(&entries)), Ok(entries));
@@ -281,7 +281,7 @@ proptest! {
         }
     }
 
-    /// The same for files with changed values.
+    /// Files with changed values are read or rejected without a panic.
     #[test]
     fn cl_in10_files_with_other_values(
         from in prop::sample::select(vec!["1", "\"send\"", "true", "null", "0", "[]", "\"text\""]),
@@ -293,7 +293,7 @@ proptest! {
         survive(include_str!("fixtures/devtools.ndjson").replace(from, to).as_bytes());
     }
 
-    /// The same for any bytes.
+    /// Arbitrary bytes are read or rejected without a panic.
     #[test]
     fn cl_in10_any_bytes(bytes: Vec<u8>) {
         survive(&bytes);

@@ -138,7 +138,8 @@ fn cl_har6_the_usual_extras() {
     let entry = written();
     assert_eq!((&entry["connection"], &entry["serverIPAddress"]), (&json!("4000"), &json!("127.0.0.1")));
     assert!(entry["_initiator"]["type"].is_string());
-    // Connections in files of other programs get new numbers: there, `connection` is a port.
+    // Connections in the files of other programs get new numbers, because their field `connection` holds a port and no
+    // unique id.
     let initiator = json!({ "type": "script" });
     let other =
         json!({ "_resourceType": "websocket", "connection": "443", "_priority": null, "_initiator": initiator });

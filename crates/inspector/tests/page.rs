@@ -143,7 +143,7 @@ async fn a_page_shows_positions_and_recoveries_as_what_they_are() {
     let running = serve(Access::Loopback);
     let page = Page::open(&running).await;
     let (socket, _) = join(&running, "/socket", "room:a", &[("name", "ada")]);
-    // The server knows no such position.
+    // Join with a position that the server's history does not know.
     let history = client::HistoryOptions::default().with_since("@9f3c.50.0");
     socket.channel("room:a", json!({})).with_history(history).join().await.unwrap();
     let rows = page.rows("is:recovery", |row| row["from"] == "server").await;
@@ -185,9 +185,9 @@ async fn cl_in14_a_page_speaks_to_clients_and_ends_them() {
     let url = format!("ws://{}/socket/websocket?name=ada", running.local_addr());
     let mut ada = WebSocket::connect(&url, &ConnectOptions::default()).await.unwrap();
     let page = Page::open(&running).await;
-    // The client may have its response before the handshake is recorded.
+    // Wait for the first row, because the client may get its response before the handshake is recorded.
     page.rows("", |_| true).await;
-    // The server accepts `send` only after `connections`.
+    // Ask for `connections` first: the inspector can send to clients only after that request has refreshed its tap.
     page.ask("connections", json!({})).await;
     page.ask("send", json!({ "connection": 1, "from": "server", "kind": "text", "text": "psst" })).await;
     assert_eq!(ada.recv().await, Some(OwnedMessage::Text("psst".into())));

@@ -143,7 +143,7 @@ fn cl_in7_a_filter_takes_what_it_says() {
     for (text, expected) in [
         ("", &*all),
         ("  \t ", &all),
-        // Text.
+        // Searches for text.
         ("WORLD", &[2]),
         ("grÜsse or grÜSSE,", &[]),
         ("GRÜßE", &[2]),
@@ -161,7 +161,7 @@ fn cl_in7_a_filter_takes_what_it_says() {
         ("/^THE/i", &[24]),
         ("/socket/websocket", &[]),
         ("- bye", &[]),
-        // Keys.
+        // Filters with keys.
         ("from:client", &[1, 4, 5, 8, 20, 21, 23]),
         ("FROM:Server opcode:close", &[9]),
         ("is:received opcode:close", &[9]),
@@ -342,7 +342,7 @@ fn cl_in7_a_hundred_thousand_rows() {
     assert_eq!(found.count(), 20_000);
 }
 
-/// Valid terms, and similar ones with another meaning.
+/// Generates valid terms of a filter, and terms that look similar but have another meaning.
 fn any_term() -> impl Strategy<Value = String> {
     let terms = [
         "hello",

@@ -215,8 +215,8 @@ fn cl_in6_a_length_beyond_all_numbers_is_recorded() {
     assert_eq!(recorder.connections()[0].from_server.wire_bytes, u64::MAX);
 }
 
-/// The server's verdict wins over the recorder's own checks. An error that belongs to no frame gets an entry of its
-/// own.
+/// Violations that the server reports are recorded, although the recorder's own checks are off. A violation that
+/// belongs to no frame gets an entry of its own.
 #[test]
 fn cl_in6_violations_are_told_by_who_found_them() {
     let recorder = Recorder::new(RecorderOptions::default());

@@ -206,7 +206,7 @@ fn any_connection() -> impl Strategy<Value = Connection> {
     let tally =
         || any::<(u64, u64, u64)>().prop_map(|(frames, messages, wire_bytes)| Tally { frames, messages, wire_bytes });
     let client = option::of(any::<std::net::SocketAddr>().prop_map(|address| {
-        // The text form of an address has no flow label and no scope id.
+        // Drop the IPv6 flow label and scope id, which the text form of an address in a file does not keep.
         std::net::SocketAddr::new(address.ip(), address.port())
     }));
     let rest =

@@ -42,7 +42,7 @@ async fn cl_in13_an_echo_comes_to_the_same_transcript() {
     assert!(matches!(replay(&refused, &target, &ReplayOptions::default()).await, Err(ReplayError::Refused(0))));
 }
 
-/// Applications write `Duration::MAX` for "never".
+/// Applications write `Duration::MAX` for "no timeout", so that value must not overflow.
 #[tokio::test]
 async fn the_longest_reply_timeout_never_ends() {
     let server = echo(SocketOptions::default());

@@ -83,7 +83,7 @@ async fn cl_in19_a_stream_of_http2_is_shown_as_a_socket() {
     let (client, connection) = h2::client::handshake(stream).await.unwrap();
     tokio::spawn(connection);
     let mut client = client.ready().await.unwrap();
-    // The server's SETTINGS frame allows extended CONNECT.
+    // Wait for the server's SETTINGS frame, which allows extended CONNECT.
     while !client.is_extended_connect_protocol_enabled() {
         tokio::task::yield_now().await;
     }

@@ -21,7 +21,7 @@ const menu = find("menu");
 const nameField = /** @type {HTMLInputElement} */ (find("name"));
 const roomField = /** @type {HTMLInputElement} */ (find("room"));
 const messageField = /** @type {HTMLTextAreaElement} */ (find("message"));
-/** Whether a button opens the list of rooms. The style sheet has the same limit. */
+/** Whether the page is so narrow that the list of rooms is behind a button. The style sheet uses the same width. */
 const narrow = matchMedia("(max-width: 47.99rem)");
 
 const session = Session.found();
@@ -50,7 +50,7 @@ const wordsOf = (error) => (error instanceof Refused ? error.message : "The serv
 /** @param {Refused} error the server's error about the token */
 const refusal = (error) => `Login failed: ${error.message}. Enter your name to log in again.`;
 
-// The login.
+// This section handles the login.
 
 /** @param {string} reason why the user must log in again; empty if there is no reason */
 function showLogin(reason) {
@@ -104,7 +104,7 @@ function enter() {
   openRoom(roomInAddress() || DEFAULT_ROOM);
 }
 
-/** Returns the parameters for the next connection. By then, the token may have been renewed or become invalid. */
+/** Returns the parameters for the next connection, with a renewed token if needed. Logs out if the token is invalid. */
 async function askForParams() {
   try {
     return await session.params();
@@ -139,7 +139,7 @@ function showConnection(state) {
   showHint();
 }
 
-// The rooms.
+// This section opens and shows the rooms.
 
 function roomInAddress() {
   return roomName(new URLSearchParams(location.hash.slice(1)).get("room") ?? "");
@@ -194,7 +194,7 @@ function showNews(news) {
   find("news").textContent = news;
 }
 
-/** The pressed button was removed with its room, so another element needs the focus. */
+/** The user has left a room. Its button had the focus and is now removed, so this moves the focus to a field. */
 function handleLeft() {
   (side.classList.contains("open") || !rooms?.shown ? roomField : messageField).focus();
 }
@@ -242,7 +242,7 @@ document.addEventListener("visibilitychange", () => {
   if (!document.hidden) rooms?.look();
 });
 
-// Sending messages.
+// This section sends messages.
 
 find("composer").addEventListener("submit", async (event) => {
   event.preventDefault();
@@ -312,7 +312,7 @@ if (!session.hasToken) {
     await session.params();
     enter();
   } catch (error) {
-    // If the server is only down, the token works again after a reload.
+    // Forget the token only if the server refused it. If the server is just down, the token works after a reload.
     if (error instanceof Refused) session.forget();
     showLogin(error instanceof Refused ? refusal(error) : wordsOf(error));
   }

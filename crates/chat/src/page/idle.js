@@ -21,7 +21,7 @@ export class Idle {
     this.#wait();
   }
 
-  /** Pointers move often, so this only stores the time. The running timer checks it later. */
+  /** Handles activity of the user. Pointers move often, so this stores the time and does not restart the timer. */
   #handleSign() {
     this.#last = Date.now();
     if (!this.away) return;

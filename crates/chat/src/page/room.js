@@ -1,5 +1,5 @@
-// One room: its channel, its messages, and its item in the list of rooms. The server's side is `src/chat/room.rs`, with
-// the same events and fields.
+// One room: its channel, its messages, and its item in the list of rooms. The server's side is `src/room.rs`, with the
+// same events and fields.
 
 import { Log } from "./log.js";
 import { People } from "./people.js";
@@ -39,7 +39,8 @@ export function showCount(element, unread) {
 }
 
 /**
- * Words the server's reason for the user. The reasons in `room.rs` need no change; those of Wingbeat are for programs.
+ * Converts the server's reason for a refusal into a text for the user. The reasons from `room.rs` are already readable;
+ * Wingbeat's own reasons, such as `rate_limited`, are meant for programs.
  * @param {string} reason
  */
 function wordsOf(reason) {
@@ -159,8 +160,8 @@ export class Room {
   }
 
   /**
-   * Sends whether the user is away. A future join contains the state, but a join that was already sent may contain the
-   * old one.
+   * Tells the server whether the user is away. A future join includes this state anyway, but a join that is in flight
+   * may include the old state, so the event is also pushed while joining.
    * @param {boolean} away
    */
   setAway(away) {
@@ -191,7 +192,8 @@ export class Room {
   }
 
   /**
-   * The server sends this event after each join, before the old messages, and whenever messages are lost.
+   * Handles the history's status event. The server sends it after each join, before the old messages, and whenever
+   * messages are lost.
    * @param {{state?: string, missed?: number}} history
    */
   #handleHistory({ state, missed = 0 }) {

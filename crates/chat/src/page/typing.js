@@ -1,10 +1,10 @@
-// Who is typing. There is no event for the end: it ends if the event is not repeated.
+// Tracks who is typing. There is no event for "stopped typing": a user has stopped when `typing` is not repeated.
 
 /** How long a user counts as typing after an event. */
 const LASTS_MS = 4000;
 /**
- * The interval at which the event is repeated while the user types. It must be shorter than `LASTS_MS`. Otherwise the
- * others would see the typing end and begin again.
+ * The interval at which the `typing` event is repeated while the user types. It must be shorter than `LASTS_MS`.
+ * Otherwise the other members would see the typing end and begin again.
  */
 const AGAIN_MS = 2000;
 /** The maximum number of shown names. If there are more, only their number is shown. */
@@ -47,7 +47,7 @@ export class Typing {
   }
 }
 
-/** Decides when to send that this user is typing. */
+/** Decides when to send the `typing` event for this user. */
 export class Typed {
   #sentAt = 0;
 

@@ -19,7 +19,7 @@ unsafe extern "C" {
 /// Keeps the resident memory of the process close to what it uses. Call this before the workers start.
 pub(crate) fn keep_small() {
     system::avoid_huge_pages();
-    // mimalloc returns free memory only during later calls, and an idle server makes none.
+    // Collect on a timer: mimalloc returns free memory only when it is called, and an idle server does not call it.
     let collect = || {
         loop {
             std::thread::sleep(COLLECT_INTERVAL);

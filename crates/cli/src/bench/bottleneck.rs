@@ -1,4 +1,4 @@
-//! Detects whether this program was the limit of a benchmark, instead of the server.
+//! Detects whether this program, and not the server, was the bottleneck of a benchmark.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -8,18 +8,18 @@ use serde::Serialize;
 
 use super::measurements::micros;
 
-/// Maximum share of the available CPU time. If this program uses more, some messages wait for it and not for the
-/// server.
+/// The share of the available CPU time above which this program counts as the bottleneck. Some messages then wait for
+/// this program and not for the server.
 const MAX_CPU_SHARE: f64 = 0.9;
-/// Maximum 99th percentile of the delay before sending.
+/// This program counts as the bottleneck if the 99th percentile of its delay before sending is above this time.
 const MAX_LAG: Duration = Duration::from_millis(1);
 
-/// Why the results say less about the server than it seems. It is part of the JSON report, so its fields keep their
-/// names.
+/// How this program, and not the server, has limited the results. Do not rename the fields: they are part of the JSON
+/// report.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub(super) enum Bottleneck {
-    /// This program used almost all CPU time: this `share` of what `threads` cores have.
+    /// This program used almost all CPU time. `share` is the used fraction of `threads` cores.
     Cpu { share: f64, threads: usize },
     /// This program sent messages too late.
     Schedule { late_us: f64 },

@@ -24,7 +24,7 @@ const HEARTBEAT: Duration = Duration::from_secs(30);
 pub(super) enum Trigger {
     /// The schedule of `--rate`: each value is the time when a message is due.
     Due(UnboundedReceiver<Instant>),
-    /// The answer to the previous message.
+    /// The next message is sent when the previous one is answered, up to the time `until`.
     Answered { until: Instant },
 }
 
@@ -117,7 +117,7 @@ impl Connection {
                     continue;
                 }
             };
-            // A second answer to the same message counts as another message.
+            // A second answer to the same message is counted in `others`, like any message that is not an answer.
             let oldest = self.latest + 1 - self.waiting.len() as u64;
             let index = number.checked_sub(oldest).and_then(|index| usize::try_from(index).ok());
             match index.and_then(|index| self.waiting.get_mut(index)?.take()) {

@@ -74,7 +74,7 @@ pub(super) fn micros(time: Duration) -> f64 {
     nanos(time) as f64 / 1e3
 }
 
-/// The result of a benchmark, as text or as JSON. Users parse the JSON, so its fields keep their names.
+/// The result of a benchmark, as text or as JSON. Users parse the JSON, so do not rename the fields.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     connections: u32,

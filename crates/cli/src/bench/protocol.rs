@@ -98,7 +98,7 @@ impl Protocol {
 fn echoed(text: &str, answer: &str, latest: u64) -> Option<Incoming> {
     let (digits, padding) = answer.split_at_checked(DIGITS)?;
     let number: u64 = digits.parse().ok().filter(|_| padding == &text[DIGITS..])?;
-    // The number of messages that were sent after this one.
+    // The number of messages that were sent after the message that this answer echoes.
     let age = (latest % NUMBERS + NUMBERS - number) % NUMBERS;
     latest.checked_sub(age).map(Incoming::Answer)
 }

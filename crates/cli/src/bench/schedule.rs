@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
 
-/// Sends `rate` due times a second in total, each to the next connection in turn. At `until` it drops the senders,
-/// which tells the connections to stop sending.
+/// Starts a thread that triggers `rate` messages a second, by sending each message's due time to the next connection in
+/// turn. At `until`, the thread drops the senders, which makes the connections stop sending.
 pub(super) fn start(rate: f64, begin: Instant, until: Instant, connections: Vec<UnboundedSender<Instant>>) {
     thread::spawn(move || {
         crate::system::sleep_precisely();
@@ -19,14 +19,14 @@ pub(super) fn start(rate: f64, begin: Instant, until: Instant, connections: Vec<
             if let Some(early) = due.checked_duration_since(Instant::now()) {
                 thread::sleep(early);
             }
-            // Latency counts from the due time, so a late message counts as slow. If the connection has ended, its own
-            // measurements report it.
+            // Send the due time and not the current time, so that a delay of this thread counts as latency. An error
+            // means that the connection has ended, which the connection records itself.
             let _ = connection.send(due);
         }
     });
 }
 
-/// Calculated from the start, so that rounding errors do not add up.
+/// The time when message number `message` is due. It is calculated from `begin`, so that rounding errors do not add up.
 fn due(rate: f64, begin: Instant, message: usize) -> Instant {
     begin + Duration::from_secs_f64(message as f64 / rate)
 }

@@ -1,7 +1,7 @@
 //! `wingbeat client`: writes the browser client as an npm package.
 //!
-//! The modules are those that every endpoint serves. Only this program has their types and their copy as CommonJS:
-//! `cargo xtask client-types` writes them to `generated`.
+//! The package has the same JavaScript modules that every endpoint serves. It adds TypeScript declarations and a
+//! CommonJS bundle, which `cargo xtask client-types` writes to the folder `generated`.
 
 mod update;
 
@@ -23,7 +23,8 @@ const GENERATED: &[(&str, &str)] = include!("generated/files.rs");
 
 const MANIFEST: &str = "package.json";
 
-/// Marks the manifest. The name of the package is not enough: a project or a copy of the sources can have it too.
+/// The value of `writtenBy` in `package.json`, by which this command recognizes a folder that it wrote. The package's
+/// name is not enough: a project or a copy of the sources can have the same name.
 const WRITTEN_BY: &str = "wingbeat client";
 
 /// Writes the browser client as an npm package, with its types.
@@ -65,8 +66,8 @@ struct Manifest {
     files: BTreeSet<String>,
 }
 
-/// The paths of the files that an earlier run wrote to `folder`. Fails unless the folder is missing, empty or such a
-/// package.
+/// The paths of the files that an earlier run wrote to `folder`. Fails unless the folder is missing, is empty, or holds
+/// a package that this command wrote.
 fn own_files(folder: &Path) -> Result<BTreeSet<String>, Failure> {
     let is_empty = match fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => true,

@@ -7,8 +7,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Makes `folder` have the `wanted` files, and removes the `own` files that are not wanted. Only `own` files may be
-/// replaced. Files that have the wanted text are not touched.
+/// Writes the `wanted` files to `folder`. `own` lists the files of an earlier run: only these may be replaced, and they
+/// are removed if they are no longer wanted. Files that already have the wanted text are not touched.
 pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&str, String>) -> io::Result<()> {
     let mut outdated = Vec::new();
     let mut missing = Vec::new();
@@ -27,7 +27,8 @@ pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&st
     let staging = folder.join(format!(".unfinished-{}", std::process::id()));
     let mut journal = Journal::default();
     let outcome = journal.create_folder(&staging).and_then(|()| {
-        // All writes come first, so that a full disk fails before anything has changed.
+        // Write all new files to a staging folder first, so that a full disk causes an error before any old file has
+        // changed.
         let staged = |kind: &str, index: usize| staging.join(format!("{kind}-{index}"));
         for (index, (_, text)) in missing.iter().enumerate() {
             journal.write(staged("new", index), text)?;
@@ -42,7 +43,7 @@ pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&st
     });
     outcome.inspect_err(|_| journal.undo())?;
     for above in outdated.iter().flat_map(|path| folders_of(path)) {
-        // This fails for a folder that still has files.
+        // Remove folders that have become empty. The call fails for a folder that still has files, which is intended.
         let _ = fs::remove_dir(folder.join(above));
     }
     fs::remove_dir_all(staging)
@@ -80,7 +81,8 @@ impl Journal {
     fn create_folder(&mut self, folder: &Path) -> io::Result<()> {
         if let Some(above) = folder.parent().filter(|_| !folder.is_dir()) {
             self.create_folder(above)?;
-            // Unlike `create_dir_all`, this fails for `missing/..`, whose files were not checked.
+            // Unlike `create_dir_all`, `create_dir` fails for a path such as `missing/..`. Such a path leads to an
+            // existing folder, whose files nobody has checked.
             fs::create_dir(folder)?;
             self.0.push(Change::Folder(folder.to_owned()));
         }
@@ -88,7 +90,7 @@ impl Journal {
     }
 
     fn write(&mut self, file: PathBuf, bytes: &[u8]) -> io::Result<()> {
-        // A write that fails can leave a part of the file.
+        // Record the file for `undo` before writing it, because a failed write can leave a partial file.
         self.0.push(Change::File(file.clone()));
         fs::write(file, bytes)
     }
@@ -100,7 +102,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Undoes as much as it can. The caller reports the error that made this necessary.
+    /// Undoes the changes in reverse order, and ignores errors. The caller reports the error that stopped the update.
     fn undo(self) {
         for change in self.0.into_iter().rev() {
             let _ = match change {

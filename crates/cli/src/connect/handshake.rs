@@ -6,7 +6,7 @@ use wingbeat::client::{ConnectEvent, redact};
 
 use crate::console::Remarks;
 
-/// Prints the handshake as remarks, or nothing without `--verbose`.
+/// Prints the handshake on standard error. Prints nothing without `--verbose`.
 pub(super) struct HandshakeLog {
     remarks: Remarks,
     is_verbose: bool,

@@ -41,13 +41,13 @@ pub(super) struct Session {
     pub(super) phase: Phase,
     /// Payload and time of the latest Ping that the user has sent.
     last_ping: Option<(Vec<u8>, Instant)>,
-    /// Number of messages read from the pipe, and the latest one until it is written.
+    /// Number of messages read from the pipe. `unsent` holds the latest message until it is written.
     messages: u64,
     unsent: Option<Vec<u8>>,
     /// Whether the current connection has accepted `unsent`. If not, its output is full, or another connection is
     /// needed.
     is_accepted: bool,
-    /// The close code that this side sent on the current connection, and whether the server has sent Close.
+    /// The close code that this side sent on the current connection. `is_closed` is whether the server has sent Close.
     sent_code: Option<CloseCode>,
     is_closed: bool,
 }
@@ -56,7 +56,7 @@ pub(super) struct Session {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Open,
-    /// The input has ended. Answers are accepted until this time, or without a limit.
+    /// The input has ended. The session waits for answers until this time, or forever if it is `None`.
     Lingering(Option<Instant>),
     /// This side has closed the connection.
     Closed,
@@ -104,7 +104,8 @@ impl Session {
         if closed.is_clean {
             self.unsent.take_if(|_| self.is_accepted);
         }
-        // A user who closed the connection does not wait for the rest, and neither does a program that stopped reading.
+        // If this side closed the connection, unsent input is no error at a terminal, or when standard output has lost
+        // its reader. In both cases, nobody waits for the remaining answers.
         let is_piped = !self.console.is_terminal() && self.console.has_reader();
         if !is_piped && closed.cause == EndCause::Local {
             return Ok(());
@@ -116,8 +117,8 @@ impl Session {
         Ok(())
     }
 
-    /// Tells the user that the connection ended normally. The caller reports errors, as the reason to quit or to
-    /// reconnect.
+    /// Tells the user if the connection ended normally. After an error, this prints nothing: the caller prints the
+    /// error when it quits or reconnects.
     pub(super) fn report_end(&self, closed: &WebSocketEnd, outcome: &Result<(), Failure>, is_verbose: bool) {
         match outcome {
             Ok(()) if self.console.is_terminal() => self.remark(&closed.to_string()),

@@ -19,7 +19,7 @@ pub(super) struct Transcript {
     pub(super) notation: Notation,
 }
 
-/// A line of `--json`. Programs parse it, so its fields keep their names.
+/// A line of `--json`. Programs parse it, so do not rename the fields.
 #[derive(Serialize)]
 struct Record<'a> {
     direction: Direction,
@@ -35,7 +35,7 @@ impl Transcript {
     pub(super) fn line<'a>(&self, direction: Direction, said: &'a Received<'_>) -> Option<Cow<'a, str>> {
         match self.form {
             Form::Json => Some(Cow::Owned(json(direction, said))),
-            // The user knows what they have sent.
+            // Only JSON output repeats the messages that the user has sent.
             _ if direction == Direction::Out => None,
             Form::Plain => match said {
                 Received::Text(text) => Some(Cow::Borrowed(text)),

@@ -8,7 +8,7 @@ use wingbeat_base::text::TextReader;
 
 /// Maximum size of a message, in bytes. A longer one is an error.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
-/// A batch ends with the message that reaches this size, in bytes.
+/// Limits how far the thread reads ahead: a batch ends once its messages have this many bytes in total.
 const MAX_AHEAD_BYTES: usize = 64 << 10;
 
 /// Where a message ends.
@@ -44,7 +44,7 @@ pub(super) fn read_stdin(framing: Framing, batches: &mpsc::Sender<Batch>) {
 struct Messages<R> {
     input: BufReader<R>,
     framing: Framing,
-    /// Whether a message has ended with the byte of `framing`.
+    /// Whether the input so far had at least one delimiter of `framing`: a line feed or a zero byte.
     has_end: bool,
 }
 
@@ -99,7 +99,8 @@ impl<R: Read> Messages<R> {
                 batch.extend(message.split(|byte| *byte == b'\r').map(<[u8]>::to_vec));
             }
             Framing::Lines | Framing::Bytes => batch.push(message),
-            // The line break at the end belongs to the file, not to the message.
+            // The last message has no zero byte after it. Remove a final line break, which ends the file and is not
+            // part of the message.
             Framing::Zeros => {
                 if message.pop_if(|last| *last == b'\n').is_some() {
                     message.pop_if(|last| *last == b'\r');

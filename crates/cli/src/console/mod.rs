@@ -27,7 +27,8 @@ pub(crate) enum Input {
     Interrupted,
 }
 
-/// A terminal if standard input and standard output both are one, or else pipes.
+/// The source of input and the target of output: a terminal if both standard input and standard output are terminals,
+/// or else pipes.
 pub(crate) enum Console {
     Terminal(Terminal),
     Pipes(Pipes),
@@ -57,8 +58,8 @@ impl Console {
         }
     }
 
-    /// Like [`next`](Self::next), but a caller that wants no lines still gets the end of a pipe, or `None` when lines
-    /// begin to wait.
+    /// Like [`next`](Self::next), but also detects the end of a pipe while `wants_lines` is false. If lines arrive
+    /// instead of the end, they stay queued and the result is `None`.
     pub(crate) async fn next_or_end(&mut self, wants_lines: bool) -> Result<Option<Input>, Failure> {
         match self {
             Self::Pipes(pipes) if !wants_lines => pipes.look_ahead().await,
@@ -114,14 +115,15 @@ impl Console {
     /// Returns a handle that prints to standard error without disturbing the line that the user types.
     pub(crate) fn remarks(&self) -> Remarks {
         match self {
-            // Standard error may also be redirected to a file.
+            // Print through the line editor only if standard error is the terminal too, and not redirected to a file.
             Self::Terminal(terminal) if io::stderr().is_terminal() => Remarks(Some(terminal.remark())),
             _ => Remarks(None),
         }
     }
 }
 
-/// Prints remarks about a connection to standard error, apart from its messages.
+/// Prints remarks, which are status lines for the user, to standard error. The connection's messages go to standard
+/// output.
 #[derive(Clone)]
 pub(crate) struct Remarks(Option<Remark>);
 

@@ -44,7 +44,7 @@ impl Pipes {
     /// The next message, if the caller `wants_messages`. Cancel-safe: nothing is awaited after a message was taken.
     pub(super) async fn next(&mut self, wants_messages: bool) -> Result<Input, Failure> {
         if wants_messages && !self.ready.is_empty() {
-            // Other tasks on this thread must run, too.
+            // Yield now and then, so that a long queue of messages does not starve the other tasks on this thread.
             tokio::task::coop::consume_budget().await;
             return Ok(self.ready.pop_front().map_or(Input::End, Input::Line));
         }
@@ -81,7 +81,8 @@ impl Pipes {
             match timeout(MORE_INPUT_TIMEOUT, self.batches.recv()).await {
                 Ok(Some(Ok(batch))) => self.ready.extend(batch),
                 Ok(None) => self.has_ended = true,
-                // The program may never write again.
+                // A read error or a timeout counts as "no more input", because the writing program may never write
+                // again.
                 Ok(Some(Err(_))) | Err(_) => {}
             }
         }
@@ -109,7 +110,7 @@ impl Pipes {
         self.has_reader
     }
 
-    /// A reader that stops early, such as `head`, is no error.
+    /// Checks the result of a write. A broken pipe is no error: it means that the reader, such as `head`, has exited.
     fn note_reader(&mut self, written: io::Result<()>) -> io::Result<()> {
         match written {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {

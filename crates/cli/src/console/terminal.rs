@@ -37,8 +37,8 @@ impl Terminal {
 
     pub(super) fn print(&mut self, line: &str) -> io::Result<()> {
         match self.writer.write(format!("{line}\n").as_bytes()) {
-            // The writer's queue is full. `flush` shows it and makes space. The writer has kept this line, and the empty
-            // write sends it.
+            // The writer's queue is full. `flush` prints the queued lines and so makes space. The writer still buffers
+            // the new line, and the empty write moves that line to the queue.
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 self.readline.flush().map_err(io_error)?;
                 self.writer.write(b"").map(|_| ())

@@ -23,7 +23,7 @@ impl Inspect {
     }
 }
 
-/// Has no values, because [`access`] always fails.
+/// No value of this type can exist, because [`access`] always fails in this build.
 #[derive(Clone, Debug)]
 pub(crate) enum Access {}
 

@@ -12,7 +12,7 @@ use crate::output;
 
 /// Prints recorded entries on standard output.
 pub(super) struct Printer {
-    /// `None`: lines of JSON.
+    /// Formats the entries as readable text. `None` if they are printed as lines of JSON.
     transcript: Option<Transcript>,
     out: BufWriter<Stdout>,
     /// Whether the output is a terminal, which would obey control characters.

@@ -196,7 +196,8 @@ impl Show {
     }
 }
 
-/// Removes the recorder's limits, because a recording is shown as a whole and its file has a limit.
+/// Options for a recorder without limits. A recording must be shown completely, and the size of its file is already
+/// limited.
 fn unlimited() -> RecorderOptions {
     RecorderOptions::default()
         .with_max_bytes(usize::MAX)

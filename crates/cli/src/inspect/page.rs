@@ -29,7 +29,8 @@ pub(super) fn serve(inspector: impl Fn() -> Inspector, listen: Option<SocketAddr
     };
     let start = |listen: SocketAddr| {
         let config = Config::new().with_listen(listen).with_threads(1).with_secret_key_base(secret.clone());
-        // Redirects `/` to the page. Browsers keep the fragment with the token.
+        // Redirects `/` to the page. The token survives the redirect, because it is in the URL's fragment, which
+        // browsers keep.
         let redirect = Router::new().route("/", get(async || Redirect::temporary("/inspector")));
         inspector().with_access(access.clone()).mount(Endpoint::new(config)).start(redirect)
     };

@@ -24,7 +24,8 @@ impl Inspect {
             .with_headers(connect.socket.request.headers)
             .with_faults(faults.clone());
         options.names.clone_from(&self.name);
-        // Remarks would overwrite the screen of `--tui`. There, refused handshakes are in the list of connections.
+        // With `--tui`, print no remarks about refused requests, because they would overwrite the screen. The list of
+        // connections shows refused handshakes instead.
         if !self.show.tui {
             let remarks = RefusalRemarks::default();
             options = options.on_refused(move |refused| remarks.remark(refused).into_iter().for_each(output::remark));

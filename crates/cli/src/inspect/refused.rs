@@ -1,5 +1,5 @@
-//! Remarks about requests that the proxy refused, with the option that allows them. Browsers do not show the proxy's
-//! response.
+//! Tells the user on standard error which requests the proxy refused, and which option allows them. The user would not
+//! learn this otherwise, because browsers do not show the proxy's response.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,11 @@ use wingbeat::inspector::proxy::Refused;
 
 use crate::console::readable;
 
-/// Maximum number of different remarks. Without it, a client could fill the terminal with invented names.
+/// Maximum number of different remarks about refused requests. Without this limit, a client could fill the terminal by
+/// inventing host names.
 const MAX_REMARKS: usize = 20;
 
-/// The remarks that were made already. Each is made once.
+/// The remarks about refused requests that were already printed. Each remark is printed only once.
 #[derive(Default)]
 pub(super) struct RefusalRemarks(Mutex<BTreeSet<String>>);
 

@@ -1,19 +1,20 @@
 //! Limits how many events a pipe can push before the server has answered.
 //!
-//! A channel answers its events in order, but many events have no reply. Those look like events that the server has not
-//! handled yet. So the program stops reading input while the server answers but is far behind. If the server answers
-//! nothing for the time of `--timeout`, the events after the last reply count as events without a reply.
+//! A channel answers its events in order, but many events have no reply. The client cannot tell such an event from one
+//! that the server has not handled yet. So the program stops reading input when too many events follow the last
+//! answered one. If no further reply arrives within `--timeout`, it assumes that these events have no reply, and reads
+//! on.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum number of events after the latest answered one.
+/// Maximum number of events that are pushed after the latest answered event. At this limit, input pauses.
 const MAX_BEHIND: u64 = 10_000;
 /// Maximum number of events that wait for a reply at the same time.
 const MAX_WAITING: usize = 100_000;
-/// Up to this number of waiting events, a new event has the long timeout: a slow server may need it to answer thousands
-/// of events that came at once.
+/// While fewer events than this wait for a reply, a new event gets `LONG_TIMEOUT`: a slow server may need that long to
+/// answer thousands of events that arrived at once.
 const MAX_LONG_TIMEOUTS: usize = MAX_WAITING / 2;
 /// Maximum number of bytes that the server may not have read yet. At this limit, the client sends a heartbeat; its
 /// reply shows that the server has read everything before it.
@@ -40,8 +41,8 @@ impl FlowControl {
         Self { timeout, pushed: 0, answered: 0, since, is_silent: false, unread_bytes: 0, is_asked: false }
     }
 
-    /// Records a push of `bytes`, while `waiting` others have no reply yet. Returns its number and the timeout for its
-    /// reply.
+    /// Records a push of `bytes` bytes, while `waiting` earlier pushes have no reply yet. Returns the number of the
+    /// push and the timeout for its reply.
     pub(super) fn push(&mut self, bytes: usize, waiting: usize) -> (u64, Duration) {
         self.pushed += 1;
         self.unread_bytes += bytes;
@@ -57,7 +58,8 @@ impl FlowControl {
         (self.since, self.is_silent) = (Instant::now(), false);
     }
 
-    /// Whether to ask the server now if it has read everything. True once per question.
+    /// Whether to send a heartbeat now, whose reply shows that the server has read all pushes so far. Returns `true`
+    /// only once until that reply arrives.
     pub(super) fn take_question(&mut self) -> bool {
         let asks = self.unread_bytes >= MAX_UNREAD_BYTES && !self.is_asked;
         if asks {
@@ -66,12 +68,13 @@ impl FlowControl {
         asks
     }
 
-    /// The time until which the server must answer that question, or an event before it.
+    /// While such a heartbeat is unanswered: the time by which the server must reply to the heartbeat or to an earlier
+    /// push.
     pub(super) fn read_deadline(&self) -> Option<Instant> {
         self.is_asked.then(|| self.since + self.timeout)
     }
 
-    /// The server has read everything, or the connection is lost.
+    /// Resets the count of unread bytes: the server has answered the heartbeat, or the connection is lost.
     pub(super) fn handle_read(&mut self) {
         (self.unread_bytes, self.is_asked) = (0, false);
     }
@@ -81,12 +84,13 @@ impl FlowControl {
         waiting < MAX_WAITING && self.unread_bytes < MAX_UNREAD_BYTES && self.silent_at().is_none()
     }
 
-    /// The time until which pushes must wait for a reply. `None` if they need not wait.
+    /// While too many pushes are unanswered, input pauses until a reply arrives or until this time. `None` if input
+    /// does not pause for this reason.
     pub(super) fn silent_at(&self) -> Option<Instant> {
         (self.behind() >= MAX_BEHIND && !self.is_silent).then(|| self.since + self.timeout)
     }
 
-    /// No reply came until [`silent_at`](Self::silent_at).
+    /// No reply has arrived by [`silent_at`](Self::silent_at), so input continues without one.
     pub(super) fn handle_silence(&mut self) {
         self.is_silent = true;
     }

@@ -27,10 +27,11 @@ use crate::seconds::{seconds_or_infinity, timeout_seconds};
 
 /// Interval of heartbeats. A server may close a socket after 60 s without one.
 const HEARTBEAT: Duration = Duration::from_secs(30);
-/// Maximum number of pushes that are buffered while the channel is joined again. Input waits meanwhile, so these are
-/// only the pushes from before the client noticed the loss.
+/// Maximum number of pushes that are buffered while the client rejoins the channel. No input is read during a rejoin,
+/// so the buffer only holds pushes from before the client noticed that the channel was lost.
 const MAX_BUFFERED_PUSHES: usize = 1_000;
-/// Maximum size of the buffered pushes, in bytes. The longest line fits in addition to others.
+/// Maximum size of the buffered pushes, in bytes. It has space for the longest line of input (64 MiB) and for more
+/// pushes.
 const MAX_BUFFERED_BYTES: usize = 80 << 20;
 
 /// The part of `--help` below the options.

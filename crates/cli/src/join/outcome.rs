@@ -5,11 +5,12 @@ use crate::exit::Failure;
 
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    /// The first close with an error. It counts even if the client has joined again.
+    /// The first time that the server closed the connection with an error. It decides the exit status even if the
+    /// client has joined again.
     error_close: Option<Failure>,
-    /// The latest refusal of a connection or a join, or close with an error, until a join succeeds.
+    /// The latest refused connection, refused join, or close with an error. A successful join clears it.
     refusal: Option<Failure>,
-    /// Why the channel was lost, until a join succeeds.
+    /// Why the channel was lost. A successful join clears it.
     outage: Option<Failure>,
     /// The first reason why the server may not have received all events.
     lost_push: Option<Failure>,
@@ -49,7 +50,8 @@ impl Outcome {
         self.refusal.is_some()
     }
 
-    /// The failure of the connection or the channel. A cause goes before its effects.
+    /// Takes the failure of the connection or the channel. If there are several, a likely cause (a close with an error)
+    /// is preferred to its effects (a lost channel, lost pushes).
     pub(super) fn take_failure(&mut self) -> Option<Failure> {
         [&mut self.error_close, &mut self.refusal, &mut self.outage, &mut self.lost_push]
             .into_iter()

@@ -34,14 +34,14 @@ pub(super) struct Session {
     linger: Duration,
     /// Timeout for a reply.
     timeout: Duration,
-    /// The value of `--rejoin-timeout`, and the end of the current wait for a new join.
+    /// The value of `--rejoin-timeout`. `rejoin_deadline` is when the current wait for a rejoin ends.
     rejoin_timeout: Option<Duration>,
     rejoin_deadline: Option<Instant>,
     is_long_poll: bool,
     is_verbose: bool,
     /// Whether `--last` or `--since` asks for the topic's history.
     has_history: bool,
-    /// Number of missed messages that the server announced, and number of events that were printed.
+    /// Number of missed messages that the server has announced. `shown` counts the events that were printed.
     missed: Arc<AtomicU64>,
     shown: u64,
     /// The presences that were printed last.
@@ -50,7 +50,8 @@ pub(super) struct Session {
     pending: JoinSet<RequestResult>,
     flow: FlowControl,
     lines: u64,
-    /// A pipe has ended without `--linger`. The leave waits like a push, so that it follows all buffered pushes.
+    /// Whether piped input has ended and there is no `--linger`. The session leaves only when it could also push, so
+    /// that the leave follows all buffered pushes.
     wants_to_leave: bool,
     outcome: Outcome,
 }
@@ -181,7 +182,7 @@ impl Session {
         let mut joining = channel.join_within(self.timeout);
         loop {
             let answer = tokio::select! {
-                // A close just after the reply is no failure of the join.
+                // Check the reply first, so that a close just after the reply does not count as a failed join.
                 biased;
                 answer = &mut joining => answer,
                 Some(status) = status.recv() => {
@@ -189,7 +190,7 @@ impl Session {
                         StatusChange::ConnectFailed { failure, .. } => return Err(self.outcome.take_failure().unwrap_or(failure)),
                         StatusChange::ErrorClose(failure) => return Err(failure),
                         StatusChange::Closed => return Err(Failure::refused("the server closed the connection during join")),
-                        // `joining` also returns this error.
+                        // Ignore the status, because the future `joining` returns the same error.
                         StatusChange::JoinFailed { .. } => continue,
                         StatusChange::Open => since = Instant::now(),
                         StatusChange::Joined | StatusChange::Lost(_) | StatusChange::Crashed | StatusChange::Remark(_) => {}
@@ -251,7 +252,7 @@ impl Session {
             StatusChange::Open | StatusChange::Joined if !self.is_verbose => {}
             StatusChange::Open => self.remark("* connected"),
             StatusChange::Joined => self.remark("* joined"),
-            // A remark follows.
+            // Print nothing: the channel's `on_error` sends a `Remark` about the crash.
             StatusChange::Crashed => {}
             StatusChange::Remark(remark) => self.remark(&remark),
             StatusChange::Lost(failure) | StatusChange::ErrorClose(failure) => {
@@ -280,7 +281,7 @@ impl Session {
                 let why = format!("the server answered {event} with {}: {}", Escaped(&status), text(&response));
                 self.outcome.handle_error_reply(Failure::refused(why));
             }
-            // Many events have no reply by design.
+            // Many events have no reply by design, so a missing reply is only reported with `--verbose`.
             (Request::Push(..), Err(PushError::Timeout | PushError::Closed)) if !self.is_verbose => {}
             (Request::Push(event, _), Err(error)) => {
                 let why = format!("{event}: {error}");

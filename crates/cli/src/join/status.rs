@@ -1,5 +1,5 @@
-//! Collects changes of the connection and the channel from the client's callbacks. These run in the socket's task, so
-//! they must never wait for space in the queue.
+//! Collects changes of the connection and the channel from the client's callbacks. The callbacks run in the socket's
+//! task, so they must never wait for space in the queue.
 
 use tokio::sync::mpsc;
 use wingbeat::channels_client::{Channel, ChannelError, CloseCode, ConnectionEnd, PushError, Socket, SocketError};
@@ -10,7 +10,8 @@ use wingbeat_base::escaped::Escaped;
 use super::transcript::text;
 use crate::exit::{Failure, is_good, reason_suffix};
 
-/// Capacity of the queue. If it is full, new changes are dropped. Remarks may fill only half of it.
+/// Capacity of the queue of status changes. If the queue is full, new changes are dropped. A `Remark` is already
+/// dropped if the queue is half full.
 const MAX_STATUS_CHANGES: usize = 64;
 
 /// The close codes of a server that restarts or is busy. The last two stand for the HTTP statuses 429 and 503.
@@ -22,8 +23,8 @@ pub(super) enum StatusChange {
     Open,
     /// The channel is joined.
     Joined,
-    /// The channel has crashed on the server. Unlike its `Remark`, this also comes between `phx_leave` and its reply, when the
-    /// channel's `on_error` is no longer called.
+    /// The channel has crashed on the server. The `Remark` about a crash comes from the channel's `on_error`, which is
+    /// no longer called once `phx_leave` is sent. This status also reports a crash during the leave.
     Crashed,
     /// The connection is lost, or the server has asked the client to come back. The client reconnects.
     Lost(Failure),
@@ -31,7 +32,8 @@ pub(super) enum StatusChange {
     ErrorClose(Failure),
     /// A join failed. The client tries again.
     JoinFailed { failure: Failure, is_refusal: bool },
-    /// An attempt to connect failed. A server that is only busy or down has not refused it.
+    /// An attempt to connect failed. `is_refusal` is set for HTTP 401 and 403, not for a server that is only busy or
+    /// down.
     ConnectFailed { failure: Failure, is_refusal: bool },
     /// Information for the user, which does not change the exit status.
     Remark(String),
@@ -85,13 +87,15 @@ fn of_error(error: &SocketError) -> StatusChange {
     let SocketError::Connect(cause) = error else { return StatusChange::Remark(Escaped(error).to_string()) };
     let is_refused_poll = error.status().is_some() && !cause.is::<ConnectError>();
     let failure = if is_refused_poll { Failure::refused(cause.to_string()) } else { Failure::unconnected(&**cause) };
-    // A proxy sends other statuses, such as 404 and 502, while the server is being deployed.
+    // Only 401 and 403 are refusals. Other statuses, such as 404 and 502, can come from a proxy while the server is
+    // being deployed.
     StatusChange::ConnectFailed { failure, is_refusal: matches!(error.status(), Some(401 | 403)) }
 }
 
 fn of_close(end: &ConnectionEnd, is_long_poll: bool) -> StatusChange {
     let ConnectionEnd { code, reason } = end;
-    // Long polling has no Close frames. The client chooses a code, also if it has only lost the server.
+    // Long polling has no Close frames, so the client library makes up a close code, even if it has only lost the
+    // server. Every such code except 1009 therefore counts as a lost connection.
     let is_lost = *code == CloseCode::ABNORMAL || is_long_poll && *code != CloseCode::TOO_BIG;
     match *code {
         CloseCode::NORMAL => StatusChange::Closed,

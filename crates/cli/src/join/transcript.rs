@@ -26,7 +26,7 @@ pub(super) enum Entry<'a> {
     Push(&'a str, &'a Payload),
     /// An event from the server, with its position if the topic has a history.
     Event(&'a str, &'a Payload, Option<&'a str>),
-    /// The position from which the next call can continue.
+    /// The position in the history, which the next run of the command can pass to `--since`.
     Position(&'a str),
     /// The history no longer has the events up to this position.
     Gap(&'a str),
@@ -38,7 +38,7 @@ pub(super) enum Entry<'a> {
     PresenceLeft(&'a str),
 }
 
-/// A line of `--json`. Programs parse it, so its fields keep their names.
+/// A line of `--json`. Programs parse it, so do not rename the fields.
 #[derive(Serialize)]
 struct Record<'a> {
     direction: Direction,
@@ -82,7 +82,7 @@ impl Transcript {
                 let (mark, tone) = match entry {
                     Entry::Reply(_, "ok", ..) => ("=", Tone::Incoming),
                     Entry::Reply(..) => ("=", Tone::Bad),
-                    // These lines already begin with `+` or `-`.
+                    // Lines about presences need no prefix, because they already begin with `+` or `-`.
                     Entry::PresenceJoined(_) | Entry::PresenceLeft(_) => {
                         return Some(palette.paint(Tone::Faint, &line));
                     }
@@ -96,7 +96,7 @@ impl Transcript {
 
 fn plain(entry: Entry<'_>) -> Option<String> {
     Some(match entry {
-        // The user knows what they have sent.
+        // Only JSON output repeats the events that the user has pushed.
         Entry::Push(..) => return None,
         Entry::Event(event, payload, _) => format!("{} {}", Escaped(event), text(payload)),
         Entry::Position(at) => format!("phx_history {}", to_json(&HistoryRecord { state: None, at })),
@@ -158,8 +158,9 @@ fn to_json(value: &impl Serialize) -> String {
     json_line(json.into()).into_owned()
 }
 
-/// Puts JSON on one line without parsing it, which could round numbers and reorder keys. Line breaks and tabs can only
-/// stand between tokens. Other characters that end a line for some readers, such as U+2028, can only stand in strings.
+/// Puts JSON on one line without parsing it, because parsing could round numbers and reorder keys. Line breaks and tabs
+/// can only occur between tokens, so they are removed. Other characters that some readers take for the end of a line,
+/// such as U+2028, can only occur in strings, so they are escaped.
 fn json_line(json: Cow<'_, str>) -> Cow<'_, str> {
     if !json.contains(controls_display) {
         return json;

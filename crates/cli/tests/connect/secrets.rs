@@ -1,4 +1,5 @@
-//! `connect`, `join` and `bench` print no secret. Each place that can hold one gets the same marker.
+//! `connect`, `join` and `bench` print no secret. The tests use the same secret, `hunter2`, wherever one can occur, and
+//! search the output for it.
 
 use std::io::Write as _;
 
@@ -7,7 +8,8 @@ use crate::support::{Ended, accept, listen, read_request, run, wingbeat};
 const REDIRECT: &str = "HTTP/1.1 302 Found\r\nLocation: wss://ann:hunter2@other.test/?code=hunter2\r\n\
     Set-Cookie: id=hunter2\r\nContent-Length: 22\r\n\r\nMoved to ?code=hunter2";
 
-/// Each command, with secrets in its own options. The URL and the options of the connection follow.
+/// The arguments of each command, with secrets in its own options. Each test replaces `URL`, and appends options for
+/// the connection.
 const COMMANDS: [&[&str]; 4] = [
     &["connect", "URL", "-v", "-s", "base64url.bearer.phx.hunter2"],
     &["join", "URL", "room:1", "-v", "--token", "hunter2", "--param", "token=hunter2"],
@@ -22,7 +24,7 @@ fn args<'a>(command: &[&'a str], url: &'a str, more: &[&'a str]) -> Vec<&'a str>
 #[track_caller]
 fn check(ended: &Ended, useful: &str) {
     let printed = format!("{}{}", ended.stdout, ended.stderr);
-    // The second form is the marker in base64.
+    // `aHVudGVy` is the beginning of the secret in base64.
     assert!(!printed.contains("hunter2") && !printed.contains("aHVudGVy"), "{printed}");
     assert!(printed.contains(useful) && ended.status != Some(0), "{useful} is not in {printed}");
 }

@@ -27,7 +27,8 @@ impl Script {
         peer
     }
 
-    /// Accepts a join and drops its connection. Returns the next connection, which shows that the program has noticed.
+    /// Accepts a join and drops its connection. Returns the next connection, whose arrival shows that the program has
+    /// noticed the loss.
     fn lose_connection(&self) -> TcpStream {
         drop(self.accept("ok"));
         accept(&self.listener)
@@ -59,7 +60,7 @@ fn refuse(mut stream: TcpStream, head: &str) {
     write!(stream, "HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n").expect("space");
 }
 
-/// The first join must succeed within the same timeout, so it is long enough for a busy machine.
+/// `--timeout` also applies to the first join, which must succeed. So the timeout is long enough for a busy machine.
 #[test]
 fn no_server_holds_up_a_script_beyond_its_timeout_in_real_time() {
     let start = |args: &[&str]| Script::start(&[&["--timeout", "4"], args].concat());

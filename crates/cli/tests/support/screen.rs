@@ -46,7 +46,7 @@ impl Screen {
         let screen = keyboard.clone();
         thread::spawn(move || {
             let mut bytes = [0; 4096];
-            // This is an error after all programs in the terminal have ended.
+            // The read fails once all programs in the terminal have ended, which ends the loop.
             while let Ok(count @ 1..) = (&*screen).read(&mut bytes) {
                 if sender.send(bytes[..count].to_vec()).is_err() {
                     return;

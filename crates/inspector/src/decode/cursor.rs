@@ -1,5 +1,6 @@
-//! Reads bytes from the front, for decoders of binary formats. Returns `None` instead of a panic if there are too few.
-//! Some bytes may be consumed then, so a caller that wants to read them differently keeps a copy of the cursor.
+//! Reads bytes from the front of a slice, for decoders of binary formats. A read returns `None` if too few bytes are
+//! left. A failed read may still consume bytes, so a caller that wants to try another interpretation keeps a copy of
+//! the cursor.
 
 /// The remaining bytes.
 #[derive(Clone, Copy, Debug)]

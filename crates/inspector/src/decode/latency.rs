@@ -1,5 +1,6 @@
-//! Measures how long answers take. Requests are matched to replies by their name, Pings to Pongs by their payload (RFC
-//! 6455 §5.5.3). Some requests never get an answer, so only a limited number of them is stored.
+//! Measures how long answers take. Requests are matched to replies by their name (an id such as Phoenix's ref), Pings
+//! to Pongs by their payload (RFC 6455 §5.5.3). Some requests never get an answer, so only a limited number of them is
+//! stored.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -14,7 +15,7 @@ use crate::record::{Frame, Origin, Side, Timestamp};
 /// The longest name of a request, in bytes. Requests with longer names are not measured.
 const MAX_NAME_BYTES: usize = 256;
 
-/// The largest latency that is recorded. Slower answers count as this one.
+/// The largest latency that is recorded. A slower answer is recorded with this latency.
 const MAX_LATENCY: Duration = Duration::from_secs(3600);
 
 /// The kind of a request.
@@ -29,11 +30,11 @@ pub enum Exchange {
 
 /// Measures how long answers take, from the timestamps of frames of one or more connections.
 ///
-/// If a name is used again before its answer, only the later request is measured.
+/// If two unanswered requests have the same name (their id in the protocol), only the later request is measured.
 #[derive(Debug)]
 pub struct Latencies {
     max_unanswered: usize,
-    /// The number of each request in `unanswered`. Both maps always contain the same requests.
+    /// For each unanswered request, its key in the map `unanswered`. Both maps always contain the same requests.
     numbers: HashMap<RequestKey, u64>,
     /// The unanswered requests in order.
     unanswered: BTreeMap<u64, Unanswered>,
@@ -43,7 +44,7 @@ pub struct Latencies {
     measured: HashMap<(Side, Exchange), Histogram<u32>>,
 }
 
-/// The key of a request, which its answer contains.
+/// Identifies a request. Its answer repeats the `name`, which is how the two are matched.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RequestKey {
     connection: u64,
@@ -94,8 +95,8 @@ impl Latencies {
         }
     }
 
-    /// Processes a frame and its decoded message. If it answers a request, returns the latency; for several requests,
-    /// that of the first. Frames that were dropped on their way are ignored.
+    /// Processes a frame and its decoded message. If the frame answers a request, returns the latency. If it answers
+    /// several, returns the latency of the first. Frames that a proxy dropped are ignored.
     pub fn observe(&mut self, frame: &Frame, decoded: Option<&Decoded>) -> Option<Duration> {
         if frame.origin == Origin::Dropped {
             return None;
@@ -179,12 +180,14 @@ impl Latencies {
         let micros = took.min(MAX_LATENCY).as_micros() as u64;
         let measured = self.measured.entry((frame.from, exchange));
         let measured = measured.or_insert_with(|| Histogram::new(3).expect("three digits are within its bounds"));
-        // The histogram can grow to one hour, so this only fails if the address space is too small.
+        // Ignore the error: the histogram grows as needed, and fails only if the address space is too small for an
+        // hour.
         let _ = measured.record(micros);
         Some(took)
     }
 
-    /// Removes the Pings before `number`, because the Pong answers them as well.
+    /// Removes the earlier Pings of the same side and connection, because a Pong answers them as well. `number` is the
+    /// answered Ping's key in `unanswered`.
     fn skip_pings(&mut self, answered: &RequestKey, number: u64) {
         let is_skipped = |key: &RequestKey| {
             (key.connection, key.from, key.exchange) == (answered.connection, answered.from, answered.exchange)

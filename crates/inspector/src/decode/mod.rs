@@ -35,8 +35,8 @@ pub use view::{Change, HexLine, MAX_CHANGES, Text, View, changes};
 
 use raw_message::RawMessage;
 
-/// The part of a message that is decoded: 256 KiB. For longer messages this is enough to read the headers of most
-/// protocols, but not a complete tree.
+/// Only this many bytes of a message are decoded: 256 KiB. For a longer message, that is enough to read the headers of
+/// most protocols, but not the complete payload.
 pub const MAX_DECODED_BYTES: usize = 256 << 10;
 
 /// The number of protocol messages that are decoded from one WebSocket message: 64. Others are ignored.
@@ -57,9 +57,9 @@ pub struct Decoded {
     pub event: Option<String>,
     /// The status, if this answers a request: `ok`, `error`, or another value of the protocol.
     pub status: Option<String>,
-    /// The name of this request, which an answer repeats.
+    /// If this message is a request: its name, which is the id that an answer repeats, such as Phoenix's ref.
     pub request: Option<String>,
-    /// The name of the request that this answers.
+    /// If this message is an answer: the name (id) of its request.
     pub reply_to: Option<String>,
     /// Other fields, with their names in the protocol, such as `join_ref` or `qos`.
     pub parts: Vec<(&'static str, String)>,
@@ -89,17 +89,17 @@ impl Decoded {
     }
 }
 
-/// Decodes a message of `protocol` or, if that is `None`, of the protocol that it [looks like](Protocol::sniff). If it
-/// is not valid there, it is decoded as JSON or a similar format, as text or as binary data, and a part named
-/// `expected` has the name of `protocol`.
+/// Decodes a message of `protocol` or, if that is `None`, of the protocol that it [looks like](Protocol::sniff). A
+/// message that is not valid in `protocol` is decoded as JSON or a similar format, as text or as binary data. The
+/// result then has a part named `expected` with the name of `protocol`.
 ///
-/// The result depends only on the message. Where a protocol needs earlier messages for decoding, the result is a guess;
-/// the [variant](Protocol) of the protocol describes it.
+/// The result depends only on the message. Where a protocol needs earlier messages for decoding, the result is a guess,
+/// which the protocol's [variant](Protocol) describes.
 #[must_use]
 pub fn decode(protocol: Option<Protocol>, from: Side, message: &Message) -> Decoded {
     let raw = RawMessage::new(from, message);
-    // Browsers can write and read half surrogates in JSON, but other parsers reject them. Text without a format must
-    // stay unchanged.
+    // Browsers write and read unpaired surrogates in JSON, but `serde_json` rejects them, so decode a repaired copy
+    // first. If the copy turns out to be plain text, use the original message, which must be shown unchanged.
     let repaired = raw.text().and_then(without_half_surrogates);
     let of_repaired = repaired.as_ref().map(|text| read(protocol, RawMessage { bytes: text.as_bytes(), ..raw }));
     let decoded = of_repaired.filter(|decoded| decoded.protocol != "text").unwrap_or_else(|| read(protocol, raw));

@@ -1,5 +1,5 @@
 //! Decodes messages without a known protocol: JSON and similar formats, text, and binary data. Messages that are
-//! invalid in their own protocol also come here, so every message gets a description.
+//! invalid in their own protocol also use this decoder, so every message gets a description.
 
 use serde_json::Value;
 
@@ -7,7 +7,7 @@ use super::raw_message::{RawMessage, text};
 use super::summary::SummaryLine;
 use super::{Decoded, Encoding, encoding};
 
-/// The number of bytes that a summary shows.
+/// The maximum number of bytes of binary data that a summary shows.
 const SHOWN_BYTES: usize = 32;
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Decoded {

@@ -1,5 +1,5 @@
-//! The input of decoders: the sender of a message, its kind and its first [`MAX_DECODED_BYTES`], so its end may be
-//! missing. Also functions to read JSON.
+//! The input of decoders: the sender of a message, its kind, and its first [`MAX_DECODED_BYTES`], so the end may be
+//! missing. The module also has helper functions that read JSON.
 
 use serde_json::{Map, Value};
 use wingbeat_websocket::MessageKind;
@@ -57,7 +57,8 @@ impl<'a> RawMessage<'a> {
     }
 }
 
-/// A value as a name: text unchanged, other values as JSON. `None` for `null`.
+/// Converts a JSON value to a string, for use as an id or a name: a string stays unchanged, other values become their
+/// JSON text. `None` for `null`.
 pub(super) fn name(value: Option<&Value>) -> Option<String> {
     match value? {
         Value::Null => None,
@@ -66,7 +67,7 @@ pub(super) fn name(value: Option<&Value>) -> Option<String> {
     }
 }
 
-/// The member with this name, if it is text.
+/// The field with this name, if it is text.
 pub(super) fn text<'o>(object: &'o Object, key: &str) -> Option<&'o str> {
     object.get(key)?.as_str()
 }

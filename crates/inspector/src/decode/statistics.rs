@@ -15,8 +15,8 @@ const MAX_EVENTS: usize = 256;
 /// The longest name of an event that is counted separately, in bytes.
 const MAX_EVENT_BYTES: usize = 128;
 
-/// The number of connections with state. For others, heartbeats are not measured, and fragmented messages do not count
-/// as compressed.
+/// The maximum number of connections whose state is tracked. For further connections, heartbeats are not measured, and
+/// fragmented messages do not count as compressed.
 const MAX_CONNECTIONS: usize = 16_384;
 
 /// Statistics of one or more connections, from the timestamps of their frames. Their memory does not grow with time.
@@ -256,7 +256,8 @@ impl Statistics {
         }
     }
 
-    /// The time since the last heartbeat, if this frame is one, and whether the frame's message is compressed.
+    /// Updates the state of the frame's sender. Returns the time since the previous heartbeat if this frame is a
+    /// heartbeat, and whether the frame's message is compressed.
     fn update_state(&mut self, frame: &Frame, is_heartbeat: bool) -> (Option<Duration>, bool) {
         let key = (frame.connection, frame.from);
         let begins_compressed = frame.reserved & 4 != 0;

@@ -35,7 +35,7 @@ impl Decoded {
         self
     }
 
-    /// Combines several protocol messages of one WebSocket message: the first one contains the others.
+    /// Combines the protocol messages of one WebSocket message: returns the first, with the others in its field `more`.
     pub(super) fn together(all: Vec<Self>) -> Option<Self> {
         let mut line = SummaryLine::default();
         for (index, decoded) in all.iter().enumerate() {
@@ -60,7 +60,7 @@ pub(super) struct SummaryLine {
 
 impl SummaryLine {
     pub(super) fn word(&mut self, word: &str) {
-        // Text beyond the limit is cut, and `finish` marks it.
+        // An error means that the summary has reached its limit. `finish` then appends `…`.
         let _ = self.gap().and_then(|()| self.write_all(word.as_bytes()));
     }
 

@@ -13,7 +13,7 @@ use super::Encoding;
 /// The number of bytes in a line of a dump.
 const LINE_BYTES: usize = 16;
 
-/// The number of [changes] that are returned: 200.
+/// The maximum number of [changes] that are returned: 200.
 pub const MAX_CHANGES: usize = 200;
 
 /// A payload to show. To show it as a tree in a certain format, use [`Encoding::read`].
@@ -67,7 +67,8 @@ impl<'a> View<'a> {
         self.0.len().div_ceil(LINE_BYTES)
     }
 
-    /// These lines of the dump, counted from 0. Only they are formatted, so the size of the payload does not matter.
+    /// Returns the given range of lines of the dump, counted from 0. Only these lines are formatted, so the size of the
+    /// payload does not matter.
     #[must_use]
     pub fn hex(self, lines: Range<usize>) -> Vec<HexLine> {
         let lines = lines.start..lines.end.min(self.hex_lines());
@@ -91,8 +92,8 @@ impl<'a> View<'a> {
 /// A difference between two payloads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
-    /// The place as a JSON Pointer (RFC 6901). If the length of a list has changed, the index is that in the list with
-    /// the item.
+    /// Where the difference is, as a JSON Pointer (RFC 6901). For an item that was added to or removed from a list, the
+    /// index refers to the list that has the item.
     pub at: String,
     /// The value in the first payload, if there was one.
     pub before: Option<Value>,
@@ -100,9 +101,11 @@ pub struct Change {
     pub after: Option<Value>,
 }
 
-/// Compares two payloads [of the same kind](super::Decoded::is_like): members if both are trees, otherwise lines, where
-/// `/0` is the first. If items were added or removed at one place of a list, only these are returned; if at several
-/// places, everything between them. Stops after [`MAX_CHANGES`].
+/// Compares two payloads [of the same kind](super::Decoded::is_like). Stops after [`MAX_CHANGES`] differences.
+///
+/// If both payloads are JSON or a similar format, it compares their fields. Otherwise it compares their lines, and the
+/// path `/0` is the first line. If items were added or removed at one place of a list, only these items are returned.
+/// If that happened at several places, the items between these places are returned too.
 #[must_use]
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<Change> {
     let (before, after) = match (Encoding::guess(before), Encoding::guess(after)) {

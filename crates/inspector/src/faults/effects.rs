@@ -1,5 +1,5 @@
-//! What the matching rules do with a message. `breaks_context` must know each effect that changes what the receiver
-//! gets: otherwise the receiver cannot inflate later compressed messages.
+//! What the matching rules do with a message. Add each new effect that changes what the receiver gets to
+//! `breaks_context`. Otherwise the receiver cannot inflate later compressed messages.
 
 use std::time::Duration;
 
@@ -21,8 +21,9 @@ pub(super) struct Effects {
 }
 
 impl Effects {
-    /// Whether the receiver gets another message or another order than was sent. Later compressed messages then cannot
-    /// refer to this one. Injected texts do not matter, because they are not compressed.
+    /// Whether the receiver gets other content or another order than was sent. The receiver's compression context then
+    /// differs from the sender's, so later compressed messages must not refer to this message. Injected texts do not
+    /// matter, because they are not compressed.
     pub(super) const fn breaks_context(&self) -> bool {
         self.is_edited
             || self.is_dropped

@@ -1,5 +1,6 @@
-//! Decodes and encodes messages in the name of one side. With context takeover (RFC 7692 §7.1.1), a compressed message
-//! can refer to all earlier ones, so every message of the side must be read, in order.
+//! Decodes the messages that one side sends, and encodes messages as that side would. With context takeover
+//! (RFC 7692 §7.1.1), a compressed message can refer to all earlier ones, so every message of the side must be read, in
+//! order.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ pub(super) struct DecodedMessage {
     pub(super) payload: Vec<u8>,
 }
 
-/// Decodes and encodes messages in the name of one side.
+/// Decodes the messages that one side sends, and encodes messages as that side would.
 pub(super) struct MessageCodec {
     reader: Connection,
     writer: Connection,
@@ -30,7 +31,8 @@ pub(super) struct MessageCodec {
 }
 
 impl MessageCodec {
-    /// `extensions` are the negotiated ones.
+    /// Creates a codec for the messages of `from`. `extensions` are the WebSocket extensions that the handshake
+    /// negotiated.
     pub(super) fn new(from: Side, extensions: Option<&str>, pool: Arc<Mutex<DeflatePool>>) -> Self {
         let deflate = extensions.and_then(agreed_deflate);
         let limits = Limits::DEFAULT

@@ -108,7 +108,7 @@ impl Rules {
     }
 }
 
-/// One rule per line. Empty lines and those that begin with `#` are ignored.
+/// Parses one rule per line. Empty lines and those that begin with `#` are ignored.
 impl FromStr for Rules {
     type Err = RulesError;
 
@@ -120,7 +120,7 @@ impl FromStr for Rules {
     }
 }
 
-/// One rule per line.
+/// Writes one rule per line.
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.rules.iter().try_for_each(|rule| writeln!(f, "{rule}"))
@@ -133,7 +133,8 @@ pub struct Faults(Arc<Inner>);
 
 struct Inner {
     rules: RwLock<Arc<Rules>>,
-    /// The number of connections so far. Each has its own sequence of random numbers.
+    /// The number of connections so far. It is mixed into the seed, so that each connection has its own sequence of
+    /// random numbers.
     connections: AtomicU64,
     pool: Arc<Mutex<DeflatePool>>,
 }
@@ -165,8 +166,8 @@ impl Faults {
         self.0.rules.read().clone()
     }
 
-    /// The shapers for the client's and the server's frames on a connection with these negotiated `extensions`. `None`
-    /// if no rule applies to a side.
+    /// Creates the two `Shaper`s that apply the rules to a new connection: one for the client's frames, one for the
+    /// server's. A side to which no rule applies gets `None`. `extensions` are the negotiated WebSocket extensions.
     pub(crate) fn shapers(&self, extensions: Option<&str>) -> [Option<Box<Shaper>>; 2] {
         let connection = self.0.connections.fetch_add(1, Ordering::Relaxed);
         let rules = self.rules();

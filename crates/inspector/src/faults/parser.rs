@@ -1,5 +1,5 @@
 //! Parses rules: an action, then conditions in any order. [The module](super) describes the syntax. Users keep rules in
-//! files (`wingbeat inspect --faults`), so a rule must stay valid and keep its effect.
+//! files (`wingbeat inspect --faults`), so a later version must still accept each rule, with the same effect.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -78,7 +78,7 @@ impl<'t> Tokens<'t> {
                 '\\' => match chars.next() {
                     Some((_, 'n')) if quote == '"' => text.push('\n'),
                     Some((_, escaped)) if escaped == quote || quote == '"' => text.push(escaped),
-                    // The regular expression interprets other escapes.
+                    // In a regular expression, keep all other backslashes, because the regex engine interprets them.
                     Some((_, escaped)) => text.extend(['\\', escaped]),
                     None => break,
                 },
@@ -130,7 +130,7 @@ impl<'t> Tokens<'t> {
         Ok((token, format!("`{}`", &before[..before.len() - self.0.len()])))
     }
 
-    /// Whether the first character of the next token matches.
+    /// Whether the first character of the next token satisfies `is_it`.
     fn has_next(&self, is_it: impl FnOnce(char) -> bool) -> bool {
         self.0.trim_start().chars().next().is_some_and(is_it)
     }
@@ -140,7 +140,7 @@ fn regex(source: &str, ignores_case: bool) -> Result<Regex, RuleError> {
     let mut builder = RegexBuilder::new(source);
     let built = builder.case_insensitive(ignores_case).size_limit(MAX_REGEX_BYTES).build();
     built.map_err(|error| {
-        // The last line of the error has the reason; the others mark the position.
+        // Keep only the last line of the regex error, which has the reason. The other lines only point to the position.
         let error = error.to_string();
         let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
         RuleError { expected: "a regular expression", found: format!("`{source}`: {reason}") }
@@ -211,7 +211,8 @@ fn action(tokens: &mut Tokens<'_>) -> Result<Action, RuleError> {
     })
 }
 
-/// Whether the next word is a percentage. It begins with a digit, like a time.
+/// Whether the next word is a percentage, such as `10%`. Its first character cannot tell, because a time such as `10s`
+/// also begins with a digit.
 fn is_share(text: &str) -> bool {
     text.split_whitespace().next().is_some_and(|word| word.ends_with('%'))
 }

@@ -1,6 +1,6 @@
-//! The delayed frames and other steps of one direction, in the order in which they happen. Only Pings and Pongs
-//! overtake them, and only between two complete frames. The proxy reads no more while the queue is too large, so
-//! `bytes` must follow every change.
+//! The queue of steps (forward, drop, close) that the fault rules have planned for one direction, in the order in which
+//! they happen. Only Pings and Pongs overtake other steps, and only between two complete frames. The proxy stops
+//! reading while the queue is too large, so every change of the queue must update its count `bytes`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::{Decision, Held};
 /// The interval between the pieces of a throttled message.
 const THROTTLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The next step in one direction.
+/// One action that the proxy performs in one direction of a connection, as a result of the fault rules.
 pub(crate) enum Step {
     /// Forward these bytes.
     Pass(Vec<u8>, Origin),
@@ -29,7 +29,7 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// The memory of the step, in bytes. For small ones this is more than their content.
+    /// The memory of the queued step in bytes: its content plus a fixed overhead.
     const fn bytes(&self) -> usize {
         size_of::<QueuedStep>()
             + match self {
@@ -47,7 +47,7 @@ pub(super) struct QueuedStep {
     pub(super) bytes_per_second: Option<usize>,
     /// Whether the next message overtakes this one.
     pub(super) is_reordered: bool,
-    /// The message, if it waits for a decision.
+    /// The message, if the rule `hold` keeps it until the user decides about it.
     pub(super) held: Option<Held>,
 }
 
@@ -64,11 +64,12 @@ pub(super) struct Queue {
     /// Pings and Pongs, which overtake delayed steps.
     control: VecDeque<QueuedStep>,
     bytes: usize,
-    /// Whether one of the steps waits to be overtaken. This saves the search.
+    /// Whether a step of the rule `reorder` waits to be overtaken. With this flag, most messages need no search of the
+    /// queue.
     has_reordered: bool,
-    /// When the last piece of a throttled message is completely sent at its rate.
+    /// The earliest time at which the rate of `throttle` allows the next piece to be sent.
     free_at: Option<Instant>,
-    /// Whether the held messages have changed since the last query.
+    /// Whether the set of held messages has changed since the last call of `take_held`.
     has_changed: bool,
 }
 
@@ -81,7 +82,7 @@ impl Queue {
         self.steps.push_back(queued);
     }
 
-    /// Appends a message, or inserts it before the one that waits to be overtaken.
+    /// Appends a message. If a message of the rule `reorder` waits to be overtaken, inserts the new message before it.
     pub(super) fn push_message(&mut self, queued: QueuedStep) {
         let Some(at) = self.reordered() else { return self.push(queued) };
         self.release_reordered(queued.due);
@@ -99,7 +100,7 @@ impl Queue {
         self.steps.iter().rposition(|queued| queued.is_reordered)
     }
 
-    /// Stops waiting for a message that overtakes.
+    /// Ends the wait of the message that waits to be overtaken, if there is one, and schedules it for `due`.
     pub(super) fn release_reordered(&mut self, due: Instant) {
         if let Some(at) = self.reordered() {
             let queued = &mut self.steps[at];
@@ -172,7 +173,8 @@ impl Queue {
         has_changed.then(|| self.steps.iter().filter_map(|queued| queued.held.clone()).collect())
     }
 
-    /// Releases the held message `id`. `encode` writes its replacement.
+    /// Applies the user's decision to the held message `id`. `encode` writes the frame if the decision replaces the
+    /// payload.
     pub(super) fn decide(
         &mut self,
         now: Instant,

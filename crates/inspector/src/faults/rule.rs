@@ -46,7 +46,7 @@ pub(super) struct Conditions {
     /// The opcodes, with one bit for each.
     pub(super) opcodes: u16,
     pub(super) pattern: Option<Regex>,
-    /// The part of the messages, from 0 to 1.
+    /// The fraction of the messages that match at random, from 0 to 1: `10%` is 0.1.
     pub(super) share: f64,
     pub(super) every: u32,
 }
@@ -63,7 +63,7 @@ impl Rule {
     }
 }
 
-/// The original text.
+/// Writes the original text of the rule.
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -75,7 +75,8 @@ impl Action {
     pub(super) const fn supports_control_frames(&self) -> bool {
         match self {
             Self::Drop | Self::Delay(..) | Self::Duplicate | Self::Close(..) | Self::Cut | Self::HalfOpen => true,
-            // Control frames may occur within a message, where a text message is not allowed (RFC 6455 §5.4).
+            // `inject` is not supported: a control frame may come between two fragments, where no text message may be
+            // inserted (RFC 6455 §5.4).
             Self::Inject(_)
             | Self::Reorder
             | Self::Replace(..)
@@ -91,5 +92,5 @@ pub(super) const fn bit(opcode: Opcode) -> u16 {
     1 << opcode as u8
 }
 
-/// Text and binary messages.
+/// The opcode bits of text and binary messages.
 pub(super) const MESSAGES: u16 = bit(Opcode::Text) | bit(Opcode::Binary);

@@ -1,4 +1,5 @@
-//! Applies rules to the frames of one side: takes bytes and returns steps. It has no socket and no clock.
+//! Applies rules to the frames of one side: takes the side's bytes, and returns the steps (forward, drop, close) that
+//! the proxy must perform. It has no socket and no clock.
 //!
 //! Frames that no rule matches must pass byte for byte. Users repeat a test with the same seed, so random numbers must
 //! be drawn in the same order.
@@ -21,7 +22,7 @@ use super::rule::Action;
 use crate::record::{Origin, Side};
 use crate::{Decision, Held};
 
-/// The size of delayed data, in bytes. Above this limit nothing more is read.
+/// The maximum size of the delayed data of one side, in bytes. At this limit, the proxy stops reading from that side.
 const MAX_HELD_BYTES: usize = 4 << 20;
 /// How long a reordered message waits for the next one.
 const MAX_REORDER_DELAY: Duration = Duration::from_secs(1);
@@ -32,7 +33,8 @@ const MAX_CONTROL_BYTES: usize = 125;
 pub(crate) struct Shaper {
     from: Side,
     rules: Arc<Rules>,
-    /// How often all other conditions of each rule have matched, for `every`.
+    /// For each rule, the number of messages that have matched its other conditions. The condition `every` uses this
+    /// count.
     match_counts: Vec<u32>,
     random: SeededRandom,
     codec: MessageCodec,
@@ -41,11 +43,11 @@ pub(crate) struct Shaper {
     frame: Vec<u8>,
     message: Option<IncompleteMessage>,
     queue: Queue,
-    /// The id of the last held message. Those of the client are even and those of the server odd, so each is unique in
-    /// its connection.
+    /// The id of the last held message. Ids are even for the client's messages and odd for the server's, so each id is
+    /// unique in its connection.
     last_held_id: u64,
-    /// Whether later messages must be compressed again, because they may refer to one that the receiver did not get
-    /// unchanged.
+    /// Whether later messages must be compressed again, because they may refer to a message that the receiver did not
+    /// get unchanged.
     recompresses: bool,
     /// Whether decoding has failed. Then everything passes unchanged.
     has_failed: bool,
@@ -54,9 +56,10 @@ pub(crate) struct Shaper {
 /// A message whose last frame has not arrived.
 struct IncompleteMessage {
     is_compressed: bool,
-    /// Its frames, if the complete message is needed.
+    /// The message's frames so far. They are only collected if the complete message is needed.
     wire: Vec<u8>,
-    /// The rules that may match. If there are none, its frames have already passed.
+    /// The indexes of the rules that may match the message. If there are none, its frames are forwarded as they arrive,
+    /// unless it must be compressed again.
     rules: Vec<usize>,
 }
 
@@ -213,8 +216,8 @@ impl Shaper {
     fn passes_sampling(&mut self, index: usize) -> bool {
         let conditions = &self.rules.rules[index].conditions;
         let (share, every) = (conditions.share, conditions.every);
-        // Draws a random number only if needed, so that an additional rule changes the effect of others as little as
-        // possible.
+        // Draw a random number only for rules with a percentage. Adding another rule then changes as little as possible
+        // which messages the existing rules hit.
         if share < 1.0 && self.random.fraction() >= share {
             return false;
         }
@@ -245,13 +248,15 @@ impl Shaper {
     fn handle_message(&mut self, now: Instant, message: IncompleteMessage, mut decoded: DecodedMessage) {
         let IncompleteMessage { is_compressed, wire, rules } = message;
         let mut effects = self.effects(&rules, &mut decoded);
-        // Only one message can wait to be overtaken. A second one is already the overtaking message.
+        // Only one message at a time can wait to be overtaken. If one already waits, this message overtakes it and does
+        // not wait itself.
         effects.is_reordered &= self.queue.reordered().is_none();
         self.recompresses |= is_compressed && self.codec.has_takeover && effects.breaks_context();
         if effects.is_dropped || effects.end.is_some() {
             return self.drop_and_replace(now, wire, effects);
         }
-        // Later messages cannot refer to one that is reordered or may still be changed, so it is not compressed.
+        // Send a reordered or held message uncompressed. It may arrive out of order or be edited, so later messages
+        // must not refer to it.
         let compresses = is_compressed && !effects.is_reordered && effects.hold.is_none();
         let wire = match effects.fragment_bytes {
             Some(max_bytes) => self.codec.write_in_fragments(&decoded, max_bytes),
@@ -287,7 +292,8 @@ impl Shaper {
         }
     }
 
-    /// Drops a frame or message, and does what replaces it.
+    /// Drops a frame or message. Then queues the texts of `inject`, and the step of `close`, `cut` or `half-open`, if
+    /// these rules matched.
     fn drop_and_replace(&mut self, now: Instant, wire: Vec<u8>, effects: Effects) {
         self.queue.push(QueuedStep::new(Step::Drop(wire), now));
         self.inject(now, effects.injected);
@@ -316,7 +322,7 @@ impl Shaper {
                 Action::Replace(pattern, with) => {
                     let mut replaced = pattern.replace_all(&decoded.payload, with.as_bytes()).into_owned();
                     if decoded.kind == MessageKind::Text {
-                        // The pattern may have replaced a part of a character.
+                        // Repair the UTF-8, because the pattern may have replaced only some bytes of a character.
                         replaced = String::from_utf8_lossy(&replaced).into_owned().into_bytes();
                     }
                     effects.is_edited |= replaced != decoded.payload;

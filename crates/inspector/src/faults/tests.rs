@@ -96,7 +96,8 @@ fn cl_in15_in16_what_rules_do_and_when() {
         ("half-open \"b\"", "ab", &[(0, "a STALL")]),
         ("hold 2s \"b\"", "abc", &[(0, "a"), (1999, ""), (2000, "b c")]),
     ] {
-        // The rules must contain one for the server, or there is no shaper for it.
+        // Add a rule for the server that matches no message of this test. Without any rule for the server, it would get
+        // no `Shaper`.
         let mut passage = Passage::new(&format!("{rules}\ndrop server ping"), Side::Server, None);
         for letter in said.chars() {
             passage.say(0, &text(Side::Server, &letter.to_string()));
@@ -110,8 +111,8 @@ fn cl_in15_in16_what_rules_do_and_when() {
 
 #[test]
 fn ws_f19_cl_in15_what_no_rule_touches_stays_as_it_is() {
-    // Fragments with a Ping in between, an unknown extension, an overlong length, a Close, a reserved opcode, half a
-    // header.
+    // The bytes contain fragments with a Ping between them, a bit of an unknown extension, an overlong length, a Close,
+    // a reserved opcode, and half a header.
     let wire = b"\x01\x81\x01\x02\x03\x04a\x89\x80\x01\x02\x03\x04\x80\x81\x01\x02\x03\x04b\xa2\x80\x01\x02\x03\x04\
                  \x82\xfe\x00\x01\x01\x02\x03\x04c\x88\x80\x01\x02\x03\x04\x83\x01d\x81";
     for size in 1..=wire.len() {

@@ -1,5 +1,5 @@
-//! Connections and their ends as JSON, for `ndjson` and `har`. Users keep these files: members must keep their names
-//! and units, and a new one needs a default for older files.
+//! Connections and their ends as JSON, for `ndjson` and `har`. Users keep these files: fields must keep their names and
+//! units, and a new field needs a default for older files.
 
 use core::net::SocketAddr;
 
@@ -33,12 +33,12 @@ pub(super) struct State {
     /// How the handshake violates the protocol.
     #[serde(skip_serializing_if = "is_default")]
     faults: Vec<String>,
-    /// How the connection ended, if it had at the time of writing.
+    /// How the connection ended. `None` if it was still open when the file was written.
     #[serde(skip_serializing_if = "is_default")]
     end: Option<Ending>,
 }
 
-/// The same data with the number of the connection, for formats that store it nowhere else.
+/// A connection's `State` together with its number, for formats that store the number nowhere else.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Numbered {
     pub(super) id: u64,
@@ -46,7 +46,7 @@ pub(super) struct Numbered {
     pub(super) state: State,
 }
 
-/// A [`Tally`].
+/// The form of a [`Tally`] in files: the frames, messages and bytes of one side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct Figures {

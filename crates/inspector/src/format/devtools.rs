@@ -37,14 +37,14 @@ struct Params {
     url: Option<String>,
     /// Seconds since an arbitrary time.
     timestamp: f64,
-    /// The same time in seconds since 1970.
+    /// The time of `timestamp` in seconds since 1970.
     wall_time: Option<f64>,
     request: Option<Headed>,
     response: Option<Headed>,
     error_message: Option<String>,
 }
 
-/// A request, a response, or a frame.
+/// The field `request` or `response` of an event. It holds either the head of a handshake or a frame.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Headed {
@@ -58,7 +58,7 @@ struct Headed {
 #[derive(Default)]
 struct EventConnection {
     entry: HarEntry,
-    /// The difference between `timestamp` and seconds since 1970.
+    /// Added to an event's `timestamp`, this gives seconds since 1970.
     offset: f64,
 }
 

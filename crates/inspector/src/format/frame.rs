@@ -1,7 +1,5 @@
-//! Frames as JSON, for `ndjson` and `har`. Values that follow from others are left out, so most frames are short. Users
-//! keep these files: names must stay, and a value that is left out must always mean the same.
-//!
-//! Everything that is read is checked, because code that encodes a [`Frame`] relies on its header.
+//! Frames as JSON, for `ndjson` and `har`. Values that follow from other values are left out, so most frames are short.
+//! Users keep these files, so the names of fields must not change, nor the meaning of a missing field.
 //!
 //! Everything that is read is checked, because code that encodes a [`Frame`] relies on its header.
 
@@ -41,19 +39,19 @@ impl From<SideName> for Side {
     }
 }
 
-/// The data of a frame that is known before its [`Details`].
+/// The basic data of a frame, which each file format stores in its own way. [`Details`] has the rest.
 #[derive(Clone, Debug)]
 pub(super) struct Outline {
     pub(super) connection: u64,
     pub(super) at: Timestamp,
     pub(super) from: Side,
     pub(super) opcode: u8,
-    /// The kind of its message, if it is the last frame and its [`Details`] do not contain the kind.
+    /// The kind of the message that ends with this frame, if one does. A kind in [`Details`] overrides it.
     pub(super) message: Option<MessageKind>,
     pub(super) content: Bytes,
 }
 
-/// All other data of a frame. Missing values have their usual value.
+/// The data of a frame beyond its `Outline`. A field is left out of the file if it has its usual value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Details<'f> {
@@ -113,8 +111,8 @@ pub(super) struct Details<'f> {
 }
 
 impl<'f> Details<'f> {
-    /// The data of `frame` other than its content. A reader knows `opcode`, and assumes that the frame ends a message
-    /// of kind `taken`.
+    /// The details of `frame`, without its content. `opcode` and `taken` (the kind of the message that the frame ends)
+    /// are what a reader of the file assumes, so the frame's own values are stored only if they differ.
     pub(super) fn new(frame: &'f Frame, opcode: u8, taken: Option<MessageKind>) -> Self {
         let content_bytes = frame.content().map_or(0, Bytes::len) as u64;
         let message = frame.message.as_ref();

@@ -139,7 +139,7 @@ fn cut_off(line: usize) -> ReadError {
     ReadError::Line { line, what: "expected an object of JSON, found the end of the file within it".to_owned() }
 }
 
-/// The members that distinguish the formats.
+/// The fields of a file's first JSON object by which the file's format is recognised.
 #[derive(Deserialize)]
 struct First {
     kind: Option<IgnoredAny>,
@@ -147,7 +147,8 @@ struct First {
     log: Option<IgnoredAny>,
 }
 
-/// `value` if it differs from `default`, which readers assume.
+/// `Some(value)`, or `None` if it equals `default`. A file can then leave the value out, because readers assume
+/// `default`.
 fn unless<T: PartialEq>(value: T, default: T) -> Option<T> {
     (value != default).then_some(value)
 }

@@ -54,10 +54,10 @@ const CONTINUATION: u8 = 0x0;
 const TEXT: u8 = 0x1;
 const BINARY: u8 = 0x2;
 const CLOSE: u8 = 0x8;
-/// The kind of frames without a name. Their `opcode` has the number.
+/// The `kind` of frames with a reserved opcode. The line's field `opcode` has the actual number.
 const RESERVED: (&str, u8) = ("reserved", u8::MAX);
 
-/// A line that begins with its kind.
+/// A line to write. The field `kind` comes first.
 #[derive(Serialize)]
 struct Line<T> {
     kind: &'static str,
@@ -66,7 +66,7 @@ struct Line<T> {
     rest: T,
 }
 
-/// The members that every line has.
+/// The fields that every line has.
 #[derive(Deserialize)]
 struct Head<'l> {
     #[serde(borrow)]

@@ -25,7 +25,7 @@ pub(super) struct Object<'t> {
     pub(super) line: usize,
 }
 
-/// Why there is no value.
+/// Why the next JSON value of a file cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Broken {
     /// The file ends within the value that begins in this line.
@@ -50,7 +50,8 @@ impl<'t> Iterator for Objects<'t> {
     type Item = Result<Object<'t>, Broken>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        // Skips characters between objects: spaces, those of a list, and separators of a JSON sequence (RFC 7464).
+        // Skip the characters between objects: whitespace, the brackets and commas of a list, and the separators of a
+        // JSON sequence (RFC 7464).
         let is_between =
             |letter: char| letter.is_whitespace() || matches!(letter, '[' | ',' | ']' | '\u{1e}' | '\u{feff}');
         self.skip(self.text.len() - self.text.trim_start_matches(is_between).len());
@@ -79,7 +80,7 @@ impl<'t> Iterator for Objects<'t> {
     }
 }
 
-/// Reads `json`. If that fails, tries again with replacements for values that our types reject: half surrogate pairs,
+/// Reads `json`. If that fails, tries again with replacements for values that our types reject: unpaired surrogates,
 /// and whole numbers such as `1.0`.
 pub(super) fn leniently<T, E>(json: &str, read: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
     let mut result = read(json);

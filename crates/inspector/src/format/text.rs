@@ -3,7 +3,8 @@
 //! [`decode`] reads a complete file, [`TextReader`] a pipe. Both return UTF-8 without a byte order mark. Half a
 //! surrogate pair becomes `U+FFFD`, as in browsers.
 
-// These items are stable, unlike those of `wingbeat_base`. The check of the API cannot follow a re-export.
+// These items wrap those of `wingbeat_base` instead of re-exporting them. They are stable API, unlike that crate, and
+// the check for API changes cannot follow a re-export.
 
 use std::borrow::Cow;
 use std::io::{self, Read};

@@ -1,5 +1,6 @@
 //! Decides who may load the inspector's page, and who may see the recording. A connection from this machine is not
-//! enough: a foreign page in a local browser can also open one. The requested host must be local, too.
+//! enough: a page from any website can open such a connection in a local browser. So the request's `Host` must be
+//! local, too.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -33,7 +34,8 @@ impl Access {
     /// Whether this visitor may load the page.
     pub(super) fn allows_page(&self, visitor: &Visitor<'_>) -> bool {
         match self {
-            // A foreign page can make its own name point to this machine, but the request then contains that name.
+            // Check the host too, against DNS rebinding: another website can make its own name point to this machine,
+            // but its requests then contain that name.
             Self::Loopback => {
                 visitor.peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback())
                     && visitor.host.is_some_and(is_loopback)

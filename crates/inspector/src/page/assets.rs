@@ -1,5 +1,5 @@
-//! Serves the files of the page, which need no build step. With a token as [`Access`](super::Access), everyone can load
-//! them, so they must contain no data.
+//! Serves the files of the page, which need no build step. If [`Access`](super::Access) is a token, anybody can load
+//! these files without it, so they must contain no recorded data.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 
 const PAGE: &str = include_str!("../ui/index.html");
 
-/// Name and content of all other files.
+/// Name and content of each file of the page, except `index.html`.
 const FILES: &[(&str, &str)] = &[
     ("actions.js", include_str!("../ui/actions.js")),
     ("address.js", include_str!("../ui/address.js")),
@@ -133,7 +133,7 @@ impl File {
 mod tests {
     use super::*;
 
-    /// A missing module would only be noticed in a browser.
+    /// Without this test, a module that is missing from `FILES` would only be noticed in a browser.
     #[test]
     fn every_file_is_served() {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/src/ui");

@@ -19,19 +19,19 @@ use super::{PageContext, Source, json};
 use crate::query::Query;
 use crate::view::Watcher;
 
-/// How long a reply waits for new rows. This is shorter than the timeout of clients.
+/// How long a request for the next rows waits if there are none. This is shorter than the client's timeout for a reply.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// The time in which new frames are collected, so that each does not need its own message.
 const COLLECT_TIME: Duration = Duration::from_millis(20);
 /// The most rows in one reply, so that it fits into the output limit of a connection.
 const MAX_ROWS: usize = 1_000;
 
-/// The channel of one inspector page. Work on the recording is slow, so it runs on a separate thread: workers also
-/// serve other connections.
+/// The channel of one inspector page. Work on the recording is slow, so it runs on a blocking thread, where it does not
+/// delay the worker's other connections.
 pub(super) struct InspectorChannel<A> {
     handler: Arc<parking_lot::Mutex<RequestHandler>>,
     watching: Arc<Mutex<Watcher>>,
-    /// Dropping it ends the request that waits for rows of the previous filter.
+    /// Dropping this sender ends the pending request for rows, which is needed when the filter changes.
     replaced: Option<oneshot::Sender<()>>,
     _state: PhantomData<fn() -> A>,
 }
@@ -128,11 +128,11 @@ impl NodeData {
 }
 
 impl<A: Send + Sync + 'static> InspectorChannel<A> {
-    /// Replies with the next rows when there are any.
+    /// Waits in a task until there are new rows, and replies with at most `max` of them.
     fn reply_with_rows(&mut self, max: usize, asker: SocketRef) {
         let nothing = || json!({ "rows": [], "missed": 0 });
         let Ok(watcher) = self.watching.clone().try_lock_owned() else {
-            // Another request already waits for them.
+            // An earlier request already waits for the next rows, so this request gets an empty reply.
             let _ = asker.reply(Reply::ok(nothing()));
             return;
         };

@@ -1,5 +1,5 @@
 //! All details of a frame, for the page: its header, content, fragments and related frames. `Opened` in
-//! `src/ui/protocol.d.ts` has the same members, and the page looks for the views `JSON`, `Text`, `Hex` and `Base64` by
+//! `src/ui/protocol.d.ts` has the same fields, and the page looks for the views `JSON`, `Text`, `Hex` and `Base64` by
 //! name.
 
 use serde_json::{Value, json};
@@ -56,7 +56,7 @@ impl Neighbours {
     fn new(recorder: &Recorder, connection: &Connection, frame: &Frame) -> Self {
         let first = frame.number.saturating_sub(NEIGHBOURS).max(1);
         let mut before = recorder.frames(connection.id, first, (frame.number - first) as usize);
-        // Frames may have been removed and added meanwhile.
+        // If the recorder has removed old frames, the result begins later and may include `frame` and frames after it.
         before.retain(|other| other.number < frame.number);
         let after = recorder.frames(connection.id, frame.number + 1, NEIGHBOURS as usize);
         let sniff = || {

@@ -1,5 +1,5 @@
 //! Converts connections, held messages and the keys of filters to JSON for the page. `src/ui/protocol.d.ts` has the
-//! same members.
+//! same fields.
 
 use serde_json::{Value, json};
 

@@ -67,7 +67,7 @@ struct PageContext {
     access: Access,
     title: String,
     source: Source,
-    /// Records the endpoint.
+    /// The observer that records the endpoint's connections, if the page shows its own server.
     tap: Option<Tap>,
 }
 
@@ -76,7 +76,8 @@ impl Inspector {
     /// also send messages to clients, kick them and disconnect them.
     ///
     /// The inspector follows both [`RecorderOptions::redaction`] and the endpoint's own
-    /// [`Redaction`](wingbeat_transport::Redaction). If the option is `None`, it masks no payloads.
+    /// [`Redaction`](wingbeat_transport::Redaction). If `RecorderOptions::redaction` is `None`, the inspector masks no
+    /// payloads.
     #[must_use]
     pub fn of_server(options: RecorderOptions) -> Self {
         Self::new(Recorder::new(options), Source::Server, "this server")

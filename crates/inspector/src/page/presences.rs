@@ -35,7 +35,7 @@ impl Presences {
             }
             let metas = self.0.entry(key.clone()).or_default();
             for meta in presence["metas"].as_array().into_iter().flatten() {
-                // The event may have come before, for another client.
+                // Replace the meta if it is already known: the server sends the same event to each client in the topic.
                 metas.retain(|known| known["phx_ref"] != meta["phx_ref"]);
                 metas.push(meta.clone());
             }

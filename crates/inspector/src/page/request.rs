@@ -1,4 +1,5 @@
-//! The requests of a page. The modules in `src/ui` send the names of events, fields and values in this form.
+//! The requests that the page sends to the server. The JavaScript modules in `src/ui` use the same names for events,
+//! fields and values.
 
 use serde::Deserialize;
 use wingbeat_websocket::MessageKind;
@@ -29,7 +30,7 @@ pub(super) enum Request {
         connection: u64,
         number: u64,
     },
-    /// Sends a message in the name of one side.
+    /// Sends a message as if it came from one side.
     Send {
         connection: u64,
         from: From,

@@ -14,12 +14,12 @@ use crate::{Follower, Recorder};
 
 /// The number of topics that are counted. Others are ignored.
 const MAX_TOPICS: usize = 10_000;
-/// The number of unanswered requests in a reply.
+/// The maximum number of unanswered requests that a reply to the page lists.
 const MAX_UNANSWERED: usize = 100;
 /// The number of entries that are read at once.
 const ENTRIES_AT_ONCE: usize = 10_000;
 
-/// Statistics of all stored frames when it was created, and of later ones.
+/// Statistics of the frames that the recorder stores when this value is created, and of all later frames.
 pub(super) struct Traffic {
     recorder: Recorder,
     follower: Follower,
@@ -36,7 +36,7 @@ pub(super) struct Traffic {
 #[derive(Default)]
 struct TopicStatistics {
     messages: u64,
-    /// The messages in the last second with messages, and in the one before.
+    /// The second (since 1970) and its number of messages, for the last two seconds that had messages.
     seconds: [(u64, u64); 2],
     presences: Presences,
 }
@@ -58,7 +58,8 @@ impl Traffic {
 
     /// Reads new entries.
     pub(super) fn updated(&mut self) -> &Self {
-        // Reads at most twice the current number of entries, because new ones can arrive faster than they are read.
+        // Read at most about twice as many entries as are stored now. Without a bound, the loop might never end,
+        // because new entries can arrive faster than they are read.
         let frames = |connection: &Connection| {
             let seen = connection.from_client.frames + connection.from_server.frames;
             2 * seen.saturating_sub(connection.forgotten_frames) as usize
@@ -159,7 +160,7 @@ impl Traffic {
         })
     }
 
-    /// The latencies of servers.
+    /// How long the server takes to answer requests, and the unanswered requests, as JSON.
     fn latency(&self) -> Value {
         let seconds = |duration: Duration| duration.as_secs_f64();
         let measured = self.latencies.percentiles(Side::Server, Exchange::Request);

@@ -1,6 +1,6 @@
-//! Commands of the inspector for a proxied connection: send something in the name of one side, close both, or decide
-//! about held messages. Other threads add them; the task of the connection takes them where RFC 6455 allows another
-//! frame.
+//! Commands of the inspector for a proxied connection: send data as if it came from one side, close both sides, or
+//! decide about held messages. Other threads queue the commands. The connection's task takes them at points where
+//! RFC 6455 allows another frame.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::record::Side;
 use crate::writer::new_writer;
 use crate::{Decision, Held, Remote, RemoteError};
 
-/// The size of waiting commands, in bytes.
+/// The maximum total size of waiting commands, in bytes.
 const MAX_WAITING_BYTES: usize = 16 << 20;
 
 /// The commands for one connection. Clones share them.
@@ -22,7 +22,7 @@ pub(super) struct Commands(Arc<Mutex<Queue>>);
 
 #[derive(Default)]
 struct Queue {
-    /// Waiting commands in the name of the client and of the server.
+    /// The waiting commands, by the side that they pretend to come from: first the client, then the server.
     waiting: [VecDeque<Command>; 2],
     waiting_bytes: usize,
     /// Held messages, by their sender.
@@ -65,12 +65,13 @@ impl Commands {
         queue.is_closing
     }
 
-    /// Whether a command waits in the name of `from`.
+    /// Whether a command waits to be sent as if it came from `from`.
     pub(super) fn has_waiting(&self, from: Side) -> bool {
         !self.0.lock().waiting[from as usize].is_empty()
     }
 
-    /// The next command in the name of `from` that is allowed between the current frames.
+    /// Takes the next command that is to be sent as if it came from `from`. A message keeps waiting while
+    /// `is_within_message`, that is, between the fragments of another message.
     pub(super) fn take(&self, from: Side, is_within_message: bool) -> Option<Command> {
         let queue = &mut *self.0.lock();
         let has_closed = queue.has_closed[from as usize];
@@ -90,7 +91,7 @@ impl Commands {
         Some(command)
     }
 
-    /// `from` has sent a Close.
+    /// Records that `from` has sent a Close.
     pub(super) fn handle_close(&self, from: Side) {
         self.0.lock().has_closed[from as usize] = true;
     }
@@ -105,7 +106,7 @@ impl Commands {
         std::mem::take(&mut self.0.lock().decisions[from as usize])
     }
 
-    /// The connection has ended.
+    /// Records that the connection has ended.
     pub(super) fn handle_end(&self) {
         *self.0.lock() = Queue { is_gone: true, ..Queue::default() };
     }

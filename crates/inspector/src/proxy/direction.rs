@@ -85,7 +85,7 @@ enum RuleProgress {
 }
 
 impl Direction {
-    /// Creates a direction. `early` has been received already.
+    /// Creates a direction. `early` is the bytes that were already read from the sender during the handshake.
     pub(super) fn new(observer: FrameObserver, shaper: Option<Box<Shaper>>, early: &[u8]) -> Self {
         let rules = shaper.map(|shaper| ActiveRules { shaper, timer: None });
         let (stage, output) = (Stage::Open, Vec::new());
@@ -146,7 +146,7 @@ impl Direction {
             }
             if self.stage == Stage::Ended {
                 self.observer.finish(Origin::Wire);
-                // An error here means that the receiver is already gone.
+                // Ignore an error of the shutdown: it means that the receiver is already gone.
                 if Pin::new(&mut *to).poll_shutdown(cx).is_ready() {
                     self.stage = Stage::Over;
                 }
@@ -181,7 +181,7 @@ impl Direction {
         Poll::Ready(Ok(()))
     }
 
-    /// Does the next step of the rules.
+    /// Performs the next step that the fault rules have queued, if one is due.
     fn poll_rules(&mut self, cx: &mut Context<'_>) -> Result<RuleProgress, Failure> {
         let Self { observer, rules: Some(ActiveRules { shaper, timer }), .. } = self else {
             return Ok(RuleProgress::Idle);
@@ -216,7 +216,7 @@ impl Direction {
                 self.output.extend_from_slice(&bytes);
             }
             Step::Drop(bytes) => self.observer.observe(&bytes, Origin::Dropped),
-            // An error here means that the connection is already closing.
+            // Ignore an error of `close`: it means that the connection is already closing.
             Step::Close(code, reason) => drop(self.observer.commands.close(code, &reason)),
             Step::Cut => return Err(Failure::Cut),
             Step::Stall => (self.stage, self.rules) = (Stage::Stalled, None),
@@ -224,7 +224,7 @@ impl Direction {
         Ok(())
     }
 
-    /// Reads once, and writes as much of it as the receiver accepts at once.
+    /// Reads once from the sender, and writes as much of the input as the receiver accepts immediately.
     fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -255,7 +255,8 @@ impl Direction {
             self.is_flushed = false;
             let written = match Pin::new(to).poll_write(cx, input) {
                 Poll::Ready(Ok(written)) => written,
-                // The next write reports the error.
+                // After an error, keep all bytes in the output. The next `poll_write` then gets the error again and
+                // reports it.
                 Poll::Ready(Err(_)) | Poll::Pending => 0,
             };
             self.output.extend_from_slice(&input[written..]);
@@ -294,7 +295,8 @@ impl Direction {
             Some(Command::Close(bytes)) => (bytes, true),
         };
         self.observer.observe(&bytes, Origin::Injected);
-        // The inserted bytes may not be complete frames. The next frame begins after them.
+        // The inserted raw bytes may end within a frame. End that frame in the recording, so that the sender's next
+        // bytes count as a new frame.
         self.observer.finish(Origin::Injected);
         self.output.extend_from_slice(&bytes);
         if is_close {

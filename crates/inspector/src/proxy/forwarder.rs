@@ -1,5 +1,5 @@
-//! Forwards requests to the target, and responses to the client. Before that, it refuses requests that a foreign page
-//! may have caused: such a page in the user's browser must not reach the target through the proxy.
+//! Forwards requests to the target, and responses to the client. It refuses requests that a page of another website may
+//! have caused: such a page in the user's browser must not reach the target through the proxy.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -70,7 +70,7 @@ impl Forwarder {
         Ok(answer)
     }
 
-    /// Refuses requests that use an unknown name for the proxy, or come from a foreign page.
+    /// Refuses requests whose `Host` is not an allowed name for the proxy, or that come from a page of another website.
     fn refuse(&self, request: &Request<Incoming>) -> Option<Response<Body>> {
         let ProxyOptions { names, headers: added, refused, .. } = &self.context.options;
         let target = &self.context.target;
@@ -105,7 +105,7 @@ impl Forwarder {
         let target = &self.context.target;
         *request.uri_mut() = target.resource(request.uri());
         target.rewrite_request(request.headers_mut());
-        // `extend` replaces headers with the same name.
+        // The configured headers replace the client's headers of the same name, because `extend` overwrites them.
         request.headers_mut().extend(self.context.options.headers.clone());
         if requests_websocket(request.headers()) {
             return self.upgrade(request).await;
@@ -161,7 +161,8 @@ impl Forwarder {
         {
             match connection.try_send_request(request).await {
                 Ok(answer) => return Ok((connection, answer)),
-                // The connection was closed before the request was sent.
+                // If the connection closed before the request was sent, take the request back and send it on a new
+                // connection.
                 Err(mut error) => match error.take_message() {
                     Some(unsent) => request = unsent,
                     None => return Err(error.into_error().into()),
@@ -171,7 +172,7 @@ impl Forwarder {
         let stream = self.context.options.dial.connect(&self.context.target.websocket_origin()).await?;
         let mut builder = Builder::new();
         let (mut sender, connection) = builder.preserve_header_case(true).handshake(TokioIo::new(stream)).await?;
-        // The connection closes when its last sender is dropped.
+        // This task drives the connection. It ends when the connection's last `SendRequest` is dropped.
         tokio::spawn(async move {
             if let Err(error) = connection.with_upgrades().await {
                 tracing::debug!(%error, "the connection of the proxy to its target ended with an error");

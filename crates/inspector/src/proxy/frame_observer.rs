@@ -10,9 +10,10 @@ use crate::record::{Origin, Side, Timestamp};
 /// Records the frames of one direction.
 pub(super) struct FrameObserver {
     pub(super) from: Side,
-    /// Is told of each forwarded Close frame.
+    /// The connection's commands. The observer reports each forwarded Close frame to them, because no message may be
+    /// inserted after it.
     pub(super) commands: Commands,
-    /// `None` if the connection is not recorded.
+    /// The recording of the connection. `None` if the connection is not recorded.
     tape: Option<Tape>,
     finder: FrameFinder,
     /// Whether the next data frame continues a message.

@@ -14,7 +14,7 @@ use crate::faults::Faults;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refused<'a> {
-    /// The client used this host and port for the proxy, and [`ProxyOptions::names`] does not contain the name.
+    /// The request has this `Host`, which is not an allowed name for the proxy: see [`ProxyOptions::names`].
     Name(&'a str),
     /// The request came from a page with this foreign origin, so it must not get the [`ProxyOptions::headers`].
     Origin(&'a str),
@@ -58,7 +58,8 @@ pub struct ProxyOptions {
     pub headers: HeaderMap,
     /// Rules that delay, change or drop messages. Default: none.
     pub faults: Faults,
-    /// The number of clients at the same time. At the limit, others wait to be accepted. Default: 10,000.
+    /// The maximum number of clients at the same time. At the limit, further clients wait to be accepted. Default:
+    /// 10,000.
     pub max_connections: usize,
     /// The timeout for the TLS handshake of a client, and for the head of a request. Default: 30 s.
     pub head_timeout: Duration,

@@ -1,5 +1,5 @@
-//! Records the beginning of a refusal's body while it is forwarded. The record is made when the body is dropped, so
-//! that it also exists if the client leaves early.
+//! Records the beginning of the response body of a refused handshake while the body is forwarded. The record is made
+//! when the body is dropped, so that it also exists if the client leaves early.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -8,7 +8,8 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
-/// A forwarded body whose beginning is recorded. Calls `on_end` with it when the body has ended or is dropped.
+/// A forwarded body whose first bytes are recorded. Calls `on_end` with these bytes when the body has ended or is
+/// dropped.
 pub(super) struct RecordedBody<T: FnOnce(Vec<u8>)> {
     body: Incoming,
     recorded: Vec<u8>,

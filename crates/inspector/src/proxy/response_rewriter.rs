@@ -29,7 +29,8 @@ impl ResponseRewriter<'_> {
     }
 
     fn field(&self, name: &HeaderName, value: &str) -> Option<String> {
-        // A single URL. URLs within its query stay unchanged: they belong to the page that reads them.
+        // These headers hold a single URL. Other URLs within its query stay unchanged, because they are data for the
+        // page that reads them.
         if [LOCATION, CONTENT_LOCATION].contains(name) {
             return self.url(value);
         }
@@ -67,7 +68,7 @@ impl ResponseRewriter<'_> {
         let (mut directed, mut has_changed) = (String::new(), false);
         for piece in value.split_inclusive(is_between) {
             let (word, between) = piece.split_at(piece.trim_end_matches(is_between).len());
-            // `Refresh: 0; url=..`
+            // Skip the prefix `url=` of a header such as `Refresh: 0; url=..`.
             let name = word.get(..4).filter(|name| name.eq_ignore_ascii_case("url=")).unwrap_or_default();
             // Text that begins with `//` is more often a comment or a path than a URL.
             let url = Some(&word[name.len()..]).filter(|url| !url.starts_with("//"));
@@ -99,7 +100,7 @@ impl ResponseRewriter<'_> {
     }
 }
 
-/// Whether both names are the same host. All names of this machine are equal.
+/// Whether both names are the same host. `localhost` and all loopback addresses count as the same host.
 fn is_same_host(one: &str, other: &str) -> bool {
     let [one, other] = [one, other].map(|host| host.trim_matches(['[', ']']));
     let is_own = |host: &str| {

@@ -20,7 +20,7 @@ use super::tunnel::Tunnel;
 
 /// Serves one client until its connection ends.
 pub(super) async fn serve(context: Arc<ProxyContext>, stream: TcpStream, client: SocketAddr) {
-    // Forwarded data must not wait for more data in the kernel.
+    // Turn off Nagle's algorithm, so that the kernel does not delay forwarded data.
     let _ = stream.set_nodelay(true);
     let stream = match accept_tls(&context, stream).await {
         Ok(stream) => stream,

@@ -1,6 +1,6 @@
-//! The server behind a proxy: its URL, the host names and origins that may use the proxy, and the headers in which the
-//! addresses of both are exchanged. Unknown host names are refused, because a foreign page can make its own name point
-//! to the proxy (DNS rebinding).
+//! The server behind a proxy: its URL, the host names and origins that may use the proxy, and the rewriting of headers
+//! between the proxy's address and the server's. Unknown host names are refused, because another website can make its
+//! own name point to the proxy (DNS rebinding).
 
 use std::fmt;
 use std::net::IpAddr;
@@ -17,8 +17,8 @@ use super::response_rewriter::ResponseRewriter;
 
 /// The server behind a proxy: a URL with `ws://`, `http://`, `wss://` or `https://`.
 ///
-/// Without a path, requests keep their own path. With a path, all requests go to that one. They keep their
-/// query, unless the target has one.
+/// If the URL has no path, requests keep their own path. If it has a path, all requests go to that path. Requests keep
+/// their query, unless the URL has a query too.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Target {
     uri: WebSocketUri,
@@ -54,7 +54,7 @@ impl FromStr for Target {
     }
 }
 
-/// As a WebSocket URL.
+/// Writes the target as a WebSocket URL.
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let resource = self.resource.as_ref().map_or("", PathAndQuery::as_str);
@@ -62,7 +62,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// As a WebSocket URL, with the secrets in its query masked.
+/// Writes the target as a WebSocket URL, with the secrets in its query masked.
 impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let resource = self.resource.clone().map(|resource| Redaction::default().target(&resource.into(), &[]));
@@ -85,7 +85,7 @@ impl Target {
     pub(super) fn resource(&self, uri: &Uri) -> Uri {
         let resource = match (&self.resource, uri.query()) {
             (None, _) => uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/")),
-            // This fails only if both together are too long for a URI.
+            // Append the client's query to the target's path. Parsing fails only if the result is too long for a URI.
             (Some(own), Some(query)) if own.query().is_none() => {
                 format!("{own}?{query}").parse().unwrap_or_else(|_| own.clone())
             }
@@ -107,13 +107,15 @@ impl Target {
             || names.iter().any(|name| name.eq_ignore_ascii_case(&host))
     }
 
-    /// Whether a page of `origin` may use the headers that the proxy adds. Allowed are pages of the proxy itself, which
-    /// the client calls `proxy_host`, of this machine, of the target, and of `names`.
+    /// Whether requests from a page of `origin` may get the headers that the proxy adds. The page must come from the
+    /// proxy itself (`proxy_host`, the host in the request), from this machine, from the target, or from one of
+    /// `names`.
     pub(super) fn is_allowed_origin(&self, origin: &str, proxy_host: &str, names: &[String]) -> bool {
         let Some((_, authority)) = origin.split_once("://") else { return false };
         let host = authority.parse::<Authority>().map(|authority| authority.host().to_ascii_lowercase());
         let address = host.as_deref().unwrap_or_default().trim_matches(['[', ']']).parse::<IpAddr>();
-        // An IP address can belong to a foreign page, unless it is the one in the request.
+        // `is_allowed_host` accepts every IP address, but any website can have one as its origin. So accept only
+        // loopback addresses and the proxy's own address.
         let is_far = address.is_ok_and(|address| !address.is_loopback());
         authority.eq_ignore_ascii_case(proxy_host) || !is_far && self.is_allowed_host(authority, names)
     }

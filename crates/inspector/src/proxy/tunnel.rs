@@ -1,5 +1,5 @@
-//! Forwards an open WebSocket between the streams of client and target until both have ended, or one has and the other
-//! is silent for too long. The end is recorded even if the task is aborted.
+//! Forwards an open WebSocket between the streams of client and target. It stops when both connections have ended, or
+//! when one has ended and the other is silent for too long. The end is recorded even if the task is aborted.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -29,13 +29,14 @@ pub(super) struct Tunnel {
     directions: [Direction; 2],
     record: Record,
     close_timeout: Duration,
-    /// Runs after one side has closed its connection, since the last data of the other.
+    /// The timer for `close_timeout`. It starts when one side has closed its connection, and restarts whenever the
+    /// other side sends data.
     close_timer: Option<Pin<Box<Sleep>>>,
 }
 
 /// The recording and the commands of a WebSocket. Dropping it records the end, even if the task is aborted.
 pub(super) struct Record {
-    /// `None` if the connection is not recorded.
+    /// The recording of the connection. `None` if the connection is not recorded.
     pub(super) tape: Option<Tape>,
     pub(super) commands: Commands,
     /// The fault rules for the client and the server, until the tunnel takes them.
@@ -65,7 +66,7 @@ impl Tunnel {
     /// Creates a tunnel between the streams of client and server, with the bytes that were already read from each.
     pub(super) fn new(ends: [(Box<dyn Io>, Bytes); 2], mut record: Record, context: &ProxyContext) -> Self {
         let kept = context.recorder.options();
-        // Without a recording, only the boundaries of frames matter.
+        // Without a recording, collect no payloads: the proxy only needs to know where frames end.
         let max_payload_bytes = record.tape.as_ref().map_or(0, |_| kept.max_message_bytes.max(kept.max_payload_bytes));
         let [client_shaper, server_shaper] = std::mem::take(&mut record.shapers);
         let direction = |from, early: &[u8], shaper| {
@@ -96,7 +97,8 @@ impl Tunnel {
                 Ok(moved) => has_moved |= moved,
                 Err(Failure::Broken(broken)) => {
                     self.handle_broken(from, &broken);
-                    // No stream wakes the task for the end that must now be passed on.
+                    // Poll again, so that the other side's connection is shut down too. No stream would wake the task
+                    // for that.
                     cx.waker().wake_by_ref();
                 }
                 Err(Failure::Cut) => {
@@ -112,18 +114,18 @@ impl Tunnel {
         }
         if is_closing {
             self.record.cause.get_or_insert_with(|| CLOSED.to_owned());
-            // Both sides could continue to send, so this timeout ends the connection.
+            // The inspector has closed both sides, but they could keep sending. So new data does not restart the timer.
             return self.poll_close_timer(cx);
         }
         let are_open = stages.iter().all(|stage| matches!(stage, Stage::Open | Stage::Stalled));
-        // Output that rules delay must still arrive.
+        // Restart the close timer while data still flows, or while rules delay output that must still be delivered.
         if are_open || has_moved || self.directions.iter().any(Direction::has_delayed_output) {
             self.close_timer = None;
         }
         if are_open { Poll::Pending } else { self.poll_close_timer(cx) }
     }
 
-    /// One connection has failed. Data that it sent before is still forwarded.
+    /// Handles the failure of the connection to one side. Data that this side sent earlier is still forwarded.
     fn handle_broken(&mut self, from: Side, broken: &Broken) {
         let Broken { side, error } = broken;
         self.record.cause.get_or_insert_with(|| format!("the connection to the {} broke: {error}", side.name()));
@@ -199,7 +201,7 @@ mod tests {
         for _ in 0..10 {
             assert!(tunnel.as_mut().poll(cx).is_pending());
         }
-        // The free space in the client's buffer is what the tunnel has read.
+        // The client's buffer was full, so the space that is free now shows how many bytes the tunnel has read.
         let mut taken = 0;
         while let Poll::Ready(Ok(count)) = Pin::new(&mut client).poll_write(cx, &[0x82, 0]) {
             taken += count;

@@ -14,9 +14,10 @@ pub struct Key {
     pub about: &'static str,
     /// An example of a filter with this key.
     pub example: &'static str,
-    /// The named values. If the example uses a value that is not among them, other values are possible.
+    /// The named values of this key. If `example` uses a value that is not among them, the key also accepts other
+    /// values.
     pub choices: &'static [Choice],
-    /// The kind of other values.
+    /// Which values the key accepts besides its `choices`.
     pub(super) kind: Kind,
 }
 
@@ -44,14 +45,14 @@ pub(super) enum Kind {
     Part(Words),
 }
 
-/// A number that filters can compare.
+/// A numeric property of a frame that filters can compare, such as its size.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Figure {
     pub(super) unit: Unit,
     pub(super) read: fn(&Candidate<'_>) -> Option<u64>,
 }
 
-/// Texts that filters can match.
+/// A text property of a frame that filters can match, such as its topic.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Words {
     pub(super) find: fn(&Candidate<'_>, &Pattern) -> bool,
@@ -105,7 +106,7 @@ pub static KEYS: &[Key] = &[
         c.decoded.status.as_ref().is_some_and(|status| wanted.matches(status))
     }),
     Key::whole("ref", "A request with this ref or id, and its reply.", "ref:12", |c, wanted| {
-        // The ref of a broadcast is its position in the history of its topic.
+        // Also match positions, because the ref of a broadcast is its position in the history of its topic.
         let positions = c.decoded.parts.iter().filter(|(name, _)| *name == "position").map(|(_, at)| at);
         let names = [&c.decoded.request, &c.decoded.reply_to].into_iter().flatten();
         names.chain(positions).any(|name| wanted.matches(name))
@@ -196,7 +197,8 @@ static IS: &[Choice] = &[
 
 const CLOSE: u8 = 0x8;
 
-/// The code of a Close frame. If a connection ended without one, its last frame stands for the end.
+/// The close code that a frame matches: the code of a Close frame, or 1006 for the last frame of a connection that
+/// ended without a Close.
 fn close_code(candidate: &Candidate<'_>) -> Option<u16> {
     let Candidate { connection, frame, .. } = candidate;
     if frame.opcode == CLOSE {

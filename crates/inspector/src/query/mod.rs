@@ -7,7 +7,7 @@
 //! | `topic:chat:*` | frames with this value for one of the [`KEYS`]; `*` matches any text, and case is ignored |
 //! | `size:>1k` `code:>=4000` `time:1s..2s` | numbers, with `<`, `<=`, `>`, `>=`, `=` or from..to, both included |
 //! | `opcode:ping,pong` | frames with one of these values |
-//! | `$.user.name=ada` `$.ids[0]>3` `$.items[*].id` | messages with this value in their payload, or with this member if there is no value |
+//! | `$.user.name=ada` `$.ids[0]>3` `$.items[*].id` | messages with this value in their payload, or with this field if there is no value |
 //! | `-is:heartbeat` `not is:heartbeat` | frames that do not match |
 //! | `a b` `a and b` | frames that match both |
 //! | `a or b` `(a or b) c` | frames that match one of them; `and` binds more tightly |
@@ -16,7 +16,7 @@
 //! and `*` has no special meaning. Words with a colon that have no known key, such as `chat:lobby` or `https://..`, are
 //! text. A missing closing quote is added at the end, so a filter works while it is typed.
 //!
-//! Users keep filters in URLs of the page, so the syntax must stay valid.
+//! Users keep filters in URLs of the page, so later versions must still accept this syntax.
 //!
 //! `&str → parser → Term → matches(Candidate)`. `Display` returns a text with the same meaning.
 
@@ -43,7 +43,7 @@ use crate::{
 /// The longest filter, in bytes.
 pub const MAX_QUERY_BYTES: usize = 4096;
 
-/// The number of conditions in a filter. Each can need a regular expression.
+/// The maximum number of conditions in a filter. They are limited because each may need a regular expression.
 pub const MAX_TESTS: usize = 64;
 
 /// The deepest nesting of parentheses and negations.

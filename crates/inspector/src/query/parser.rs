@@ -7,7 +7,7 @@
 //! test = key ":" value / "$" path [ operator value ] / "/" regex "/" / quoted / word
 //! ```
 //!
-//! A [`Term`] writes itself in this grammar, too, so both must change together.
+//! The `Display` of a [`Term`] writes this grammar too, so change the parser and `Display` together.
 
 use std::borrow::Cow;
 
@@ -83,7 +83,7 @@ impl<'t> Parser<'t> {
         comes
     }
 
-    /// Reads `-`, `!` or `not` if a term follows. Otherwise they are text.
+    /// Reads the negation `-`, `!` or `not` if a term follows it. Without a term, it is text to search for.
     fn take_negation(&mut self) -> bool {
         let start = self.at;
         let is_negated = match self.take("-") || self.take("!") {
@@ -176,7 +176,8 @@ impl<'t> Parser<'t> {
     fn pattern(&self, form: Form) -> Result<Pattern, QueryError> {
         Pattern::new(form).map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => self.error("a smaller regular expression", word(self.rest())),
-            // The last line of the error has the reason; the others mark the position.
+            // Keep only the last line of the regex error, which has the reason. The other lines only point to the
+            // position.
             other => {
                 let reason = other.to_string();
                 let reason = reason.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
@@ -233,7 +234,7 @@ impl<'t> Parser<'t> {
                 .parse(from)
                 .zip(figure.unit.parse(to))
                 .map(|(from, to)| Term::All(vec![test(Operator::AtLeast, from), test(Operator::AtMost, to)])),
-            // No frame has exactly this time, so a time needs a comparison or a range.
+            // Reject a time without a comparison or a range, because hardly any frame would have exactly that time.
             (None, None) if figure.unit == Unit::Time => None,
             (None, None) => figure.unit.parse(text).map(|value| test(Operator::Equal, value)),
         };

@@ -42,8 +42,8 @@ pub(super) enum Wanted {
 }
 
 impl Path {
-    /// Whether `body` has the expected value. `$.payload` also means `$`, for users who see a Phoenix message as a
-    /// whole.
+    /// Whether `body` has the expected value at this path. If `body` has no field `payload`, `$.payload` means `$`,
+    /// because some users write the path from the whole Phoenix message.
     pub(super) fn matches_body(&self, body: &Value) -> bool {
         match self.steps.as_slice() {
             [Step::Name(first), rest @ ..] if first == "payload" && body.get(first).is_none() => {

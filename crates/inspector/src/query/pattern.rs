@@ -1,5 +1,5 @@
-//! Text patterns. All of them become regular expressions, which ignore case in every script, need linear time, and have
-//! a size limit.
+//! Text patterns in filters. Each is compiled to a regular expression, because these can ignore case in all alphabets,
+//! match in linear time, and have a size limit.
 
 use std::fmt;
 

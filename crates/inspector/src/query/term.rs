@@ -1,5 +1,5 @@
-//! The syntax tree of a filter: checks frames, and converts itself back to text. The parser must read that text as an
-//! equal tree, because filters are [compared](super::Query) by it.
+//! The syntax tree of a filter. It checks frames, and converts itself back to text. Parsing that text must give an
+//! equal tree, because filters are [compared](super::Query) by their text.
 
 use std::fmt;
 
@@ -14,11 +14,11 @@ use super::{
 /// A condition.
 #[derive(Clone, Debug)]
 pub(super) enum Term {
-    /// All of these. An empty list matches everything.
+    /// Matches if all the terms match. An empty list matches everything.
     All(Vec<Term>),
-    /// At least one of these.
+    /// Matches if at least one of the terms matches.
     Any(Vec<Term>),
-    /// Not this.
+    /// Matches if the term does not match.
     Not(Box<Term>),
     /// A single test.
     Test(Test),

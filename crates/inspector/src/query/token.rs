@@ -3,7 +3,7 @@
 
 use super::pattern::{Form, Piece};
 
-/// Whether a term before `rest` ends there.
+/// Whether the text `rest` ends the term before it: `rest` is empty, or begins with whitespace or `)`.
 pub(super) fn is_end(rest: &str) -> bool {
     rest.chars().next().is_none_or(|next| next.is_whitespace() || next == ')')
 }

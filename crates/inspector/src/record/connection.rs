@@ -1,5 +1,5 @@
-//! A recorded connection: its handshake, statistics and end. The modules in `format` write it to files, and lose a new
-//! field that they do not know.
+//! A recorded connection: its handshake, statistics and end. If you add a field, add it to the modules in `format` too,
+//! or files will not store it.
 
 use std::net::SocketAddr;
 

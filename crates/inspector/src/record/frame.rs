@@ -42,7 +42,7 @@ pub enum Origin {
     /// One side sent the frame, and the other received it unchanged.
     #[default]
     Wire,
-    /// The inspector or a rule sent the frame in the name of `from`.
+    /// The inspector or a rule sent the frame as if it came from the side `from`.
     Injected,
     /// One side sent the frame, but a rule or the inspector dropped it.
     Dropped,

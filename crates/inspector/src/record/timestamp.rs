@@ -19,8 +19,8 @@ impl Timestamp {
         Self((seconds * 1e6).round() as u64)
     }
 
-    /// Interprets a number from a file as seconds, milliseconds, microseconds or nanoseconds since 1970, by its size.
-    /// As seconds, the smallest number in milliseconds would be the year 5138.
+    /// Interprets a number from a file as seconds, milliseconds, microseconds or nanoseconds since 1970, depending on
+    /// its size. Numbers from 1e11 on are not taken as seconds, because that would be the year 5138 or later.
     pub(crate) fn of_number(number: f64) -> Self {
         const YEAR_5138: f64 = 1e11;
         Self::from_seconds(match number {

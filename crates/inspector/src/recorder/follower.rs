@@ -15,7 +15,7 @@ const FRAMES_AT_ONCE: usize = 256;
 pub struct Follower {
     recorder: Recorder,
     positions: HashMap<u64, Position>,
-    /// The connection that the next call reads first.
+    /// The id of the connection that the next call of `take` reads first.
     first: u64,
     missed: u64,
 }
@@ -49,8 +49,8 @@ impl Follower {
         tapes.rotate_left(before);
         self.first = 0;
         for tape in tapes {
-            // Frames that arrive meanwhile wait for the next call. Otherwise a connection that never pauses would block
-            // the others.
+            // Read only up to the current last frame. Later frames wait for the next call, or a connection that never
+            // pauses would keep the other connections from being read.
             let last = tape.0.content.lock().ring.last();
             while entries.len() < max {
                 let before = entries.len();
@@ -77,7 +77,8 @@ impl Follower {
         let is_new = !self.positions.contains_key(&id);
         let position = self.positions.entry(id).or_insert(Position { next: 1, ..Position::default() });
         if is_new {
-            // The connection as it was when it opened.
+            // The `Open` entry describes the connection as it was when it opened, without later counters, topics and
+            // end.
             let Connection { opened_at, client, handshake, .. } = &content.connection;
             let (client, handshake) = (*client, handshake.clone());
             entries.push(Entry::Open(Box::new(Connection {
@@ -119,7 +120,8 @@ impl Follower {
             let resources = self.recorder.0.resources.clone();
             let mut news = std::pin::pin!(resources.news.notified());
             news.as_mut().enable();
-            // Writers that take a lock after this see the flag: the locks in `has_news` order both.
+            // `Relaxed` is enough: `has_news` takes the locks that writers take. So either `has_news` sees a writer's
+            // new entry, or that writer sees this flag and wakes the follower.
             resources.is_awaited.store(true, std::sync::atomic::Ordering::Relaxed);
             if self.has_news() {
                 return;

@@ -8,14 +8,14 @@ use super::names::SecretNames;
 use super::secrets;
 use crate::record::Handshake;
 
-/// Replaces a secret.
+/// The text that replaces a secret.
 const MASK: &str = "***";
 
-/// The values of these fields are random base64, which now and then looks like a secret.
+/// Headers whose values are random base64, which now and then looks like a token. The masking for payloads skips them.
 const RANDOM_FIELDS: [&str; 2] = ["sec-websocket-key", "sec-websocket-accept"];
 
-/// Masks the secrets in a handshake: first by the rules of the log, which know the fields of HTTP, and then by those of
-/// payloads.
+/// Masks the secrets in a handshake in two passes: first with the `Redaction` that the log uses, which knows the HTTP
+/// headers, and then with the masking for payloads.
 pub(super) fn mask(handshake: &mut Handshake, names: &SecretNames) {
     let redaction = names.redaction();
     let agreed = handshake.subprotocol().and_then(|agreed| HeaderValue::from_str(agreed).ok());
@@ -31,9 +31,10 @@ pub(super) fn mask(handshake: &mut Handshake, names: &SecretNames) {
     handshake.body = String::from_utf8_lossy(&body).into_owned();
 }
 
-/// Masks a URL or the value of a field by the rules of payloads.
+/// Masks the secrets in a URL or a header value as if it were a payload.
 fn as_payload(value: &str, names: &SecretNames) -> String {
-    // Without the space, the value would begin a line, and `auth.example:4000` would pass for a header with a secret.
+    // Prepend a space. At the beginning of a line, a value such as `auth.example:4000` would look like a header with a
+    // secret.
     let mut line = format!(" {value}").into_bytes();
     secrets::mask(&mut line, names);
     String::from_utf8_lossy(&line[1..]).into_owned()

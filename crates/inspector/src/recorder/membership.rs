@@ -1,4 +1,5 @@
-//! Who is in which topic, by what is said: for connections of which nobody else tells.
+//! Tracks which Phoenix topics a client has joined, from the messages of its connection. This is for connections whose
+//! joins no server reports, such as those through the proxy.
 
 use std::borrow::Cow;
 
@@ -9,20 +10,21 @@ use wingbeat_websocket::RawFrame;
 
 use crate::record::Side;
 
-/// Topics of one client that are looked after; what it joins beyond them is not shown.
+/// The maximum number of tracked topics of one client, and of its unanswered joins and leaves. Further topics are not
+/// shown.
 const MAX_TOPICS: usize = 1_000;
-/// Longest name of a topic that is looked after, in bytes, and longest ref.
+/// The maximum length of a tracked topic and of a ref, in bytes. Messages with longer ones are ignored.
 const MAX_NAME_BYTES: usize = 1_000;
 
 /// The Phoenix topics of one client.
 #[derive(Debug, Default)]
 pub(super) struct Membership {
     topics: Vec<String>,
-    /// Joins and leaves that were not answered: their refs and topics.
+    /// The joins and leaves that have no reply yet: the ref, the topic, and whether the request is a join.
     asked: Vec<(String, String, bool)>,
 }
 
-/// What matters of a message of Phoenix, in either version.
+/// The fields of a Phoenix message that are needed to track topics, in version 1 or 2 of the protocol.
 struct Said<'m> {
     message_ref: Option<Cow<'m, str>>,
     topic: Cow<'m, str>,
@@ -63,16 +65,16 @@ impl Membership {
         self.topics.clone()
     }
 
-    /// A frame that may be a message of its own.
+    /// Handles a frame if it is a complete, uncompressed text message. Other frames are ignored.
     pub(super) fn handle_frame(&mut self, from: Side, frame: &RawFrame<'_>) {
         if (frame.fin, frame.reserved, frame.opcode) == (true, 0, 1) {
             self.handle_message(from, frame.payload);
         }
     }
 
-    /// Somebody has said something.
+    /// Updates the topics if the message is a join or a leave, a reply to one, `phx_close` or `phx_error`.
     pub(super) fn handle_message(&mut self, from: Side, payload: &[u8]) {
-        // Whatever matters here has it in the name of its event.
+        // Skip most messages without parsing them: every event that changes the topics begins with `phx_`.
         if payload.windows(4).all(|window| window != b"phx_") {
             return;
         }

@@ -1,5 +1,5 @@
-//! Reads the frames of one side: joins fragments, inflates compressed messages and, if nobody else does, checks the
-//! protocol. The caller shows the frames of a compressed message only if the message contains no secret.
+//! Reads the frames of one side: joins fragments, inflates compressed messages and, if no server does so, checks for
+//! protocol violations. The caller shows the frames of a compressed message only if the message contains no secret.
 
 use http::HeaderMap;
 use http::header::{HeaderValue, SEC_WEBSOCKET_EXTENSIONS};
@@ -20,7 +20,8 @@ pub(super) struct MessageReader {
     checks_protocol: bool,
     /// Whether reading has failed, because the protocol was violated or a frame is missing.
     has_failed: bool,
-    /// Whether the current message is skipped because it is too long. Later messages do not depend on it.
+    /// Whether the rest of the current message is skipped because it is too long. This is only done if later messages
+    /// can be read without it.
     is_skipping: bool,
     reader: Option<Box<Connection>>,
     incomplete: Option<IncompleteMessage>,
@@ -36,7 +37,7 @@ struct IncompleteMessage {
 
 /// The result of reading a frame.
 pub(super) enum ReadResult {
-    /// Nothing beyond the frame itself.
+    /// There is nothing to record besides the frame itself.
     Nothing,
     /// The end of a message that was fragmented or compressed.
     Message(JoinedMessage),
@@ -113,7 +114,8 @@ impl MessageReader {
             }
             Ok(None) => return ReadResult::Nothing,
             Err(error) => {
-                // These are limits of the recorder, not violations by the sender.
+                // These errors mean that a limit of the recorder was exceeded, not that the sender violated the
+                // protocol.
                 let is_ours = matches!(
                     error,
                     ProtocolError::FrameTooBig { .. }
@@ -161,11 +163,12 @@ impl MessageReader {
     }
 }
 
-/// A protocol state that reads the frames of `from`, like its peer.
+/// Creates a WebSocket `Connection` in the role of the peer of `from`, so that it can read the frames that `from`
+/// sends.
 pub(crate) fn reader(from: Side, limits: Limits, deflate: Option<DeflateParams>) -> Connection {
     let role = match from {
         Side::Client => Role::Server,
-        // This side never sends.
+        // The masking key does not matter, because nothing that this reader writes is ever sent.
         Side::Server => Role::Client { mask_key: || [0; 4] },
     };
     let mut connection = Connection::new(role, limits);
@@ -187,7 +190,7 @@ pub(crate) fn pool() -> DeflatePool {
     DeflatePool::new(reading_config().with_max_ratio(u32::MAX))
 }
 
-/// Accepts all parameters that two other programs may have negotiated.
+/// A configuration that accepts all compression parameters that the recorded client and server may have negotiated.
 fn reading_config() -> DeflateConfig {
     DeflateConfig::default()
         .with_server_max_window_bits(15)
@@ -196,7 +199,8 @@ fn reading_config() -> DeflateConfig {
         .with_client_takeover(true)
 }
 
-/// Whether `frame` alone causes `error`. Only errors in a frame header can be checked this way.
+/// Whether `frame` can be the cause of `error`. For an error in a frame header, the frame is parsed again on its own to
+/// check that. For other errors, the result is always `true`.
 pub(super) fn explains(frame: &RawFrame<'_>, from: Side, error: &ProtocolError) -> bool {
     let is_of_header = matches!(
         error,

@@ -35,7 +35,8 @@ pub use self::tape::Tape;
 use self::tape::{TapeContent, TapeInner};
 use crate::record::{Connection, Entry, Frame, Tally, Timestamp};
 
-/// Connections may take this much memory besides their frames, even if `max_bytes` is very small.
+/// The handshakes and other data of connections, not counting frames, may always take this much memory, even if
+/// `max_bytes` is very small.
 const MIN_CONNECTION_BYTES: usize = 1 << 20;
 
 /// Stores recorded connections within limits. Clones share the recording.
@@ -55,14 +56,14 @@ struct RecorderInner {
     /// The connections by number, so the oldest are first.
     tapes: RwLock<BTreeMap<u64, Tape>>,
     last_id: AtomicU64,
-    /// Connections that were offered for recording, to select a sample.
+    /// The number of calls of `open` so far. The option `sample` uses it to select which connections are recorded.
     offered: AtomicU64,
     unrecorded: AtomicU64,
     /// The same moment on the monotonic clock and on the system clock.
     began: (Instant, Timestamp),
 }
 
-/// The resources that all tapes share.
+/// The resources that the recordings of all connections (`Tape`s) share.
 struct Resources {
     options: RecorderOptions,
     /// The names of secrets; `None` if nothing is masked.
@@ -74,7 +75,8 @@ struct Resources {
     connection_bytes: AtomicUsize,
     /// The shared decompressor.
     pool: Mutex<DeflatePool>,
-    /// Whether a follower waits for `news`. This is checked for each frame, because waking nobody would also cost time.
+    /// Whether a follower waits for `news`. Recording a frame checks this flag first, because notifying costs time even
+    /// if nobody waits.
     is_awaited: AtomicBool,
     news: Notify,
 }
@@ -108,7 +110,8 @@ impl Recorder {
         &self.0.resources.options
     }
 
-    /// Also follows the rules of the recorded server, unless nothing is masked. Call it once, before the server starts.
+    /// Adds the recorded server's rules for masking secrets to the recorder's own, unless masking is off. Call this
+    /// once, before the server starts.
     pub(crate) fn add_server_redaction(&self, redaction: &Redaction) {
         if let Some(names) = &self.0.resources.names {
             names.add_server_redaction(redaction);
@@ -234,7 +237,7 @@ impl Recorder {
                 loading.extend(self.open(connection, false, None).map(|tape| (id, (tape, HashMap::new()))));
                 continue;
             }
-            // Skips entries of connections that have no beginning or were not accepted.
+            // Skip the entry if its connection has no `Open` entry, or if `open` did not record the connection.
             let Some((tape, numbers)) = loading.get_mut(&id) else { continue };
             match entry {
                 Entry::Open(_) => {}
@@ -250,7 +253,7 @@ impl Recorder {
                 Entry::End { end, .. } => tape.load_rest(None, Some(end)),
             }
         }
-        // Connections that were open when the file was written cannot continue either.
+        // Mark all loaded connections as complete, including those that were still open when the file was written.
         for (tape, _) in loading.values() {
             tape.0.content.lock().is_loaded = true;
         }
@@ -299,8 +302,8 @@ impl RecorderInner {
         true
     }
 
-    /// Removes frames of the connection with the most memory, unless that is connection `own`, which has `bytes`.
-    /// Returns whether it did.
+    /// Removes old frames of the connection that uses the most memory. Does nothing if that is the caller's connection
+    /// `own`, or if it uses no more than the caller's `bytes`. Returns whether it removed frames.
     ///
     /// The caller holds the lock of `own`, so this only tries to lock the other connection. Waiting could deadlock.
     fn free_largest(&self, own: u64, bytes: usize) -> bool {
@@ -330,7 +333,7 @@ impl Resources {
         }
     }
 
-    /// Stops counting a connection that was removed.
+    /// Subtracts the memory of a removed connection from the recorder's totals.
     fn release(&self, tape: Option<Tape>) {
         if let Some(Tape(tape)) = tape {
             self.account(tape.bytes.swap(0, Ordering::Relaxed), 0);
@@ -338,7 +341,7 @@ impl Resources {
         }
     }
 
-    /// The memory that the connections leave for frames.
+    /// The memory that is available for frames: `max_bytes`, minus the handshakes and other data of the connections.
     fn max_frame_bytes(&self) -> usize {
         let max = self.options.max_bytes;
         max - self.connection_bytes.load(Ordering::Relaxed).min(max / 2)
@@ -353,8 +356,8 @@ impl Resources {
         self.recorder.upgrade().is_some_and(|recorder| recorder.free_largest(own, bytes))
     }
 
-    /// The memory to free at the limit: a little more than necessary, because searching for the largest connection for
-    /// each frame would take longer.
+    /// How much memory to free at the limit. It is a little more than necessary, so that the search for the largest
+    /// connection does not run for every new frame.
     fn bytes_to_free(&self) -> usize {
         let max = self.max_frame_bytes();
         self.bytes().saturating_sub(max) + max / 64

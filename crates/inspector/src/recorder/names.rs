@@ -1,4 +1,4 @@
-//! The names whose values are secrets.
+//! Decides which names of fields and parameters, such as `password`, have secret values.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -15,7 +15,7 @@ const MAX_CACHED_NAMES: usize = 4096;
 pub(super) struct SecretNames {
     /// The rules of the recorder's options.
     own: Redaction,
-    /// The same with the rules of the recorded server.
+    /// The rules of `own` combined with those of the recorded server, once these are known.
     with_server: OnceLock<Redaction>,
     cache: RwLock<HashMap<Box<str>, bool, RandomState>>,
 }
@@ -40,7 +40,7 @@ impl SecretNames {
         }
         let is_secret = self.redaction().is_secret(name);
         let mut cache = self.cache.write();
-        // A client that invents names must not fill the memory.
+        // Clear the cache when it is full, so that a client that invents names cannot exhaust the memory.
         if cache.len() >= MAX_CACHED_NAMES {
             cache.clear();
         }

@@ -41,8 +41,9 @@ impl Place {
     }
 }
 
-/// Short and long payloads have separate queues. In one queue, a shared chunk that fills slowly would keep the entries
-/// of all later chunks.
+/// The payloads of one connection, with separate queues of chunks for short and long ones. A queue shrinks only at its
+/// front. With a single queue, a shared chunk that fills slowly would keep the entries of all later chunks in the
+/// queue.
 #[derive(Default)]
 pub(super) struct Payloads {
     short: Chunks,
@@ -103,7 +104,7 @@ impl Payloads {
 
 struct Chunk {
     bytes: Vec<u8>,
-    /// The number of payloads that are still needed.
+    /// The number of payloads in this chunk that have not been removed yet.
     payloads: u32,
 }
 
@@ -174,7 +175,8 @@ mod tests {
                 for (place, payload) in &stored {
                     prop_assert_eq!(payloads.get(*place), payload);
                 }
-                // Unused memory: the rest of the shared chunk, and what was removed from the first ones.
+                // The bound allows for unused memory: the free end of the newest shared chunk, and removed payloads in
+                // the oldest chunks.
                 let needed: usize = stored.iter().map(|(_, payload)| payload.len()).sum();
                 let chunks = payloads.short.queue.len() + payloads.long.queue.len();
                 prop_assert!(chunks <= stored.len(), "a chunk without payloads is kept");

@@ -7,13 +7,13 @@ use crate::record::Side;
 
 /// Acts on an open connection. The proxy and the [`Tap`](crate::Tap) implement it.
 pub trait Remote: Send + Sync + 'static {
-    /// Sends a message in the name of `from` to the other side.
+    /// Sends a message to the other side, as if it came from `from`.
     ///
     /// # Errors
     /// The connection is closed, or this action is not possible.
     fn send(&self, from: Side, kind: MessageKind, payload: &[u8]) -> Result<(), RemoteError>;
 
-    /// Sends raw bytes in the name of `from` to the other side, even if they are no valid frames.
+    /// Sends raw bytes to the other side, as if they came from `from`. They need not be valid frames.
     ///
     /// # Errors
     /// The connection is closed, or this action is not possible, which is the default.

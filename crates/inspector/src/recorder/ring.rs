@@ -29,7 +29,7 @@ pub(super) struct StoredFrame {
     pub(super) extra: Option<Box<Extra>>,
 }
 
-/// Each frame needs this memory in addition to its payload.
+/// Keeps `StoredFrame` small, because each frame needs this memory in addition to its payload.
 const _: () = assert!(size_of::<StoredFrame>() <= 48);
 
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl StoredFrame {
 
     /// The memory of the frame without its payload.
     fn bytes(&self) -> usize {
-        // The ring allocates up to a quarter more than it needs.
+        // Count a quarter more, because the ring allocates up to a quarter more slots than it needs.
         size_of::<Self>() * 5 / 4 + self.extra.as_ref().map_or(0, |extra| extra.bytes())
     }
 }
@@ -120,7 +120,7 @@ impl Ring {
         frame.payload = self.payloads.push(payload);
         self.frame_bytes += frame.bytes();
         if self.frames.len() == self.frames.capacity() {
-            // `push_back` would double the capacity, and half of it could stay unused.
+            // Grow by a quarter. `push_back` would double the capacity, and half of it could stay unused.
             self.frames.reserve_exact(self.frames.len() / 4 + 4);
         }
         self.frames.push_back(frame);
@@ -132,7 +132,7 @@ impl Ring {
         self.frame_bytes -= frame.bytes();
         self.payloads.remove(frame.payload);
         self.forgotten += 1;
-        // Frees the memory of an earlier burst.
+        // Release the capacity that is left over from an earlier burst of frames.
         if self.frames.is_empty() {
             (self.frames, self.payloads) = (VecDeque::new(), Payloads::default());
         } else if self.frames.capacity() > self.frames.len() * 3 / 2 + 4 {
@@ -141,7 +141,7 @@ impl Ring {
         true
     }
 
-    /// Removes the oldest frames until `space` bytes are free, but at most half of the memory.
+    /// Removes the oldest frames until `space` bytes are freed, but frees at most half of the ring's memory.
     pub(super) fn forget(&mut self, space: usize) {
         let enough = self.bytes() - space.min(self.bytes() / 2 + 1);
         while self.bytes() > enough && self.forget_first() {}
@@ -158,12 +158,14 @@ impl Ring {
         }
     }
 
-    /// Allows the fragments of a complete message to be shown, beginning with frame number `first`. If `shown` is
-    /// given, it replaces their content with its masked parts. Frames without a stored payload stay withheld.
+    /// Stops withholding the fragments of a complete message, whose first frame has the number `first`. `shown` is the
+    /// message with its secrets masked: if it is given, its bytes overwrite the fragments' payloads. Frames without a
+    /// stored payload stay withheld.
     pub(super) fn release(&mut self, from: Side, first: u64, shown: Option<&[u8]>) {
         let skipped = first.saturating_sub(self.forgotten + 1) as usize;
         let mut rest = shown;
-        // Begins with the last fragment, because the first ones may have been removed.
+        // Go backwards from the last fragment. The first fragments may have been removed, so offsets in `shown` are
+        // only known from its end.
         let fragments = self.frames.iter_mut().skip(skipped).rev().filter(|frame| frame.is_data_of(from));
         for frame in fragments {
             frame.is_withheld = frame.payload.is_empty() && frame.payload_bytes > 0;

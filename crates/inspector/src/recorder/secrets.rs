@@ -1,5 +1,5 @@
-//! Masks secrets in payloads in place. Each byte becomes `*`, and a number becomes 0 with spaces, so lengths and
-//! offsets stay the same and JSON stays valid.
+//! Masks secrets in payloads in place. Each byte of a secret becomes `*`, and a JSON number becomes `0` padded with
+//! spaces, so lengths and offsets stay the same and JSON stays valid.
 //!
 //! Secrets are found by their names in any text format: `"token": "abc"`, `\"token\":\"abc\"` within a string,
 //! `token=abc`, `passcode:abc`, or a string after a string in MessagePack. Some tokens are found by their beginning.
@@ -13,7 +13,7 @@ const STAR: u8 = b'*';
 const MAX_NAME_BYTES: usize = 64;
 /// The beginnings of tokens that are found without a name: JSON Web Tokens and those of Phoenix.
 const BEGINNINGS: &[&[u8]] = &[b"eyJ", b"SFMyNTY.", b"SFMzODQ.", b"SFM1MTI.", b"XCP.", b"QTEyOEdDTQ."];
-/// Shorter text with such a beginning is not a token.
+/// The minimum length of a token. Shorter text that begins like a token is not masked.
 const MIN_TOKEN_BYTES: usize = 20;
 
 /// Masks the secrets in `payload`. Returns whether there were any.
@@ -32,7 +32,7 @@ pub(super) fn mask(payload: &mut [u8], names: &SecretNames) -> bool {
         at += 1;
     }
     has_found |= mask_tokens(payload);
-    // The headers of strings in MessagePack do not occur in ASCII text.
+    // Skip the search for MessagePack in pure ASCII: the header of each MessagePack string has a byte of 0x80 or more.
     if payload.iter().any(|byte| *byte >= 0x80) {
         has_found |= mask_msgpack(payload, names);
     }
@@ -45,9 +45,11 @@ fn star(secret: &mut [u8]) -> bool {
     is_new
 }
 
-/// Masks the strings and numbers in JSON whose quotes have this many backslashes before them.
+/// Masks all strings and numbers in a JSON value. `slashes` is the number of backslashes before each of its quotes,
+/// which is more than 0 if the JSON is nested in a string.
 fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
-    // Tokens come first, because the spaces of a number would split one that has no double quotes.
+    // Mask tokens first. The loop pads numbers with spaces, which could split a token that is not in double quotes, so
+    // that it is no longer recognised.
     let (mut has_found, mut at) = (mask_tokens(tree), 0);
     while at < tree.len() {
         match tree[at] {
@@ -56,7 +58,8 @@ fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
                 has_found |= star(&mut tree[at + 1..end]);
                 at = end + slashes;
             }
-            // This is part of a word, or of an escape such as `\u00e9`.
+            // This digit is part of a word, or of an escape such as `\u00e9`. Replace it by 0 without padding, to keep
+            // the escape valid.
             b'0'..=b'9' if tree[..at].last().is_some_and(u8::is_ascii_alphanumeric) => {
                 has_found |= std::mem::replace(&mut tree[at], b'0') != b'0';
             }
@@ -73,8 +76,8 @@ fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
     has_found
 }
 
-/// The range of the value that belongs to the name before the sign at `sign`, if this name is secret. For JSON that is
-/// not a string, also returns the number of backslashes before its quotes.
+/// If the name before the `:` or `=` at index `sign` is secret, returns the range of its value. If the value is JSON
+/// but not a string, also returns the number of backslashes before its quotes.
 fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(Range<usize>, Option<usize>)> {
     let before = payload[..sign].trim_ascii_end();
     let quote = quote_at_end(before);
@@ -82,17 +85,19 @@ fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(
     let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-.[]%".contains(byte) || *byte >= 0x80;
     let name = before.iter().rev().take(MAX_NAME_BYTES).take_while(|byte| is_of_name(byte)).count();
     let (before, name) = before.split_at(before.len() - name);
-    // There may be a name after bytes that are not text.
+    // If the name is not valid UTF-8, use only its ASCII end: a name may directly follow binary data.
     let text = name.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
     let name = std::str::from_utf8(name).or_else(|_| std::str::from_utf8(&name[text..])).ok()?;
-    // A name with escaped letters such as \u0074 is treated as secret.
+    // A name with an escape such as `\u0074` is always treated as secret, because the escape could disguise a secret
+    // name.
     let is_escaped = quote == b"\"" && before.ends_with(b"\\");
-    // A header begins a line, also of a text within JSON. Elsewhere, `session:7` is a topic.
+    // An unquoted `name: value` counts as a header only at the beginning of a line, or after `\n` in a JSON string.
+    // Elsewhere, text such as `session:7` is a topic and no secret.
     let is_within_json = quote.is_empty() && before.ends_with(b"\\") && name.starts_with('n');
     let name = if is_within_json { &name[1..] } else { name };
     let begins_line = is_within_json || matches!(before.last(), None | Some(b'\n'));
     let start = sign + 1 + payload[sign + 1..].iter().take_while(|byte| byte.is_ascii_whitespace()).count();
-    // An argument in GraphQL: `login(password: \"abc\")`.
+    // Also recognise an argument of a GraphQL query in a JSON string: `login(password: \"abc\")`.
     let is_argument = matches!(before.last(), Some(b'(' | b'{' | b',' | b' ')) && payload[start..].starts_with(b"\\\"");
     let is_named = !quote.is_empty() || payload[sign] == b'=' || begins_line || is_argument;
     if !(is_escaped || is_named && !name.is_empty() && names.is_secret(name)) {
@@ -104,7 +109,8 @@ fn value_of_secret(payload: &[u8], sign: usize, names: &SecretNames) -> Option<(
     value_at(payload, start, quote.len().checked_sub(1))
 }
 
-/// The length of a line. Within JSON it ends with an escaped line break.
+/// The length of `value` up to the end of its line. Within a JSON string, the line ends at an escaped line break or at
+/// the closing quote.
 fn end_of_line(value: &[u8], is_within_json: bool) -> usize {
     let mut at = 0;
     while let Some(byte) = value.get(at) {
@@ -129,7 +135,8 @@ fn quote_at_end(text: &[u8]) -> &[u8] {
     }
 }
 
-/// The range of the value at `start`, after a name whose quotes have this many `slashes`, if it has quotes.
+/// The range of the value that begins at `start`. `slashes` is the number of backslashes before the quotes of the
+/// value's name, or `None` if the name has no quotes.
 fn value_at(payload: &[u8], start: usize, slashes: Option<usize>) -> Option<(Range<usize>, Option<usize>)> {
     let value = payload.get(start..)?;
     let escapes = value.iter().take_while(|byte| **byte == b'\\').count();
@@ -142,20 +149,22 @@ fn value_at(payload: &[u8], start: usize, slashes: Option<usize>) -> Option<(Ran
         // Everything in an object or array with a secret name is secret.
         (b'{' | b'[', Some(slashes)) => (start..start + end_of_tree(value, slashes), Some(slashes)),
         (_, Some(_)) => (up_to(&|byte| b",]}".contains(byte) || byte.is_ascii_whitespace()), slashes),
-        // A value in a URL query ends before the next variable.
+        // An unquoted value, as in a URL query, ends at the next separator, such as `&`.
         (_, None) => (up_to(&|byte| b"&;,\"'<>\\\0".contains(byte) || byte.is_ascii_whitespace()), None),
     })
 }
 
-/// The length of a string that began with `quote`, and whose quotes have this many `slashes` before them.
+/// The length of a string's content. `inside` is the text after the opening `quote`, and `slashes` is the number of
+/// backslashes before that quote.
 fn end_of_string(inside: &[u8], quote: u8, slashes: usize) -> usize {
     let mut at = 0;
-    // A string in single quotes is part of another text, and ends at the latest with that.
+    // Also stop at a double quote: a string in single quotes is usually inside a JSON string, and must end with it at
+    // the latest.
     while let Some(found) = inside[at..].iter().position(|byte| *byte == quote || *byte == b'"') {
         at += found;
         let before = inside[..at].iter().rev().take_while(|byte| **byte == b'\\').count();
-        // With more backslashes, the quote is part of the string. Without nesting, an even number stands for
-        // backslashes.
+        // A quote with more backslashes than the opening quote is escaped, and so part of the string. The exception is
+        // a string that is not nested: there, an even number of backslashes only escape each other.
         if before <= slashes || (slashes == 0 && before % 2 == 0) {
             return at - before.min(slashes);
         }
@@ -164,8 +173,8 @@ fn end_of_string(inside: &[u8], quote: u8, slashes: usize) -> usize {
     inside.len()
 }
 
-/// The position of the bracket that closes the first one of `value`, or the end if there is none. Quotes have this many
-/// `slashes` before them.
+/// The position of the bracket that closes the first bracket of `value`, or the end if there is none. `slashes` is the
+/// number of backslashes before each quote.
 fn end_of_tree(value: &[u8], slashes: usize) -> usize {
     let (mut depth, mut at) = (0_usize, 0);
     while at < value.len() {
@@ -206,8 +215,8 @@ fn mask_tokens(payload: &mut [u8]) -> bool {
     has_found
 }
 
-/// Masks strings and binary data after a secret name in MessagePack. It may begin anywhere, because a string announces
-/// its length.
+/// Masks MessagePack strings and binary data that follow a secret name. It tries every offset instead of parsing the
+/// payload, which works because each string begins with its length.
 fn mask_msgpack(payload: &mut [u8], names: &SecretNames) -> bool {
     let mut has_found = false;
     let mut at = 0;

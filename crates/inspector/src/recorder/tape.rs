@@ -21,7 +21,7 @@ pub struct Tape(pub(super) Arc<TapeInner>);
 pub(super) struct TapeInner {
     pub(super) id: u64,
     pub(super) resources: Arc<Resources>,
-    /// The memory of its frames, for the search for the largest connection.
+    /// The memory of the connection's frames. The search for the largest connection reads it without taking the lock.
     pub(super) bytes: AtomicUsize,
     /// The memory of the connection without its frames.
     pub(super) connection_bytes: usize,
@@ -32,7 +32,8 @@ pub(super) struct TapeInner {
 
 impl TapeInner {
     pub(super) fn bytes_without_frames(handshake: &Handshake) -> usize {
-        /// The socket's id, the end of the connection, and its place in the recorder.
+        /// An estimate of the memory for the socket's id, the connection's end, and the connection's entry in the
+        /// recorder's map.
         const OTHER_BYTES: usize = 256;
         let Handshake { url, method, version, request, response, body, faults, .. } = handshake;
         let fields = request.iter().chain(response).flat_map(|(name, value)| [name, value]);
@@ -130,10 +131,11 @@ impl Tape {
         content.ring.push(record, stored);
         let tally = content.tally(from);
         tally.frames += 1;
-        // A header can announce a length that would overflow the sum.
+        // Saturate, because a frame header can announce a length that would overflow the sum.
         tally.wire_bytes = tally.wire_bytes.saturating_add(frame.wire_bytes());
         tally.messages += u64::from(frame.fin && frame.opcode & 8 == 0);
-        // Dropped frames are not part of the conversation.
+        // The receiver never got a dropped frame, so leave it out when joining fragments, checking the protocol and
+        // tracking topics.
         if origin != Origin::Dropped {
             self.join(&mut content, from, frame);
         }
@@ -183,7 +185,8 @@ impl Tape {
         content.ring.update(number, |stored| stored.extra.get_or_insert_default().message = Some(message));
     }
 
-    /// Removes old frames if a limit is exceeded: of the largest connection, which may be this one.
+    /// Removes old frames if a limit is exceeded. At the recorder's total limit, they are taken from the connection
+    /// with the most memory, which may be this connection.
     fn enforce_limits(&self, content: &mut TapeContent) {
         let options = &self.0.resources.options;
         while content.ring.bytes() > options.max_connection_bytes || content.ring.len() > options.max_connection_frames
@@ -256,7 +259,7 @@ impl Tape {
         let is_piece = resources.options.redaction.is_some() && MessageReader::is_piece(&frame.header());
         (stored.origin, stored.is_withheld) = (frame.origin, frame.payload.is_none() || is_piece);
         let (is_whole, wire_bytes) = (unfragmented_kind(&frame).is_some(), frame.wire_bytes());
-        // The frames may be shown if the complete message is known and contains no secret.
+        // Show the payloads of a message's fragments only if the whole message was recorded and contains no secret.
         let mut released = None;
         let message = frame.message.filter(|_| !is_whole).map(|message| {
             let mut payload = message.payload.to_vec();

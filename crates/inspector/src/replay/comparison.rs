@@ -1,5 +1,6 @@
-//! Compares two sessions: their handshakes, the messages of each side in order, and their ends. Only the next few
-//! messages are searched for an equal one, so that long sessions without a common message do not take too long.
+//! Compares two sessions: their handshakes, the messages of each side in order, and their ends. After a difference,
+//! only the next few messages are searched for a match, so that comparing two long sessions without common messages
+//! stays fast.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,13 +15,13 @@ const MAX_SEARCH: usize = 64;
 /// The length of a shown message, in characters.
 const MAX_SHOWN_CHARS: usize = 120;
 
-/// The names of members that differ in each session, such as times and generated ids. `ref` and `join_ref` are also
+/// The names of fields that differ in each session, such as times and generated ids. `ref` and `join_ref` are also
 /// found in Phoenix's arrays.
 #[derive(Clone, Debug, Default)]
 pub struct Ignored(BTreeSet<String>);
 
 impl Ignored {
-    /// Ignores members with these names.
+    /// Ignores fields with these names.
     pub fn new<N: Into<String>>(names: impl IntoIterator<Item = N>) -> Self {
         Self(names.into_iter().map(Into::into).collect())
     }
@@ -32,9 +33,9 @@ impl Ignored {
 pub enum Difference {
     /// The handshake had another status or subprotocol.
     Handshake {
-        /// In the first session.
+        /// The handshake's result in the first session.
         was: String,
-        /// In the second session.
+        /// The handshake's result in the second session.
         is: String,
     },
     /// A message that is only in the first session.
@@ -66,9 +67,9 @@ pub enum Difference {
     },
     /// The session ended differently.
     End {
-        /// In the first session.
+        /// How the first session ended.
         was: String,
-        /// In the second session.
+        /// How the second session ended.
         is: String,
     },
 }
@@ -84,7 +85,7 @@ pub struct Change {
     pub is: Option<String>,
 }
 
-/// Compares two sessions, except for `ignored` members. The order is compared for each side separately, so the relative
+/// Compares two sessions, except for `ignored` fields. The order is compared for each side separately, so the relative
 /// speed of both sides does not matter.
 #[must_use]
 pub fn compare(first: &Session, second: &Session, ignored: &Ignored) -> Vec<Difference> {
@@ -103,7 +104,8 @@ pub fn compare(first: &Session, second: &Session, ignored: &Ignored) -> Vec<Diff
     let end = |session: &Session| {
         session.end.as_ref().map(|end| format!("{} by {}", end.code, end.by.map_or("nobody", Side::name)))
     };
-    // A recording does not contain the end if it was saved before, or by a browser.
+    // Compare the ends only if both are known. A recording has no end if a browser saved it, or if the connection was
+    // still open.
     if let (Some(was), Some(is)) = (end(first), end(second))
         && was != is
     {
@@ -119,7 +121,8 @@ fn compare_side(from: Side, sessions: [&Session; 2], ignored: &Ignored, differen
     let (mut a, mut b) = (0, 0);
     while a < was.len() || b < is.len() {
         let (skipped, added, alike) = next_alike(&was[a..], &is[b..]);
-        // Unmatched messages of both sessions are paired as changed.
+        // Pair up the unmatched messages of both sessions, and report each pair as a changed message. The remaining
+        // messages are missing or new.
         for index in 0..skipped.max(added) {
             let (number, new_number) = (a + index, b + index);
             differences.push(match (index < skipped, index < added) {
@@ -135,7 +138,8 @@ fn compare_side(from: Side, sessions: [&Session; 2], ignored: &Ignored, differen
     }
 }
 
-/// The number of messages to skip in each session until both are equal again, and the number of equal ones after that.
+/// Finds the next message that both sessions have. Returns how many messages to skip in `was` and in `is` to reach it,
+/// and 1 if there is such a message or else 0.
 fn next_alike(was: &[ComparedMessage], is: &[ComparedMessage]) -> (usize, usize, usize) {
     for distance in 0..=MAX_SEARCH {
         for skipped in 0..=distance {
@@ -147,7 +151,8 @@ fn next_alike(was: &[ComparedMessage], is: &[ComparedMessage]) -> (usize, usize,
             }
         }
     }
-    // No equal message was found within the search range, so both sessions advance.
+    // No match within the search range. Skip one message in each session, or all remaining messages if one session is
+    // near its end.
     if was.len().min(is.len()) > MAX_SEARCH { (1, 1, 0) } else { (was.len(), is.len(), 0) }
 }
 
@@ -207,7 +212,7 @@ fn remove_refs(value: &mut Value, ignored: &Ignored) {
     }
 }
 
-/// Replaces ignored members by `null`, so that they are equal in both sessions.
+/// Replaces ignored fields by `null`, so that they are equal in both sessions.
 fn remove_ignored(value: &mut Value, ignored: &Ignored) {
     match value {
         Value::Object(members) => {

@@ -42,7 +42,8 @@ pub type Said = SessionMessage;
 /// The most data that a server may send to a replay, in bytes.
 const MAX_RECEIVED_BYTES: usize = 64 << 20;
 
-/// A year. Longer timeouts are cut, because adding them to the current time could overflow.
+/// The longest timeout: a year. Longer timeouts are reduced to it, because adding them to the current time could
+/// overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Options of [`replay`].
@@ -64,7 +65,7 @@ pub struct ReplayOptions {
 /// When the messages of a replay are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Pace {
-    /// Each message is sent when the server has sent as many messages as before it in the recording.
+    /// Each message is sent once the server has sent as many messages as it had at that point of the recording.
     #[default]
     Replies,
     /// Messages are sent at their recorded times, divided by this factor.
@@ -178,7 +179,7 @@ fn connect_options(session: &Session, options: &ConnectOptions) -> ConnectOption
     if request.subprotocols.is_empty() {
         let offered =
             session.handshake.request_header("sec-websocket-protocol").unwrap_or_default().split(',').map(str::trim);
-        // Masked subprotocols were tokens.
+        // Leave out subprotocols that contain `*`: they were tokens, which the recorder has masked.
         request.subprotocols =
             offered.filter(|name| !name.is_empty() && !name.contains('*')).map(str::to_owned).collect();
     }
@@ -256,8 +257,8 @@ impl Replaying {
         });
     }
 
-    /// Ends the session like the recorded one: waits for the server to close if it did so then, and otherwise closes
-    /// with the same code.
+    /// Ends the session as the recorded session ended (`then`). If the server closed that session, waits for it to
+    /// close again. Otherwise closes with the recorded code.
     async fn end(mut self, then: Option<&End>) -> Result<Session, ReplayError> {
         if then.and_then(|end| end.by) == Some(Side::Server) {
             let deadline = Instant::now() + self.timeout;
@@ -265,7 +266,8 @@ impl Replaying {
         }
         let code = then.and_then(|end| CloseCode::new(end.code)).unwrap_or(CloseCode::NORMAL);
         self.socket.close(code, "");
-        // Late messages are also received. This ends, because the client limits the time for the answer to a Close.
+        // Receive the messages that arrive before the server's Close. The loop ends long before this deadline, because
+        // the client has its own timeout for the answer to a Close.
         while self.receive_one(Instant::now() + Duration::from_secs(3600)).await? {}
         let closed = self.socket.closed().await;
         let by = match closed.cause {

@@ -21,7 +21,7 @@ use crate::record::{Handshake, Side};
 pub struct Variable {
     name: String,
     value: Option<String>,
-    /// Finds a member of a JSON object and its value, unless that is an object or array.
+    /// Finds a field of a JSON object and its value, unless that is an object or array.
     member: Regex,
     /// Finds a parameter in a URL query.
     parameter: Regex,
@@ -59,7 +59,7 @@ impl FromStr for Variable {
 /// The variables of one replay, and the values that the server has sent for them.
 pub(super) struct Values<'v> {
     variables: &'v [Variable],
-    /// Recorded and new values, as JSON strings.
+    /// Pairs of a recorded value and the new value that replaces it, both as JSON strings.
     learned: Vec<(String, String)>,
     /// The number of the server's messages that were already compared.
     seen: usize,
@@ -88,7 +88,8 @@ impl<'v> Values<'v> {
         format!("{}{resource}", url.trim_end_matches('/'))
     }
 
-    /// Compares the server's messages, and stores new values of variables.
+    /// Compares the server's messages in the recording (`then`) and in the replay (`now`), and stores the new values of
+    /// variables.
     pub(super) fn learn(&mut self, then: &Session, now: &Session) {
         let pairs = then.messages_from(Side::Server).zip(now.messages_from(Side::Server));
         let names = self.variables.iter().filter(|variable| variable.value.is_none()).map(|variable| &*variable.name);
@@ -119,7 +120,8 @@ impl<'v> Values<'v> {
         for Variable { value, member, .. } in self.variables {
             let Some(value) = value else { continue };
             let filled = member.replace_all(&text, |found: &Captures<'_>| {
-                // A number stays a number.
+                // If the recorded value had no quotes, such as a number, write the new value without quotes too,
+                // provided it is valid JSON.
                 let is_plain = !found[2].starts_with('"') && serde_json::from_str::<Value>(value).is_ok();
                 let value = if is_plain { value.clone() } else { Value::from(value.as_str()).to_string() };
                 format!("{}{value}", &found[1])
@@ -130,7 +132,7 @@ impl<'v> Values<'v> {
     }
 }
 
-/// The first member with this name, at any depth.
+/// The first field with this name, at any depth.
 fn find<'j>(value: &'j Value, name: &str) -> Option<&'j Value> {
     match value {
         Value::Object(members) => members.get(name).or_else(|| members.values().find_map(|value| find(value, name))),

@@ -107,7 +107,7 @@ const polls = {
     const chosen = view.connection === null ? {} : { connection: view.connection };
     find("rates-of").textContent = view.connection === null ? "Rates" : `Rates of socket ${view.connection}`;
     const statistics = await ask("statistics", chosen);
-    // Leaves out the current second: it is incomplete and would look like a drop.
+    // Leave out the current second: it is incomplete, and would look like a drop in traffic.
     showRates(statistics, isOver ? null : Date.now() / 1000 - 1, (connection, number) => {
       tabs.choose("frames");
       opened.frame(connection, number);
@@ -127,7 +127,7 @@ const tabs = new Tabs(find("tabs"), (name) => {
   address.change({ tab: name });
 });
 
-// The connection to the server.
+// This section handles the connection to the server.
 
 /** @param {string | null} token */
 function connect(token) {
@@ -177,7 +177,7 @@ find("door").addEventListener("submit", (event) => {
 });
 find("door").addEventListener("cancel", (event) => event.preventDefault());
 
-// The chosen socket.
+// This section handles the socket that the user has chosen.
 
 /** @param {number | null} id of a connection; `null` for all */
 function choose(id) {

@@ -97,7 +97,11 @@ function length(line, raw) {
   return count(line.message_bytes) + (isCompressed ? ` ×${ratio.toFixed(ratio < 99.95 ? 1 : 0)}` : "");
 }
 
-/** The payload's size for a frame's size (RFC 6455 §5.2). @param {number} frame bytes @param {boolean} isMasked */
+/**
+ * Calculates the size of a payload from the size of its frame (RFC 6455 §5.2).
+ * @param {number} frame bytes
+ * @param {boolean} isMasked
+ */
 function payloadOf(frame, isMasked) {
   const rest = frame - (isMasked ? 6 : 2);
   if (rest <= 125) return rest;

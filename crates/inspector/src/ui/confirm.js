@@ -48,7 +48,7 @@ export function confirm({ title, text, action, fields = [] }) {
     form,
   );
   document.body.append(dialog);
-  // Without this, Enter in a field would press the first button, which cancels.
+  // Make Enter in a field confirm. By default it would press the first button, which cancels.
   form.addEventListener("keydown", (event) => {
     if (event.key !== "Enter" || !(event.target instanceof HTMLInputElement)) return;
     event.preventDefault();

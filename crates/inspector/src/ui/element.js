@@ -35,14 +35,14 @@ export function element(tag, first = {}, ...rest) {
     else if (value === true) made.setAttribute(name, "");
     else if (value !== false && value !== undefined) made.setAttribute(name, `${value}`);
   }
-  // The text of a field is sent as it is.
+  // Do not escape the text of a textarea, because the user edits it and it is then sent unchanged.
   made.append(...children.map((child) => (typeof child === "string" && tag !== "textarea" ? escaped(child) : child)));
   return made;
 }
 
 /**
- * Writes the characters that set the direction of text as JSON escapes. They are invisible, and would reorder the text
- * after them.
+ * Replaces the characters that set the direction of text by their JSON escapes. They are invisible, and would reorder
+ * the text after them.
  * @param {string} text
  */
 export function escaped(text) {

@@ -7,7 +7,7 @@
 const MAX_ROWS = 2000;
 
 export class Feed {
-  /** The number of the current filter. Loops that load rows for an older one stop. */
+  /** Counts the applied filters. A loop that loads rows for an older filter stops when this number changes. */
   #watched = 0;
   /** @type {(() => void) | null} continues the paused loop */
   #resume = null;
@@ -59,8 +59,8 @@ export class Feed {
   async #pull(watched) {
     while (watched === this.#watched) {
       if (this.#isPaused) await new Promise((resume) => (this.#resume = () => resume(undefined)));
-      // Without this wait, the server could answer with the first rows of the new filter, and the page would treat them
-      // as rows of the old one.
+      // Wait until the server has answered all `watch` requests. Otherwise it could answer `next` with the first rows
+      // of a new filter, and the page would treat them as rows of the old filter.
       for (let settled; settled !== this.#settled;) await (settled = this.#settled);
       if (watched !== this.#watched) return;
       const { rows, missed } = await this.#ask("next", { max: MAX_ROWS });

@@ -96,7 +96,7 @@ function fragments(frames, shown, handlers) {
   const headings = ["Frame", "Kind", "FIN", "On the wire", "Since the previous one"].map((name) =>
     element("th", { scope: "col" }, name),
   );
-  // The row of the last frame counts the bytes of the whole message.
+  // The row of the last frame has the size of the whole message, so subtract the earlier fragments to get its own size.
   const last = frames.at(-1);
   const data = frames.slice(0, -1).filter(({ first_byte: byte }) => (byte & 8) === 0);
   const before = data.reduce((all, { wire_bytes: bytes }) => all + bytes, 0);

@@ -22,7 +22,7 @@ export class Frames {
   /** Whether the list is paused and shows rows from before the last reconnect. */
   #isStale = false;
   /**
-   * Announces the number of lines after most of them have arrived.
+   * The timer that announces the number of lines to screen readers, after most of the lines have arrived.
    * @type {ReturnType<typeof setTimeout> | undefined}
    */
   #news;
@@ -171,7 +171,7 @@ export class Frames {
     /** @type {HTMLInputElement} */ (find("beats")).checked = !beats;
     /** @type {HTMLSelectElement} */ (find("time")).value = time;
     find("pause").setAttribute("aria-pressed", `${this.#feed.isPaused}`);
-    // The grid's constructor calls this before `#grid` is set.
+    // `#grid` may be unset, because the grid's constructor already calls this method.
     find("follow").setAttribute("aria-pressed", `${this.#grid?.follows ?? true}`);
   }
 

@@ -1,5 +1,5 @@
-// The list of frames as an ARIA grid. Lines are selected and opened by keyboard or mouse. An element shows different
-// lines while the user scrolls, so each drawing must set everything that can differ.
+// The list of frames as an ARIA grid. Lines are selected and opened by keyboard or mouse. DOM elements are reused for
+// other lines while the user scrolls, so drawing a line must set everything that can differ between lines.
 
 import { cells, COLUMNS, FLAGS_LEGEND, spoken, TIME_HEADINGS } from "./cells.js";
 import { element, escaped, find } from "./element.js";

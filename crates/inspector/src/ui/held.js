@@ -14,8 +14,8 @@ const SHOWN_CHARACTERS = 1_000;
 const SHOWN_BYTES = 256;
 
 /**
- * Returns the text that a user has made of `original` in a textarea, or null if it is unchanged. A textarea returns all
- * line breaks as line feeds, so an edited text gets the kind back that it had.
+ * Returns the user's edited version of `original`, or null if it is unchanged. A textarea converts all line breaks to
+ * line feeds, so this restores the kind of line break that `original` has.
  * @param {string} original
  * @param {string} value the value of the textarea
  */

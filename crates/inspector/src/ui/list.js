@@ -47,7 +47,7 @@ export class List {
     this.#body = body;
     this.#drawing = drawing;
     this.#follows = follows;
-    // Without this, elements of removed lines would extend the scrollable height until they are moved.
+    // Clip the body. Otherwise the elements of removed lines would extend the scrollable height until they are moved.
     body.style.overflow = "clip";
     scroller.addEventListener("scroll", () => this.#handleScroll(), { passive: true });
     new ResizeObserver(() => {
@@ -141,8 +141,8 @@ export class List {
   }
 
   /**
-   * Reorders the elements after scrolling, so that lines which are still visible keep theirs. Otherwise, selected text
-   * would lose its selection.
+   * Reorders the elements after scrolling, so that each line that is still visible keeps its element. Otherwise the
+   * user's text selection would be lost.
    * @param {number} first
    */
   #turn(first) {

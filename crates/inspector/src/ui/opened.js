@@ -23,7 +23,9 @@ import { describeFrame, titleOf } from "./frame.js";
 export class Opened {
   /** The actions that the server allows. @type {Welcome["can"]} */
   can = { toClient: false, toServer: false, close: false, kick: false, faults: false };
-  /** Counts the opened items. A reply for an earlier one is ignored. */
+  /**
+   * Counts how often the user has opened something in the pane, so that a late reply for an earlier item is ignored.
+   */
   #opening = 0;
   #page;
   #actions;

@@ -18,7 +18,10 @@ import { tree } from "./tree.js";
 /** The width in pixels that 16 bytes per line need. Narrower dumps have 8. */
 const MIN_WIDTH = 570;
 
-/** The views that the user chose last, the latest first. The next frame opens in the first one that it has. */
+/**
+ * The names of the views that the user chose last, the latest first. A frame opens in the first of these views that it
+ * has.
+ */
 let preferred = ["JSON"];
 
 /**
@@ -59,7 +62,7 @@ export function payload(opened, copy, actions) {
   );
   const kept = preferred;
   tabs.choose(first ?? "");
-  // Undoes the change by `tabs.choose`: only the user's choices count.
+  // `tabs.choose` has changed `preferred`. Undo that, because only the user's own choices count.
   preferred = kept;
   const button = element("button", { type: "button", class: "copy", click: () => shown && copy(shown.copy()) }, "Copy");
   return element(
@@ -83,10 +86,11 @@ function viewsOf({ row, views, diff }) {
         show: () => element("div", { class: "sheet tree code" }, tree(value)),
         copy: () => JSON.stringify(value, null, 2),
       };
-    // `Text, with invalid UTF-8 replaced`: the first part is the name of the tab, the rest is shown above the text.
+    // Split a name such as `Text, with invalid UTF-8 replaced`: the first part names the tab, and the rest is a note
+    // above the text.
     const [short = "", ...notes] = name.split(", ");
     const shown = name === "Base64" ? fromBase64(text ?? "") : new TextEncoder().encode(text ?? "");
-    // After replacements, the length of the text says nothing about the length of the payload.
+    // Check for a truncated payload only if no bytes were replaced, because replacements change the length of the text.
     if (notes.length === 0) notes.push(...cut(shown, row.message_bytes));
     const note = notes.length > 0 ? [element("p", { class: "hint" }, `${notes.join(", ")}.`)] : [];
     const show = () => element("div", ...note, element("pre", { tabindex: 0, class: "sheet code" }, text ?? ""));

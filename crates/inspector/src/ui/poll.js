@@ -18,7 +18,10 @@ export class Poll {
     document.addEventListener("visibilitychange", () => this.now());
   }
 
-  /** Starts with a request at once, even if one is still open: after a reconnect, it may never get a reply. */
+  /**
+   * Starts polling with an immediate request, even if an earlier one is pending: after a reconnect, the earlier request
+   * may never get a reply.
+   */
   start() {
     this.#isWanted = true;
     this.#isAsking = false;

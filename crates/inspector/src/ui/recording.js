@@ -1,4 +1,4 @@
-// The dialog for exporting, importing and deleting the recording. All users of the inspector share it.
+// The dialog for exporting, importing and deleting the recording. All users of the inspector share the same recording.
 
 import { confirm } from "./confirm.js";
 import { element, find } from "./element.js";

@@ -1,5 +1,5 @@
-// The list of connections, with a search. It is updated every second, so the chosen and the focused line are found by
-// their connection.
+// The list of connections, with a search. The list is updated every second and its lines can move, so the chosen and
+// the focused line are tracked by their connection's id.
 
 import { stateOf } from "./connection.js";
 import { element, escaped, find } from "./element.js";
@@ -151,7 +151,7 @@ export class Sockets {
     const active = this.#found[this.#active - 1]?.id;
     const search = this.#search.value.trim();
     this.#found = search === "" ? this.all : this.all.filter((connection) => isFound(connection, search));
-    // The active line may have a new index.
+    // Find the line with the keyboard focus again, because its connection may have moved in the list.
     this.#active = Math.max(this.#found.findIndex(({ id }) => id === active) + 1, 0);
     this.#list.refresh();
   }
@@ -176,7 +176,7 @@ export class Sockets {
     if (index === this.#active) this.#box.setAttribute("aria-activedescendant", line.id);
   }
 
-  /** Describes all connections in the same four texts. */
+  /** Returns the four texts of the first line, which stands for all connections. */
   #summary() {
     const open = this.all.filter((connection) => stateOf(connection) === "open").length;
     return ["All sockets", "", `${count(open)} open of ${count(this.all.length)}`, traffic(this.all)];

@@ -78,7 +78,7 @@ export class Topics {
       more.firstElementChild?.replaceChildren(...(opens ? this.#members(topic) : []));
     });
     const figures = [
-      // The other members are connected to other nodes of the server.
+      // `everywhere` counts the members on all nodes. If other nodes have members too, show both numbers.
       everywhere > members.length ? `${count(members.length)} of ${count(everywhere)}` : count(members.length),
       count(messages),
       count(Math.round(perSecond * 10) / 10),

@@ -1,5 +1,5 @@
-//! Shows the header of a frame bit by bit, like the drawing in RFC 6455 §5.2, for the page and the terminal. Both find
-//! some fields by their names.
+//! Shows the header of a frame bit by bit, like the drawing in RFC 6455 §5.2, for the page and the terminal. Do not
+//! rename the fields: the page and the terminal look up some of them by name.
 
 use serde::Serialize;
 use wingbeat_websocket::Opcode;
@@ -71,7 +71,8 @@ pub fn fields(frame: &Frame) -> Vec<Field> {
     fields.0
 }
 
-/// The length has 7 bits. Two of their values announce 16 or 64 further bits.
+/// Adds the fields of the payload length. The first has 7 bits; its values 126 and 127 announce a further field of 16
+/// or 64 bits.
 fn length(fields: &mut Fields, frame: &Frame) {
     let length_bytes = usize::from(frame.header_bytes) - if frame.mask.is_some() { 6 } else { 2 };
     let length = frame.payload_bytes;

@@ -6,7 +6,7 @@ use super::row::code_with_name;
 use crate::decode::{Decoded, Protocol, decode};
 use crate::record::Frame;
 
-/// Decodes a frame. The last frame of a message gives the decoded message.
+/// Describes a frame. For the last frame of a message, the result is the decoded message.
 #[must_use]
 pub fn meaning(protocol: Option<Protocol>, frame: &Frame) -> Decoded {
     if let Some(message) = &frame.message {
@@ -28,8 +28,8 @@ pub fn meaning(protocol: Option<Protocol>, frame: &Frame) -> Decoded {
     Decoded { protocol: "WebSocket", summary, is_heartbeat, ..Decoded::default() }
 }
 
-/// Whether a fragment is readable text. An incomplete character at an end is allowed. Compressed data has more invalid
-/// characters, or control characters.
+/// Whether a fragment is readable text: it has no control characters except whitespace, and no invalid UTF-8 except a
+/// split character at either end. Compressed data fails this check.
 fn is_readable(piece: &str) -> bool {
     let is_strange = |letter: char| letter == '\u{fffd}' || letter.is_control() && !letter.is_whitespace();
     !piece.trim_matches('\u{fffd}').contains(is_strange)

@@ -35,9 +35,11 @@ pub struct Row {
     /// The masking key as eight hexadecimal digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mask: Option<String>,
-    /// The size on the wire including headers, in bytes. At the end of a message, that of all its frames.
+    /// The size on the wire including headers, in bytes. For the last frame of a message, it is the size of all the
+    /// message's frames.
     pub wire_bytes: u64,
-    /// The size of the content in bytes. At the end of a message, that of the uncompressed message.
+    /// The size of the content in bytes. For the last frame of a message, it is the size of the whole uncompressed
+    /// message.
     pub message_bytes: u64,
     /// The number of frames of the message that ends here; 0 if none does.
     pub fragments: u32,

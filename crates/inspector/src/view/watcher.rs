@@ -1,5 +1,5 @@
-//! Follows a recording and returns decoded rows that match a filter. Other frames are decoded, too: latencies and the
-//! protocol of a connection depend on all frames.
+//! Follows a recording and returns decoded rows that match a filter. Frames that do not match are decoded too, because
+//! latencies and the protocol of a connection depend on all frames.
 
 use std::cell::LazyCell;
 use std::collections::HashMap;
@@ -91,7 +91,7 @@ impl Watcher {
         let row = match entry {
             Entry::Frame(frame) => row_of_frame(watched, &mut self.latencies, &self.query, is_wanted, &frame),
             Entry::Open(connection) => Some(Row::of_open(&connection)).filter(|_| takes_everything),
-            // A filter checks frames, and this violation has none.
+            // Show this violation whatever the filter is: filters check frames, and this violation belongs to no frame.
             Entry::Violation { from, what, .. } => Some(Row::of_violation(id, at, from, what)),
             Entry::End { end, .. } => Some(Row::of_end(id, &end)).filter(|_| takes_everything),
         };
@@ -113,7 +113,8 @@ fn row_of_frame(
     is_wanted: bool,
     frame: &Frame,
 ) -> Option<Row> {
-    // The protocol of a connection does not change once it is known, because some messages look like several protocols.
+    // Guess the protocol only until it is known. A later guess could be wrong, because some messages look like several
+    // protocols.
     if let (None, Some(message)) = (watched.protocol, &frame.message) {
         watched.protocol = Protocol::sniff(frame.from, message);
     }

@@ -116,7 +116,8 @@ async fn cl_in16_half_open_nobody_hears_one_end_and_the_other_is_still_there() {
     assert_eq!(heard, b"");
 }
 
-/// The delay is longer than the proxy's close timeout.
+/// A delayed message still arrives after its sender has closed, although the delay is longer than the proxy's close
+/// timeout.
 #[tokio::test]
 async fn cl_in16_what_is_late_arrives_though_who_has_said_it_is_gone() {
     let (listener, url) = listen().await;

@@ -68,7 +68,7 @@ async fn cl_in4_what_is_wrong_with_an_answer_is_named() {
 
 #[tokio::test]
 async fn cl_in4_a_target_that_is_not_there_is_a_bad_gateway() {
-    // The socket does not listen, and keeps its port from other tests.
+    // Bind a TCP socket without listening: connections to its port are refused, and no other test can take the port.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let url = format!("ws://{}", socket.local_addr().unwrap());

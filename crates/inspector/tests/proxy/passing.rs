@@ -24,7 +24,7 @@ const FROM_CLIENT: &[&[u8]] = &[
     b"\x82\xfe\x01\x00\x01\x02\x03\x04half of it",
 ];
 
-/// The same from a server.
+/// Frames of a server, with protocol violations and an incomplete frame at the end.
 const FROM_SERVER: &[&[u8]] =
     &[b"\x01\x01a", b"\x8a\x00", b"\x80\x81\x01\x02\x03\x04b", b"\xc2\x05?????", b"\x88\x01!", b"\x0f"];
 

@@ -57,7 +57,8 @@ async fn cl_in14_bytes_arrive_as_they_are_and_messages_wait_for_the_end_of_other
     raw(Side::Server, b"\x89\x00");
     assert_eq!(read(&mut client, 2).await, b"\x89\x00", "a Ping may stand between fragments");
     proxy.recorder.with_remote(1, |remote| remote.send(Side::Server, MessageKind::Binary, b"x")).unwrap();
-    // The rest of the message and the start of the next one.
+    // The server sends the rest of its fragmented message and the start of the next message. The injected message must
+    // arrive between the two.
     server.write_all(b"\x00\x02ll\x80\x01o\x81\x02").await.unwrap();
     assert_eq!(read(&mut client, 12).await, b"\x00\x02ll\x80\x01o\x82\x01x\x81\x02");
     let text = proxy.recorder.with_remote(1, |remote| remote.send(Side::Server, MessageKind::Text, b"\xff"));

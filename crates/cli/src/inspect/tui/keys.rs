@@ -55,7 +55,7 @@ pub(super) enum Motion {
     Last,
 }
 
-/// Keys that do the same in some parts of the screen.
+/// A key binding: the keys, their action, and the parts of the screen in which they apply.
 pub(super) struct Binding {
     places: &'static [Focus],
     codes: &'static [KeyCode],
@@ -63,7 +63,7 @@ pub(super) struct Binding {
     pub(super) keys: &'static str,
     /// A short label for the last line of the screen. Empty if the keys are only in the help.
     pub(super) word: &'static str,
-    /// The description in the help. Empty if the entry before includes these keys.
+    /// The description in the help. Empty if the description of the previous binding also covers these keys.
     pub(super) about: &'static str,
     action: Action,
 }

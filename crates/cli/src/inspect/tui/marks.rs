@@ -1,4 +1,4 @@
-//! Short marks in the columns of the list of frames.
+//! Symbols and abbreviations for the columns of the list of frames.
 
 /// The sender: `↑` to the server, `↓` to the client, as in the developer tools of browsers.
 pub(super) fn arrow(from: Option<&str>) -> &'static str {

@@ -51,7 +51,8 @@ impl Screen {
                 restore(is_taken);
                 previous_hook(panic);
             } else {
-                // The screen stays open, so the message must wait.
+                // The alternate screen stays open after a panic on another thread, so store the message and print it at
+                // the end.
                 panics.lock().push(panic.to_string());
             }
         }));
@@ -148,7 +149,7 @@ mod tests {
         let mut child = command.spawn(pts).expect("a shell");
         let mut shown = vt100::Parser::new(50, 200, 0);
         let mut bytes = [0; 4096];
-        // After the shell has ended, this is an error.
+        // The read fails once the shell has ended, which ends the loop.
         while let Ok(count @ 1..) = pty.read(&mut bytes) {
             shown.process(&bytes[..count]);
         }

@@ -1,5 +1,5 @@
-//! A recording for tests. `draw/tests.rs` compares its screens with the files in `draw/screens`, so they must change
-//! with it: see `WINGBEAT_KEEP_SCREENS` there.
+//! A recording for tests. `draw/tests.rs` draws it, and compares the screens with the files in `draw/screens`. After a
+//! change of the recording, update these files: see `WINGBEAT_KEEP_SCREENS` in `draw/tests.rs`.
 
 use wingbeat::inspector::record::{Connection, Handshake, Side, Timestamp};
 use wingbeat::inspector::{Recorder, RecorderOptions, Tape};
@@ -24,7 +24,7 @@ pub(super) fn open(recorder: &Recorder, at: u64, url: &str, status: u16, port: u
     };
     let (opened_at, client) = (Timestamp::from_micros(START + at), Some(([127, 0, 0, 1], port).into()));
     let connection = Connection { opened_at, client, handshake, ..Connection::default() };
-    // The recorder itself looks for protocol violations.
+    // With `true`, the recorder checks the frames for protocol violations.
     recorder.open(connection, true, None).expect("there is space")
 }
 

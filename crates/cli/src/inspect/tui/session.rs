@@ -32,7 +32,7 @@ pub(super) struct Session {
     watcher: Watcher,
     /// Number of frames that the user has deleted. They do not count as missed.
     cleared: u64,
-    /// Whether recorded frames were not read yet.
+    /// Whether some frames that were already recorded at the last change of the filter are still unread.
     is_behind: bool,
     read_at: Instant,
     /// When to update the connections, if something has happened since the last update.
@@ -40,7 +40,7 @@ pub(super) struct Session {
     last_connections: Option<Instant>,
 }
 
-/// A command for the owner of the terminal.
+/// Work that a session leaves to its caller, because it needs the terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TerminalCommand {
     /// Copies this text to the clipboard.
@@ -66,7 +66,7 @@ impl Session {
         }
     }
 
-    /// Handles a key. Returns what only the owner of the terminal can do.
+    /// Handles a key. Returns a command if the key's action needs the terminal.
     pub(super) fn handle_key(&mut self, key: KeyEvent) -> Option<TerminalCommand> {
         match self.app.handle_key(key)? {
             AppRequest::Leave => return Some(TerminalCommand::Leave),
@@ -171,7 +171,8 @@ impl Session {
             is_new |= !rows.is_empty();
             self.app.rows.extend(rows);
             has_more = self.watcher.ready().now_or_never().is_some();
-            // The check comes last, so that a thread that was delayed still reads the first entries.
+            // Check the time after reading, so that each call reads at least one batch, even if this thread was
+            // delayed.
             if began.elapsed() >= MAX_READ_TIME {
                 break;
             }
@@ -240,7 +241,7 @@ mod tests {
         speak(30);
         let mut session = Session::new(recorder, "", Theme::new(false));
         while session.read() {}
-        // One line is the connection itself.
+        // The 11 lines are the last 10 frames and the line for the opening of the connection.
         assert_eq!((session.app.rows.len(), session.app.missed), (11, 20));
         press(&mut session, 'x');
         assert_eq!((session.app.rows.len(), session.app.missed), (1, 0));

@@ -41,7 +41,7 @@ impl Theme {
         Self::new(Palette::new(true).is_colourful())
     }
 
-    /// Uses the terminal's own palette, which fits its background.
+    /// The style for a role. The colours come from the terminal's own palette, so that they fit its background.
     pub(super) fn style(self, role: Role) -> Style {
         let (colour, modifier) = match role {
             Role::Plain => (None, Modifier::empty()),

@@ -1,5 +1,6 @@
 //! Makes received text safe for the terminal, and wraps long lines. All text that clients and servers have chosen must
-//! pass through [`one_line`] before it is drawn: it may contain characters that change the order of the others.
+//! pass through [`one_line`] before it is drawn: it may contain control characters, such as those that reverse the
+//! direction of text.
 
 use std::borrow::Cow;
 
@@ -31,7 +32,7 @@ pub(super) enum Wrap {
 /// Wraps a line into lines of at most `width` columns.
 pub(super) fn wrap(line: Line<'static>, width: usize, wrap: Wrap) -> Vec<Line<'static>> {
     let width = width.max(1);
-    // The number of bytes is at least the number of columns, and faster to get.
+    // Try the length in bytes first: it is faster to get than the width in columns, and never smaller.
     if line.spans.iter().map(|span| span.content.len()).sum::<usize>() <= width || line.width() <= width {
         return vec![line];
     }

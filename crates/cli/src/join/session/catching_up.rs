@@ -1,5 +1,5 @@
 //! The end of a session with `--last` or `--since`: prints the rest of the missed messages, and the position for the
-//! next call.
+//! next run of the command.
 
 use std::pin::pin;
 use std::sync::atomic::Ordering;
@@ -54,7 +54,7 @@ impl Session {
         self.console.flush()
     }
 
-    /// Prints the position from which the next call can continue.
+    /// Prints the position in the history, which the next run of the command can pass to `--since`.
     pub(super) fn show_position(&mut self, events: &Events) -> Result<(), Failure> {
         match events.position() {
             Some(at) => self.show(Entry::Position(&at))?,

@@ -14,8 +14,9 @@ use crate::exit::Failure;
 use crate::join::status::StatusChange;
 
 impl Session {
-    /// Starts or stops the wait for a new join, and returns the time at which to give up on the server. By default, a
-    /// session that only listens outlasts any outage, but no refusal.
+    /// Starts or stops the wait for a rejoin, and returns the time at which to give up on the server. Without
+    /// `--rejoin-timeout`, a session with no waiting input waits through any outage. In a pipe, it still gives up if
+    /// the server refuses it.
     pub(super) fn update_deadline(&mut self, is_joined: bool) -> Option<Instant> {
         let is_waiting = self.wants_to_leave || self.console.has_waiting_input();
         if is_joined {
@@ -88,7 +89,8 @@ impl Session {
                 () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),
             }
         }
-        // A lost connection also completes the leave. That is a failure only if it explains missing replies.
+        // The leave also completes if the connection is lost. Count that loss as a failure only if some pushes got no
+        // reply.
         while let Ok(status) = status.try_recv() {
             if is_unanswered || matches!(status, StatusChange::ErrorClose(_)) {
                 self.outcome.handle_status(&status);

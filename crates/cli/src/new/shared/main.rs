@@ -15,7 +15,7 @@ use user_socket::UserSocket;
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     wingbeat::log::init();
-    // Each client takes a file descriptor. If this fails, the log warns near the old limit.
+    // Each client takes a file descriptor. If the limit cannot be raised, the server logs a warning near the limit.
     let _ = wingbeat::transport::raise_open_files_limit();
     let endpoint = endpoint(Config::from_env()?);
     // To connect several servers, enable the feature "nats" of `wingbeat` in Cargo.toml and add:

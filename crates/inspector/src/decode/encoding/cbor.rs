@@ -27,13 +27,13 @@ fn item(input: &mut Cursor<'_>, depth: usize) -> Option<Value> {
     let argument = match first & 0x1f {
         small @ 0..=23 => Some(small.into()),
         size @ 24..=27 => Some(input.number(1 << (size - 24))?),
-        // An item of indefinite length, up to a break.
+        // An item of indefinite length, which ends at the byte `BREAK`.
         31 if matches!(first >> 5, 2..=5) => None,
         _ => return None,
     };
     match (first >> 5, argument) {
         (0, Some(number)) => Some(number.into()),
-        // The value is -1 minus the number, which may need more than 64 bits.
+        // A negative integer. Its value is -1 minus the encoded number, which may not fit into an `i64`.
         (1, Some(number)) => {
             let number = -1 - i128::from(number);
             Some(i64::try_from(number).map_or_else(|_| number.to_string().into(), Value::from))
@@ -125,7 +125,7 @@ fn half(bits: u16) -> f64 {
 mod tests {
     use super::*;
 
-    /// From Appendix A.
+    /// The test cases are from Appendix A of RFC 8949.
     #[test]
     fn cl_in8_examples_of_rfc_8949() {
         for (bytes, expected) in [

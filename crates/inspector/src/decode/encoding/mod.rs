@@ -1,4 +1,4 @@
-//! Reads binary and text formats for trees, and returns them as JSON.
+//! Reads formats for structured data, such as MessagePack and CBOR, and converts the data to JSON.
 //!
 //! Values that JSON does not have are converted:
 //!
@@ -10,8 +10,8 @@
 //! | a key that is not text | its JSON, as text |
 //! | an atom of Erlang | text; `nil` is `null` |
 //!
-//! The keys of objects are sorted alphabetically. Filters search the results, so these forms must stay:
-//! `$["$base64"]="AQI="` would no longer find anything.
+//! The keys of objects are sorted alphabetically. Do not change these conversions, because users' filters depend on
+//! them, such as `$["$base64"]="AQI="`.
 
 mod cbor;
 mod protobuf;
@@ -31,7 +31,7 @@ use crate::surrogates::without_half_surrogates;
 /// overflow the stack. The parsers of JSON and ETF have limits of their own.
 const MAX_DEPTH: usize = 64;
 
-/// A format for trees.
+/// A format for structured data, which the inspector shows as a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Encoding {
@@ -89,7 +89,8 @@ impl Encoding {
         if !matches!(first, b'{' | b'[') && std::str::from_utf8(bytes).is_ok() {
             return None;
         }
-        // An Erlang term begins with its version and a tag. Other formats would have a small number there.
+        // An Erlang term begins with the version byte 131 and a tag from 70 to 120. In MessagePack and CBOR, 131 begins
+        // a map or a list, whose first item is rarely in that range.
         let term = (first == 131 && matches!(bytes[1], 70..=120)).then_some(Self::Etf);
         let others: &[Self] = match first {
             b'{' | b'[' => &[Self::Json],

@@ -57,7 +57,8 @@ fn fixed32(bytes: [u8; 4]) -> Value {
     if is_likely_float(value.into()) { float(value.into()) } else { u32::from_le_bytes(bytes).into() }
 }
 
-/// Whether this is probably a float and not an integer: small integers would be extremely small floats.
+/// Whether the bits of a fixed-size field are probably a float. The bits of a small integer, read as a float, give an
+/// extremely small `value`.
 fn is_likely_float(value: f64) -> bool {
     (1e-9..1e15).contains(&value.abs())
 }
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// The first three are from the description of the encoding.
+    /// The first three cases are from the Protocol Buffers guide to the encoding.
     #[test]
     fn cl_in31_fields_without_a_description() {
         for (bytes, expected) in [

@@ -1,5 +1,5 @@
-//! Decodes Action Cable. The `identifier` of a subscription is a channel with its parameters, as JSON in a string. A
-//! confirmation repeats it, so it is also the name of the request.
+//! Decodes Action Cable. The `identifier` of a subscription is a channel with its parameters, as JSON in a string. The
+//! server's confirmation repeats the identifier, so the identifier also matches a request with its answer.
 
 use serde_json::Value;
 
@@ -25,7 +25,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         Some("reject_subscription") => (Some("error"), None, subscription),
         _ => (None, None, None),
     };
-    // If a message has an action, that is its event.
+    // For an ordinary message, the event is the `action` in its content, if there is one.
     let event = match kind.as_deref() {
         None | Some("message") => action.unwrap_or_else(|| "message".to_owned()),
         Some(kind) => kind.to_owned(),

@@ -52,7 +52,8 @@ const fn of_graphql(code: u16) -> Option<&'static str> {
     })
 }
 
-/// After codes up to 4099 clients do not reconnect, up to 4199 they reconnect after a delay, and above that at once.
+/// The meaning of Pusher's close codes. Clients do not reconnect after codes up to 4099, reconnect after a delay for
+/// codes up to 4199, and reconnect at once for higher codes.
 const fn of_pusher(code: u16) -> Option<&'static str> {
     Some(match code {
         4000 => "only over TLS",

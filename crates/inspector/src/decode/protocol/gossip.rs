@@ -19,7 +19,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     }
     let is_login = event.as_deref() == Some(AUTHENTICATE);
     let reference = name(object.get("ref")).or_else(|| is_login.then(|| AUTHENTICATE.to_owned()));
-    // Lists of players have no status.
+    // An answer has a `status`. The exception is an answer with an event such as `players/status`, which lists players.
     let is_answer = status.is_some() || event.as_deref().is_some_and(|event| event.ends_with("/status"));
     let (request, reply_to) = match raw.from {
         Side::Client => (reference, None),

@@ -35,8 +35,8 @@ pub(super) fn decode(protocol: &'static str, raw: RawMessage<'_>) -> Option<Deco
     Some(decoded.part("operationName", operation).summed_up())
 }
 
-/// The protocol that defines this type of message; the newer one if both do. `None` for pings, which many protocols
-/// have.
+/// The GraphQL protocol that defines this type of message, or the newer protocol if both define it. `None` for pings,
+/// because many other protocols have them too.
 pub(super) fn of_kind(kind: &str) -> Option<Protocol> {
     match kind {
         "connection_init" | "connection_ack" | "subscribe" | "next" | "error" | "complete" => {

@@ -1,5 +1,5 @@
-//! Decodes JSON-RPC 2.0: single calls and batches, also with the header of language servers, and without the version,
-//! as Chrome DevTools do.
+//! Decodes JSON-RPC 2.0: single calls and batches. Also accepts the `Content-Length` header of language servers, and
+//! messages without the `jsonrpc` version field, as Chrome DevTools send them.
 
 use serde_json::Value;
 
@@ -43,7 +43,7 @@ fn decode_one(protocol: &'static str, mut call: Object) -> Option<Decoded> {
 mod tests {
     use super::*;
 
-    /// The first five are examples of the specification.
+    /// The first five cases are examples from the JSON-RPC specification.
     #[test]
     fn cl_in29_calls_and_answers() {
         for (text, summary, request, reply_to) in [

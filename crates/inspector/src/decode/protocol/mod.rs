@@ -136,7 +136,7 @@ impl Protocol {
         Self::sniff_raw(RawMessage::new(from, message))
     }
 
-    /// The same as [`sniff`](Self::sniff).
+    /// Like [`sniff`](Self::sniff), for a `RawMessage`.
     pub(super) fn sniff_raw(raw: RawMessage<'_>) -> Option<Self> {
         sniff::sniff(raw)
     }
@@ -162,7 +162,7 @@ impl Protocol {
         }
     }
 
-    /// Whether its messages can contain another protocol.
+    /// Whether the messages of this protocol can wrap messages of another protocol, as those of SockJS do.
     pub(super) const fn may_hold_others(self) -> bool {
         matches!(self, Self::SockJs)
     }
@@ -174,7 +174,7 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// Alternative names.
+/// Other names that users may write for a protocol.
 const ALIASES: [(&str, Protocol); 7] = [
     ("socketio2", Protocol::SocketIo2),
     ("engineio", Protocol::SocketIo),
@@ -253,7 +253,7 @@ fn ends_with_one_of(path: &str, mounts: &[&str]) -> bool {
     path.strip_suffix("websocket").is_some_and(|path| mounts.iter().any(|mount| path.ends_with(mount)))
 }
 
-/// A URL of SockJS: `…/server/session/websocket`, where the server has three digits.
+/// Whether this is the path of a SockJS URL: `…/server/session/websocket`, where `server` has three digits.
 fn is_sockjs(path: &str) -> bool {
     let mut parts = path.rsplit('/');
     let (last, _session, server) = (parts.next(), parts.next(), parts.next());

@@ -55,7 +55,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     Decoded::together(packets)
 }
 
-/// Whether this is the first packet of a client.
+/// Whether the message begins with a CONNECT, which is the first packet of a client.
 pub(super) fn is_connect(raw: RawMessage<'_>) -> bool {
     let mut input = Cursor(raw.bytes);
     input.byte() == Some(0x10) && input.varint(4).is_some() && matches!(long_text(&mut input), Some("MQTT" | "MQIsdp"))
@@ -66,7 +66,8 @@ fn packet(input: &mut Cursor<'_>) -> Option<Decoded> {
     let (kind, flags) = (first >> 4, first & 0xf);
     let length = input.varint(4)?;
     let mut body = Cursor(input.take(usize::try_from(length).ok()?)?);
-    // Only PUBLISH has variable flags (§2.1.3). This distinguishes a packet from the middle of one.
+    // Every type except PUBLISH has fixed flags (§2.1.3). Checking them rejects bytes from the middle of a packet that
+    // began in an earlier WebSocket message.
     let expected = if matches!(kind, 6 | 8 | 10) { 2 } else { 0 };
     if kind == 0 || (kind != 3 && flags != expected) {
         return None;
@@ -97,15 +98,15 @@ fn packet(input: &mut Cursor<'_>) -> Option<Decoded> {
 }
 
 fn answer(decoded: Decoded, request: &str, reason: u8) -> Decoded {
-    // In version 3, CONNACK numbers its errors from 1.
+    // In version 3, every nonzero code of a CONNACK is an error, although these codes are below `FAILURE`.
     let is_refused = reason >= FAILURE || (reason > 0 && request == "connection");
     let status = Some(if is_refused { "error" } else { "ok" }.to_owned());
     let decoded = Decoded { status, reply_to: Some(request.to_owned()), ..decoded };
     decoded.part("reason", (reason > 0).then(|| format!("{reason:#04x}")))
 }
 
-/// The reason codes of a SUBACK or UNSUBACK, one for each filter. In version 5 they follow properties: a reason text
-/// and user properties (§3.9.2.1), which do not look like codes.
+/// The reason codes of a SUBACK or UNSUBACK, one for each topic filter. In version 5, properties precede the codes: a
+/// reason text and user properties (§3.9.2.1). They are skipped if the body parses as such properties.
 fn codes(body: Cursor<'_>) -> &[u8] {
     fn behind_properties(mut body: Cursor<'_>) -> Option<&[u8]> {
         let length = body.varint(4)?;
@@ -192,13 +193,14 @@ fn properties(input: &mut Cursor<'_>, parts: &mut Vec<(&'static str, String)>) -
     Some(())
 }
 
-/// Reads the topic filters of a SUBSCRIBE, which have an option each, or of an UNSUBSCRIBE. The first one becomes the
-/// topic.
+/// Reads the topic filters of a SUBSCRIBE or an UNSUBSCRIBE. In a SUBSCRIBE, a byte of options follows each filter. The
+/// first filter becomes the topic of the result.
 fn filters(decoded: Decoded, with_options: bool, body: Cursor<'_>) -> Option<Decoded> {
     let read = |mut body: Cursor<'_>| {
         let mut filters = Vec::new();
         while !body.is_empty() {
-            // A filter cannot be empty (§4.7.3). This distinguishes version 3 from the properties of version 5.
+            // A filter cannot be empty (§4.7.3). With this check, a version 5 body, which begins with properties, fails
+            // to parse as version 3.
             filters.push(long_text(&mut body).filter(|filter| !filter.is_empty())?.to_owned());
             if with_options {
                 body.byte()?;
@@ -266,7 +268,7 @@ mod tests {
     #[test]
     fn cl_in25_version_5_has_properties() {
         let bytes = b"\x31\x12\0\x03a/b\x06\x23\0\x07\x01\x01\x01hello";
-        // The last property is invalid, so all of them stay in the payload.
+        // The last property is invalid, so the decoder treats all the properties as part of the payload.
         assert!(read(bytes).parts.iter().all(|(name, _)| *name != "topic_alias"));
         let decoded = read(b"\x31\x10\0\x03a/b\x05\x23\0\x07\x01\x01hello");
         assert_eq!(decoded.summary, "a/b PUBLISH hello");

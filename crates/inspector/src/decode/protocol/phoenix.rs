@@ -29,12 +29,13 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         (Some(_), _) => read(&V1Json, raw),
         (None, 0..=2) => read(&V2Json, raw),
         (None, 3 | 4) => broadcast_of_user(raw),
-        // The client's MessagePack serializer rejects replies with a binary response, but servers may send them.
+        // Decode MessagePack without the client's serializer, which rejects replies with a binary response although
+        // servers may send them.
         (None, _) => decode_items(raw.from, Encoding::MessagePack.read(raw.bytes)?),
     }
 }
 
-/// Whether this text is probably a message of version 2.
+/// Whether this text is probably a Phoenix message in the format of version 2.
 pub(super) fn is_likely(raw: RawMessage<'_>) -> bool {
     let mut scratch = Vec::new();
     let Some(Ok(message)) = raw.text().map(|text| V2Json.decode_text(text, &mut scratch)) else { return false };
@@ -52,7 +53,7 @@ pub(super) fn is_likely_binary(raw: RawMessage<'_>) -> bool {
     is_candidate && decode(raw).is_some_and(|decoded| is_name(&decoded.topic) && is_name(&decoded.event))
 }
 
-/// The fields of a message in all versions.
+/// The fields that a Phoenix message has in all versions of the protocol.
 #[derive(Default)]
 struct Parts {
     join_ref: Option<String>,
@@ -80,7 +81,7 @@ impl Parts {
     }
 }
 
-/// Decodes a message from a client with the server's serializer, and the other way round.
+/// Decodes a client's message as a server would, and a server's message as a client would.
 fn read(wire: &(impl Serializer + ClientSerializer), raw: RawMessage<'_>) -> Option<Decoded> {
     let (text, mut scratch) = (raw.text(), Vec::new());
     let parts = match (raw.from, text) {
@@ -142,12 +143,12 @@ fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
 /// Decodes a message of version 2 whose payload was not recorded completely, from its other four items.
 fn decode_truncated(from: Side, text: &str) -> Option<Decoded> {
     let mut items = Vec::new();
-    // This returns an error, because `FirstItems` stops before the end of the list.
+    // Ignore the result: it is always an error, because `FirstItems` stops before the end of the list.
     let _ = serde_json::Deserializer::from_str(text).deserialize_seq(FirstItems(&mut items));
     decode_items(from, items.into())
 }
 
-/// Decodes a message that was parsed as a tree.
+/// Decodes a message that was already parsed into a JSON value.
 fn decode_items(from: Side, message: Value) -> Option<Decoded> {
     let Value::Array(mut items) = message else { return None };
     let mut body = if items.len() > 4 { Some(items.swap_remove(4)) } else { None };
@@ -193,7 +194,7 @@ mod tests {
         decode(raw).unwrap_or_else(|| panic!("{raw:?} is a message")).summary
     }
 
-    /// Messages of a real server.
+    /// The test cases are messages of a real server.
     #[test]
     fn cl_in22_version_2() {
         for (text, of_client, summary, request, reply_to) in [
@@ -236,7 +237,7 @@ mod tests {
         assert_eq!(summary(RawMessage::by_client(push)), r#"t new {"b":2}"#);
     }
 
-    /// The same first two bytes have a different meaning in each direction.
+    /// A binary message with the same first two bytes has a different layout from a client than from a server.
     #[test]
     fn cl_in22_frames_of_bytes() {
         for (bytes, of_client, expected) in [

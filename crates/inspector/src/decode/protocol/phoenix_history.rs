@@ -12,8 +12,8 @@ use crate::record::Side;
 /// The name of the server's event about the history, and of the client's request in the payload of a join.
 const HISTORY: &str = events::HISTORY;
 
-/// Adds the summary, with a description of what the message says about the history. If the ref of a broadcast begins
-/// with `@`, it is its position in the history.
+/// Adds the summary to `decoded`, with a description of what the message says about the history. A broadcast's ref that
+/// begins with `@` is the broadcast's position in the history.
 pub(super) fn with_summary(decoded: Decoded, from: Side, message_ref: Option<String>) -> Decoded {
     let event = decoded.event.as_deref().unwrap_or_default();
     let body = decoded.body.as_ref().unwrap_or(&Value::Null);
@@ -37,7 +37,8 @@ pub(super) fn with_summary(decoded: Decoded, from: Side, message_ref: Option<Str
     }
 }
 
-/// Writes the summary with `words` between the event and the body. For [`HISTORY`] events, `words` replace the body.
+/// Writes the summary with the description `words` between the event and the body. For [`HISTORY`] events, `words`
+/// replace the body.
 fn with_words(mut decoded: Decoded, words: &str) -> Decoded {
     let mut line = SummaryLine::default();
     for word in [&decoded.topic, &decoded.event].into_iter().flatten() {

@@ -14,7 +14,8 @@ const PROTOCOL: &str = "SignalR";
 const END: u8 = 0x1e;
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
-    // `{` can also be the length of a MessagePack record with 123 bytes, but such a message is not valid JSON.
+    // Try both formats instead of checking the first byte: `{` is also the length prefix of a MessagePack record of 123
+    // bytes.
     let records = of_json(raw.bytes).or_else(|| of_message_pack(raw.bytes))?;
     let decoded = records.into_iter().map(|record| message(raw.from, record)).collect::<Option<_>>()?;
     Decoded::together(decoded)
@@ -46,7 +47,7 @@ fn named(record: Value) -> Option<Object> {
     let names: &[&str] = match items.first()?.as_u64()? {
         1 | 4 => &["type", "headers", "invocationId", "target", "arguments", "streamIds"],
         2 => &["type", "headers", "invocationId", "item"],
-        // In a completion, one item tells the type of the next.
+        // In a completion message (type 3), the fourth item says whether an error or a result follows.
         3 if items.get(3)?.as_u64() == Some(1) => &["type", "headers", "invocationId", "kind", "error"],
         3 => &["type", "headers", "invocationId", "kind", "result"],
         5 => &["type", "headers", "invocationId"],
@@ -142,7 +143,7 @@ mod tests {
         assert_eq!(decode(RawMessage::by_client("{\"type\":10}\u{1e}")), None);
     }
 
-    /// The first and the third are examples of the specification.
+    /// The first and the third case are examples from the SignalR specification.
     #[test]
     fn cl_in28_records_of_message_pack() {
         let invocation = b"\x11\x96\x01\x80\xa3xyz\xa6method\x91\x2a\x90";
@@ -153,7 +154,7 @@ mod tests {
         let failed = b"\x0e\x95\x03\x80\xa3xyz\x01\xa5Error";
         assert_eq!(decode(RawMessage::by_server(failed).binary()).unwrap().summary, "Completion error Error");
         assert_eq!(decode(RawMessage::by_client(&invocation[..9]).binary()), None);
-        // The length of this record is the character `{`, like the beginning of JSON.
+        // This record has 123 bytes, so its length prefix is the character `{`, with which JSON begins too.
         let record = rmp_serde::to_vec(&(1, Object::new(), "xyz", "method", ["a".repeat(105)], [0; 0])).unwrap();
         assert_eq!(record.len(), usize::from(b'{'));
         let decoded = decode(RawMessage::by_client(&[b"{", &record[..]].concat()).binary()).unwrap();

@@ -1,5 +1,5 @@
-//! Guesses the protocol from a message. The result is used for the rest of the connection, so a wrong one is worse than
-//! none: a message that could belong to several protocols gives none.
+//! Guesses the protocol from a message. The guess is used for the rest of the connection, so a wrong guess is worse
+//! than no guess. A message that could belong to several protocols therefore gives `None`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::{Protocol, graphql, mqtt, phoenix, signalr, socket_io, stomp, wamp};
 use crate::decode::raw_message::RawMessage;
 
-/// The members of an object, without parsing their values.
+/// The fields of a JSON object, with their values unparsed.
 type Members<'a> = BTreeMap<&'a str, &'a RawValue>;
 
 pub(super) fn sniff(raw: RawMessage<'_>) -> Option<Protocol> {
@@ -62,12 +62,13 @@ fn of_object(members: &Members<'_>) -> Option<Protocol> {
     }
 }
 
-/// The value of a member: text without quotes and escapes, other JSON unchanged, or nothing.
+/// The JSON text of a field's value, without the quotes if it is a string. Empty if the field is missing.
 fn text<'a>(members: &Members<'a>, name: &str) -> &'a str {
     members.get(name).map_or("", |value| value.get()).trim_matches('"')
 }
 
-/// Messages of subscriptions have an identifier, messages about the connection a type, and pings the time.
+/// Whether the object looks like Action Cable: a subscription's message with an `identifier`, a bare `welcome`, or a
+/// `ping` with a time.
 fn is_of_action_cable(members: &Members<'_>) -> bool {
     let has = |name: &str| members.contains_key(name);
     let is_of_subscription = has("identifier") && (has("command") || has("message") || has("type"));
@@ -79,7 +80,7 @@ fn is_of_action_cable(members: &Members<'_>) -> bool {
     is_of_subscription || is_of_connection
 }
 
-/// Events that other protocols hardly use. Its heartbeat is left out, because many protocols have one.
+/// Whether the event is typical of Gossip. Its event `heartbeat` does not count, because many protocols have one.
 fn is_of_gossip(event: &str) -> bool {
     let events = ["channels/", "players/", "games/", "tells/", "achievements/"];
     events.iter().any(|prefix| event.starts_with(prefix))

@@ -1,4 +1,4 @@
-//! Decodes Socket.IO, protocol 5, on Engine.IO 4, and on Engine.IO 3, where only binary messages are read differently.
+//! Decodes Socket.IO protocol 5 on Engine.IO 4. It also decodes Engine.IO 3, which differs only in its binary messages.
 //! Ids of acknowledgements are unique per namespace, so the name of a request contains both.
 //!
 //! ```text
@@ -75,7 +75,6 @@ fn packet(from: Side, text: &str) -> Option<Decoded> {
     let mut body = if json.is_empty() { None } else { Some(serde_json::from_str::<Value>(json).ok()?) };
     let id = (!id.is_empty()).then(|| format!("{namespace}#{id}"));
     let connect = Some(format!("{namespace}#connect"));
-    // Event, status, request and answer.
     let (event, status, request, reply_to) = match (kind, from) {
         ("0", Side::Client) => ("connect".to_owned(), None, connect, None),
         ("0", Side::Server) => ("connect".to_owned(), Some("ok"), None, connect),
@@ -119,7 +118,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// From the descriptions of both protocols.
+    /// The test cases are from the protocol descriptions of Engine.IO and Socket.IO.
     #[test]
     fn cl_in23_packets() {
         for (text, of_client, summary, request, reply_to) in [

@@ -29,8 +29,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     }
 }
 
-/// Decodes the contained messages, each as the protocol that it looks like. SockJS within SockJS doubles the size
-/// because of quotes, so the nesting stays small.
+/// Decodes the messages inside a SockJS frame, each as the protocol that it looks like. The recursion needs no limit:
+/// each level of SockJS inside SockJS doubles the backslashes before quotes, so a message cannot nest deeply.
 fn within(from: Side, messages: Vec<String>) -> Option<Decoded> {
     let inner = messages.iter().take(MAX_TOGETHER).map(|message| {
         let decoded = read(None, RawMessage { from, kind: MessageKind::Text, bytes: message.as_bytes() });

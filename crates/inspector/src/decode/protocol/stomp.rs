@@ -86,10 +86,11 @@ fn frame(input: &mut Cursor<'_>) -> Option<Decoded> {
     {
         headers.push(line.split_once(':')?);
     }
-    // The first header with a name counts.
+    // If a header is repeated, its first value counts.
     let header = |name: &str| headers.iter().find(|(known, _)| *known == name).map(|(_, value)| unescaped(value));
     let length = header("content-length").and_then(|length| length.parse().ok());
-    // Without a length, or if the message was cut, the body ends at the zero byte or at the end.
+    // Without a `content-length`, or if the message was truncated, the body ends at the first zero byte or at the end
+    // of the input.
     let body = match length.and_then(|length| input.take(length)) {
         Some(body) => {
             input.until(0);

@@ -12,12 +12,12 @@ const PROTOCOL: &str = "WAMP";
 #[derive(Clone, Copy, PartialEq)]
 enum Pairing {
     None,
-    /// Opens the session, or answers that.
+    /// The request that opens the session. `Opened` is the answer to it.
     Opens,
     Opened,
-    /// A request. Its id is the second item.
+    /// A request. Its id is the second item of the message's list.
     Asks,
-    /// An answer. The id of its request is at this index.
+    /// An answer. The id of its request is at this index of the message's list.
     Answers(usize),
 }
 
@@ -57,22 +57,23 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     Decoded::together(messages(raw)?.into_iter().map(decode_one).collect::<Option<_>>()?)
 }
 
-/// Whether this opens a session or answers that: both messages contain roles.
+/// Whether the message is a HELLO or a WELCOME, which open a session. Both have `roles`.
 pub(super) fn is_opening(raw: RawMessage<'_>) -> bool {
     let has_roles = |decoded: Decoded| decoded.body.is_some_and(|body| body.get("roles").is_some());
     matches!(raw.bytes, [b'[', b'1' | b'2', b',', ..]) && decode(raw).is_some_and(has_roles)
 }
 
-/// Splits a WebSocket message. With a subprotocol that ends in `.batched` it contains several WAMP messages: text ends
-/// with a control character, binary data begins with a length of four bytes.
+/// Splits a WebSocket message into WAMP messages. There can be several if the subprotocol ends in `.batched`. Each text
+/// message then ends with a control character, and each binary message begins with a length of four bytes.
 fn messages(raw: RawMessage<'_>) -> Option<Vec<Value>> {
     if let Some(text) = raw.text() {
-        // The specification uses 0x1E, but the most common library 0x18. Neither occurs in JSON.
+        // The specification separates messages with 0x1E, but the most common library uses 0x18. Neither byte occurs in
+        // JSON.
         let texts = text.split(['\u{1e}', '\u{18}']).filter(|text| !text.is_empty()).take(MAX_TOGETHER);
         return texts.map(|text| serde_json::from_str(text).ok()).collect();
     }
     let read = |bytes| Encoding::MessagePack.read(bytes).or_else(|| Encoding::Cbor.read(bytes));
-    // A list never begins with a zero byte, but a length below 16 MiB does.
+    // A leading zero byte means a batch: a list never begins with that byte, but a length prefix below 16 MiB does.
     if raw.bytes.first() != Some(&0) {
         return Some(vec![read(raw.bytes)?]);
     }
@@ -90,7 +91,7 @@ fn decode_one(message: Value) -> Option<Decoded> {
     let number = items.first()?.as_u64()?;
     let Kind(_, event, pairing, uri, rest) = KINDS.into_iter().find(|kind| kind.0 == number)?;
     let uri = uri.and_then(|at| name(items.get(at)));
-    // An event is only acknowledged if its publisher asks for it.
+    // A PUBLISH gets an answer only if it has the option `acknowledge`.
     let is_asking = event != "PUBLISH" || items.get(2)?.get("acknowledge") == Some(&Value::Bool(true));
     let session = Some("session".to_owned());
     let (request, reply_to) = match pairing {
@@ -107,7 +108,8 @@ fn decode_one(message: Value) -> Option<Decoded> {
     };
     items.drain(..rest.min(items.len()));
     let body = if items.len() > 1 { Some(items.into()) } else { items.pop() };
-    // If the URI is not a topic or procedure, it is a reason.
+    // In these three message types, the URI is the reason for an error or a close. In the others, it is a topic or
+    // procedure.
     let is_reason = matches!(event, "ERROR" | "ABORT" | "GOODBYE");
     let (reason, topic) = if is_reason { (uri, None) } else { (None, uri) };
     let status = status.map(str::to_owned);
@@ -120,7 +122,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// From the examples of the specification.
+    /// The test cases are examples from the WAMP specification.
     #[test]
     fn cl_in27_kinds_in_all_encodings() {
         for (items, summary, request, reply_to) in [

@@ -1,5 +1,5 @@
-//! A message as an item of `_webSocketMessages`. The members `type`, `time`, `opcode` and `data` are those of Chromium,
-//! and other programs read them; members with `_` are ours. Other programs write some values differently, so reading is
+//! A message as an item of `_webSocketMessages`. The fields `type`, `time`, `opcode` and `data` are those of Chromium,
+//! and other programs read them; fields with `_` are ours. Other programs write some values differently, so reading is
 //! lenient.
 
 use std::borrow::Cow;
@@ -17,7 +17,7 @@ use crate::{
     record::{self, Entry, Frame, Side, Timestamp},
 };
 
-/// A message, or something that other programs store as one.
+/// An item of `_webSocketMessages`: a message, or a control frame or error that another program has stored there.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(in crate::format) struct Message<'m> {
@@ -95,7 +95,8 @@ impl<'m> Message<'m> {
         let is_error = self.is_error();
         let data = self.data.unwrap_or_default();
         if is_error {
-            // A browser only reports errors of the server.
+            // An error item does not name a side. A browser only reports protocol errors of the server, so blame the
+            // server.
             return Ok(Entry::Violation { connection, at, from: Side::Server, what: data.into_owned() });
         }
         let from = match &*self.direction {

@@ -27,7 +27,7 @@ struct Log {
     entries: Vec<HarEntry>,
 }
 
-/// The members of an entry that describe a WebSocket.
+/// The fields of an entry that describe a WebSocket.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(in crate::format) struct HarEntry {
@@ -124,7 +124,8 @@ pub(in crate::format) fn entries(websockets: Vec<HarEntry>) -> Result<Vec<Entry>
         let id = websocket.id().filter(|_| has_ids).unwrap_or(index as u64 + 1);
         let of_one =
             websocket.entries(id).map_err(|what| ReadError::Har(format!("WebSocket {}: {what}", index + 1)))?;
-        // Entries of one connection keep their order, even if their times differ.
+        // Sort by the latest time so far, so that the entries of one connection keep their order even if their times go
+        // backwards.
         let mut latest = Timestamp::default();
         entries.extend(of_one.into_iter().map(|entry| {
             latest = latest.max(entry.at());

@@ -1,4 +1,4 @@
-//! Writes a recording as HAR. Members such as `cache` and `headersSize` mean nothing for a WebSocket, but HAR 1.2
+//! Writes a recording as HAR. Fields such as `cache` and `headersSize` mean nothing for a WebSocket, but HAR 1.2
 //! requires them.
 
 use std::{borrow::Cow, collections::BTreeMap, io, net::IpAddr};
@@ -72,7 +72,7 @@ fn entry(id: u64, entries: &[&Entry]) -> Value {
     if let Ok(uri) = handshake.url.parse::<Uri>() {
         let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("wss") { 443 } else { 80 });
         entry["connection"] = json!(port.to_string());
-        // Only set if the URL contains an IP address.
+        // `serverIPAddress` is only set if the URL's host is an IP address.
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         entry["serverIPAddress"] = json!(host.parse::<IpAddr>().map(|_| host).unwrap_or_default());
     }
@@ -123,7 +123,7 @@ fn request(handshake: &Handshake) -> Value {
 fn response(handshake: &Handshake) -> Value {
     let Handshake { status, body, version, response, .. } = handshake;
     let reason = StatusCode::from_u16(*status).ok().and_then(|status| status.canonical_reason());
-    // Attributes after the first pair are instructions for the browser.
+    // Only the first `name=value` of a `Set-Cookie` header is the cookie. The rest are attributes such as `Path`.
     let cookies = values(response, "set-cookie").filter_map(|cookie| cookie.split(';').next());
     let mut content =
         json!({ "size": body.len(), "mimeType": handshake.response_header("content-type").unwrap_or("x-unknown") });

@@ -7,11 +7,12 @@ use wingbeat::inspector::query::KEYS;
 pub(in super::super) struct Suggestion {
     /// The whole word.
     pub(in super::super) text: String,
-    /// What it matches, in a sentence.
+    /// A sentence that says which frames the suggested word matches.
     pub(in super::super) about: &'static str,
 }
 
-/// Returns where the last word of `before` begins, in bytes, and its completions. Words that are no keys have none.
+/// Returns where the last word of `before` begins, in bytes, and its completions. Only a filter key, such as `topic:`,
+/// and its value can be completed.
 pub(in super::super) fn suggestions(before: &str) -> (usize, Vec<Suggestion>) {
     let start = before.rfind(|letter: char| letter.is_whitespace() || letter == '(').map_or(0, |at| at + 1);
     let word = &before[start..];

@@ -5,7 +5,8 @@ use wingbeat::inspector::record::Connection;
 use super::super::keys::Motion;
 use super::cursor::Cursor;
 
-/// All connections, and the selected one. The first line stands for all connections.
+/// The list of connections, and its selected line. The first line is no connection: it selects the frames of all
+/// connections.
 #[derive(Debug, Default)]
 pub(in super::super) struct Connections {
     known: Vec<Connection>,
@@ -35,12 +36,12 @@ impl Connections {
         &self.known
     }
 
-    /// The selected connection. `None` for the first line.
+    /// The selected connection. `None` if the first line is selected, which stands for all connections.
     pub(in super::super) fn chosen(&self) -> Option<&Connection> {
         self.known.get(self.cursor.at.checked_sub(1)?)
     }
 
-    /// The visible lines, with `None` for the first one, and whether they are selected.
+    /// The visible lines, and whether each is selected. The line that stands for all connections is `None`.
     pub(in super::super) fn shown(&self) -> impl Iterator<Item = (Option<&Connection>, bool)> {
         let shown = self.cursor.shown(self.known.len() + 1);
         shown.map(|line| (line.checked_sub(1).and_then(|index| self.known.get(index)), line == self.cursor.at))

@@ -7,7 +7,8 @@ use super::super::keys::Motion;
 use super::completion::{Suggestion, suggestions};
 use super::line_editor::LineEditor;
 
-/// A filter that applies while the user types it. A word that could still become a key does not apply yet.
+/// A filter that applies while the user types it. While the current word is the beginning of a filter key (`top` for
+/// `topic:`), the previous filter stays in effect.
 #[derive(Debug, Default)]
 pub(in super::super) struct Filter {
     editor: LineEditor,
@@ -87,7 +88,8 @@ impl Filter {
         let Some(suggestion) = completion.suggestions.get(taken) else { return false };
         self.editor.replace(completion.start, &suggestion.text);
         completion.taken = taken;
-        // A single suggestion has no alternatives, so the next call completes what follows it.
+        // With only one suggestion, there is nothing to cycle through. Forget it, so that the next call starts a new
+        // completion, such as that of the value after `topic:`.
         self.completion = Some(completion).filter(|_| count > 1);
         self.read()
     }

@@ -1,5 +1,5 @@
-//! The state of the screen, and how keys change it. It has no terminal, clock or recorder, so tests can drive it; it
-//! returns an [`AppRequest`] for what needs them.
+//! The state of the screen, and how keys change it. `App` has no terminal, clock or recorder, so tests can drive it.
+//! For work that needs one of these, it returns an [`AppRequest`].
 
 mod completion;
 mod connections;
@@ -25,7 +25,7 @@ use super::keys::{Action, Focus, Motion, action};
 use super::layout::{Layout, Open};
 use super::theme::Theme;
 
-/// A request to the owner of the recorder and the terminal.
+/// Work that `App` leaves to its caller, because it needs the recorder or the terminal.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum AppRequest {
     /// Read all recorded frames again, because the filter has changed.
@@ -68,7 +68,7 @@ pub(super) struct App {
     pub(super) is_paused: bool,
     pub(super) lists_connections: bool,
     pub(super) shows_keys: bool,
-    /// A message about the last key. The next key removes it.
+    /// A message for the user about the result of the last key press. The next key press removes the message.
     pub(super) remark: Option<String>,
 }
 
@@ -105,7 +105,8 @@ impl App {
         }
     }
 
-    /// The visible view. If the header has its own area, the header view is replaced by the next one.
+    /// The visible view of a frame. If the frame header is drawn in its own area, the view "Meaning" replaces the view
+    /// "Header".
     pub(super) fn shown_view(&self) -> View {
         if self.layout.header.is_some() && self.view == View::Header { View::Meaning } else { self.view }
     }
@@ -136,7 +137,7 @@ impl App {
         }
     }
 
-    /// Shows the requested details. `None` if the recorder has deleted them.
+    /// Shows the details of a frame or connection. `subject` is `None` if the recorder has already deleted it.
     pub(super) fn open(&mut self, subject: Option<Subject>) {
         match subject {
             Some(subject) => self.opened = Some(Opened::new(subject)),
@@ -257,7 +258,7 @@ impl App {
 
     fn open_chosen(&mut self) -> Option<AppRequest> {
         let row = self.rows.chosen()?.clone();
-        // The list must not follow new frames while the user reads this one.
+        // Stop scrolling to new frames while the user reads the details of the selected frame.
         self.rows.is_following = false;
         Some(AppRequest::Open(Box::new(row)))
     }

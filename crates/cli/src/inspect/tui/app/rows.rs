@@ -39,8 +39,8 @@ impl Rows {
     pub(in super::super) fn extend(&mut self, mut new: Vec<Row>) {
         new.retain(|row| self.wants(row));
         for row in &mut new {
-            // The preview contains these fields and has a limit. The fields have none, and peers choose the names of
-            // topics.
+            // Drop these fields to bound the memory of a row: a peer can make them very long. The row's preview, whose
+            // length is limited, already shows them.
             (row.topic, row.event, row.status) = (None, None, None);
         }
         let Some(first) = new.first() else { return };
@@ -96,7 +96,8 @@ impl Rows {
     }
 }
 
-/// Identifies a line. Only protocol errors that were recorded at the same time can share it.
+/// A key that identifies a line. Two lines have the same key only if they are protocol errors that were recorded at the
+/// same time.
 fn identity(row: &Row) -> (u64, Option<u64>, &'static str, u64) {
     (row.connection, row.number, row.kind, row.at.to_bits())
 }

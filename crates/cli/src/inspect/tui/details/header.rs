@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
 
-    /// In a file, a violation can be any text.
+    /// A recording from a file can have any text as its protocol violation, so the view must escape that text.
     #[test]
     fn cl_in2_tui_a_violation_stays_text() {
         let line = r#"{"kind":"text","connection":1,"time":1,"from":"client","number":1,"violation":"a\u202eb\nc"}"#;

@@ -92,7 +92,7 @@ fn state(app: &App) -> Line<'static> {
     words.into()
 }
 
-/// Draws the most important keys, or the message about the last key.
+/// Draws the last line of the screen: the most important keys, or a message about the result of the last key press.
 pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     let (area, theme, focus) = (app.layout.keys, app.theme, app.focus());
     if let Some(remark) = &app.remark {
@@ -103,7 +103,8 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     let width = |words: &[&Binding]| -> usize {
         words.iter().map(|binding| Span::raw(binding.keys).width() + binding.word.len() + 3).sum()
     };
-    // The last two show all keys and quit, so they must stay.
+    // If the line is too long, remove bindings from its end. Outside the filter, keep the last two: "show all keys" and
+    // "quit".
     while width(&words) > usize::from(area.width) && words.len() > 2 {
         words.remove(words.len() - if focus == Focus::Filter { 1 } else { 3 });
     }

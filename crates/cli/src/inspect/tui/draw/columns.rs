@@ -102,7 +102,8 @@ impl Columns {
         ALL.into_iter().filter(move |column| match column {
             Column::Time | Column::Arrow | Column::Kind | Column::Size | Column::Took => true,
             Column::Connection => self.has_connections,
-            // On a narrow screen, the preview needs this space. The details of a frame have all of these values.
+            // A narrow screen omits these columns, to leave space for the preview. The details of a frame still show
+            // their values.
             Column::Number | Column::Flags | Column::Key | Column::Wire | Column::Ratio => self.is_wide,
         })
     }
@@ -176,7 +177,8 @@ impl Columns {
             Column::Connection => format!("#{}", row.connection),
             Column::Number => row.number.map(|number| number.to_string()).unwrap_or_default(),
             Column::Arrow => arrow(row.from).to_owned(),
-            // The line has the opcode of the last frame, which does not show the kind of the message.
+            // The line stands for a fragmented message. It has the opcode of the last frame, which does not tell text
+            // from binary.
             Column::Kind if self.joins_messages && row.fragments > 1 => "joined".to_owned(),
             Column::Kind => kind(row.kind, row.first_byte & 15),
             Column::Flags => if_frame(flags(row.first_byte, row.mask.is_some())),
