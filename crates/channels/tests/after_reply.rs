@@ -33,7 +33,7 @@ impl Socket for User {
     }
 }
 
-/// The payload of a join lists what `join` does.
+/// A channel whose `join` runs the steps that the join's payload lists.
 struct Room;
 
 impl Channel for Room {

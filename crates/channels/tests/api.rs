@@ -97,7 +97,7 @@ impl Node {
         stream
     }
 
-    /// A client with the id `users:7`. Each is on the next worker.
+    /// Connects a client with the id `users:7`, and joins `topics`. Each new client is on the next worker.
     fn join(&self, topics: &[&str]) -> Client {
         let mut client = Client::connect(self.address, "/socket/websocket?vsn=2.0.0&uid=7");
         topics.iter().for_each(|topic| client.join("1", topic));
@@ -142,7 +142,8 @@ fn kick_and_disconnect_succeed_only_if_the_broker_confirms_them() {
     let kick = || outcome(&node.post("/api/kick", &json!({ "id": "users:7", "topic": "room:1" })));
     let unavailable = json!([503, "unavailable", null]);
     assert_eq!([disconnect(), kick()], [ok(), ok()]);
-    // An adapter may report the loss only after the first flush.
+    // An adapter may report a lost connection only after the first flush, so test a loss in the first and in the
+    // second.
     for flush in [1, 2] {
         broker.change(|state| state.lost_in_flush = Some(flush));
         assert_eq!(kick(), unavailable);

@@ -17,7 +17,7 @@ use wingbeat_channels::{AskError, Config, MountOptions, RateLimits, Reply};
 
 use app::{App, User};
 
-/// As many as a client may have open.
+/// The number of questions in one round, which is the most that a client may have open.
 const AT_ONCE: usize = 64;
 const QUESTIONS: usize = 100_000;
 
@@ -58,7 +58,7 @@ async fn ask_in_vain(app: &Arc<App>, socket: &TestSocket, fate: Fate) {
             (_, result) => assert!(fate == Fate::Dropped && result.is_err(), "{fate:?}: {result:?}"),
         }
     }
-    // The worker keeps the deadline of a closed connection until its time has come.
+    // The worker keeps the timer entry of a closed connection until the entry is due, so let that time pass.
     endpoint.run(tokio::time::sleep(Duration::from_secs(60))).await;
 }
 
@@ -77,8 +77,9 @@ fn questions_that_time_out_are_dropped_or_lose_their_client_leave_the_heap_as_it
                 ask_in_vain(&app, other.as_ref().unwrap_or(&socket), fate).await;
             }
         };
-        // The queues of the worker grow to their size. The answered question then frees what the others may have left,
-        // so that even the entries of the last round count.
+        // Ten rounds before the measurement let the worker's queues grow to their final size. An answered question then
+        // frees anything that the unanswered ones may have left. So the measurement also notices entries that remain
+        // from its own last round.
         let handle = app.handle();
         runtime.block_on(async {
             run(10).await;

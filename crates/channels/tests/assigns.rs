@@ -13,7 +13,7 @@ fn ch_r9_route_assigns() {
     for (topic, response) in [
         ("blue:a", r#"{"colour":"blue","uid":"7"}"#),
         ("red:a", r#"{"colour":"red","uid":"7"}"#),
-        // One with a value of another type, and one without a value.
+        // The route of `odd:a` has a value of another type, and the route of `stay:a` has no value.
         ("odd:a", "{}"),
         ("stay:a", "{}"),
     ] {

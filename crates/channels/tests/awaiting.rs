@@ -17,7 +17,7 @@ use crate::support::Client;
 
 #[derive(Default)]
 struct App {
-    /// The number of frames that sockets have accepted.
+    /// The number of frames that the server has written to TCP sockets.
     written: AtomicUsize,
     gate: Notify,
 }
@@ -60,7 +60,8 @@ impl Channel for Awaiting {
         match event.as_str() {
             "yield" => yield_now().await,
             "task" => {
-                // After the yield the callback has a task of its own, so the other task runs later than this one.
+                // After the yield, the callback runs in a task. The task that it spawns can then run only while the
+                // callback waits.
                 yield_now().await;
                 tokio::spawn(async {}).await.expect("it does not panic");
             }

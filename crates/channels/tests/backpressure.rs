@@ -1,4 +1,5 @@
-//! With the default limits, a channel gets its client's pushes in order and without a hole, or it ends.
+//! With the default limits, a channel gets all pushes of its client in order, or the channel ends. It never skips a
+//! push.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -21,7 +22,7 @@ const MB: usize = 1_000_000;
 
 struct Anyone;
 
-/// Takes its time for each push, and notes its number.
+/// A channel that sleeps for the time that each push asks for, and records the push's number.
 struct Worker(Vec<u32>);
 
 #[derive(Deserialize)]
@@ -31,14 +32,14 @@ enum Job {
         n: u32,
         ms: u64,
     },
-    /// Has a large reply.
+    /// The same as `Work`, but the channel sends a large reply.
     Load {
         n: u32,
         ms: u64,
     },
 }
 
-/// The numbers that the channels which have ended had handled.
+/// For each channel that has ended: its topic, and the numbers of the pushes that it has handled.
 static ENDED: Mutex<Vec<(Topic, Vec<u32>)>> = Mutex::new(Vec::new());
 
 impl Socket for Anyone {
@@ -82,7 +83,7 @@ impl Channel for Worker {
     }
 }
 
-/// The reply to this push has all numbers.
+/// The number of the last push. The reply to that push lists the numbers of all pushes that the channel has handled.
 const LAST: u32 = u32::MAX;
 
 fn start() -> TestEndpoint {
@@ -100,7 +101,7 @@ async fn join(endpoint: &TestEndpoint, topic: &str) -> TestChannel {
 }
 
 fn push_all(channel: &TestChannel, count: u32, ms: u64, bytes: usize) {
-    // Spaces are the cheapest way to a large message.
+    // Pad the JSON with spaces, which is the cheapest way to make a message large.
     let padding = " ".repeat(bytes);
     for n in 0..count {
         let text = format!(r#"[null,null,"{}","work",{{"n":{n},"ms":{ms}{padding}}}]"#, channel.topic());
@@ -236,8 +237,9 @@ async fn pushes_that_outlive_their_connection_still_count() {
     }
 }
 
-/// Asks for 100 large replies, of which only the first has to wait, and does not read. This needs a real socket, because
-/// a client of the kit takes all output. The messages `behind` follow the requests.
+/// Connects a client that asks for 100 large replies and reads none of them. Only the callback for the first request
+/// awaits. The messages `behind` follow the requests. The client needs a real TCP socket, because a client of the test
+/// kit accepts all output.
 fn ask_without_reading(topic: &str, options: MountOptions, behind: &[Value]) -> (Running, EndpointHandle, Peer) {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let endpoint = Endpoint::new(config).socket_with::<Anyone>("/socket", options);

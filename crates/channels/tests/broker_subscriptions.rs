@@ -16,8 +16,8 @@ use crate::support::{App, Client};
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
 
-/// Reports its calls. The broker confirms one subscription for each permit of the gate, and refuses all once the gate
-/// is closed.
+/// An adapter that reports its calls to the test. It confirms one subscription for each permit of the gate, and refuses
+/// all subscriptions once the gate is closed.
 struct Reporting {
     calls: Sender<String>,
     gate: Arc<Semaphore>,
@@ -149,7 +149,7 @@ fn a_join_that_does_not_succeed_ends_its_subscription() {
     client.check(r#"["1","1","room:b","phx_join",{}]"#, &[]);
     drop(client);
     node.expect(&["subscribe room:b", "unsubscribe room:b"]);
-    // The tasks of both joins still wait, and a shutdown would wait for them.
+    // Let the tasks of both joins finish. They still wait for the broker, and the shutdown would wait for them.
     node.gate.add_permits(2);
 }
 

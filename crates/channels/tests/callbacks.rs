@@ -297,7 +297,8 @@ fn ch_a25_callbacks_that_outlast_their_grace_are_dropped() {
 
 #[test]
 fn ch_a20_terminate_gets_the_reason_draining() {
-    // This socket keeps the port from other tests after the shutdown. Only Linux lets a server listen beside it.
+    // This TCP socket stays bound to the port, so that no other test gets the port after the shutdown. Only Linux lets
+    // a server listen on a port to which another socket is bound.
     let (any, reserved) = (([127, 0, 0, 1], 0).into(), tokio::net::TcpSocket::new_v4().unwrap());
     reserved.set_reuseaddr(true).unwrap();
     reserved.bind(any).unwrap();
@@ -330,7 +331,7 @@ fn ch_r29_joins_run_concurrently() {
         one.check(&format!(r#"["2","2","{topic}","phx_join",{{"panic":"wait"}}]"#), &[]);
     }
     other.check(r#"["2","2","stay:b","phx_join",{"panic":"wait"}]"#, &[]);
-    // A callback waits, too. `check` also tests that the heartbeat still works.
+    // Besides the joins, a callback now waits, too. `check` also tests that the heartbeat still works.
     one.check(r#"["1","3","stay:a","slow",{}]"#, &[]);
     one.join("4", "stay:d");
     one.check(r#"["4","5","stay:d","count",{}]"#, &[r#"["4","5","stay:d","phx_reply",{"response":1,"status":"ok"}]"#]);

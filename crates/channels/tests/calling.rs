@@ -23,7 +23,7 @@ fn ch_a18_a_call_is_answered() {
     client
         .check(r#"["1","2","stay:a","count",{}]"#, &[r#"["1","2","stay:a","phx_reply",{"response":1,"status":"ok"}]"#]);
     assert_eq!(block_on(handle.call(Count)), Ok(1));
-    // A cast is the same without an answer.
+    // An info reaches the channel like a call, but gets no answer. Phoenix calls this a cast.
     client.check(r#"["1","3","stay:a","inform",{"n":1}]"#, &[r#"["1",null,"stay:a","informed",{"n":1}]"#]);
 }
 
@@ -48,9 +48,9 @@ fn ch_a18_a_call_does_not_wait_for_a_channel_that_has_ended() {
     let mut client = server.connect();
     client.join("1", "stay:a");
     let handle = server.joined();
-    // The channel does not know the question and drops it.
+    // The channel does not handle this type of call, and drops it.
     assert_eq!(block_on(handle.call(|caller: wingbeat_channels::Caller<u8>| caller)), Err(CallError::Unanswered));
-    // The question comes while the channel is about to end.
+    // The next call arrives while the channel is about to end.
     client.check(r#"["1","2","stay:a","slow",{}]"#, &[]);
     let asked = handle.clone();
     let calling = std::thread::spawn(move || block_on(asked.call_within(Duration::from_secs(60), Count)));
@@ -61,11 +61,11 @@ fn ch_a18_a_call_does_not_wait_for_a_channel_that_has_ended() {
         &format!(r#"["1","3","stay:a","phx_reply",{OK}]"#),
         r#"["1","1","stay:a","phx_close",{}]"#,
     ]);
-    // The question may be handled before or after the leave, but the call always ends.
+    // The channel may handle the call before or after the leave, but the call always ends.
     assert!(matches!(calling.join().expect("no panic"), Ok(0) | Err(CallError::Unanswered)));
     // The channel has ended.
     assert_eq!(block_on(handle.call_within(Duration::from_secs(60), Count)), Err(CallError::Unanswered));
-    // First the connection has ended, then the server.
+    // A call also fails after the connection has ended, and after the server has stopped.
     client.join("4", "stay:a");
     let handle = server.joined();
     drop(client);
@@ -85,7 +85,7 @@ fn ch_a19_silence_calls_handle_timeout_once() {
     client.expect(&[r#"["1",null,"stay:a","timeout",{}]"#]);
     client.join("3", "stay:b");
     client.send(r#"["3","4","stay:b","timeout",40]"#);
-    // The other timeout runs only once: a second one would come before this one.
+    // The timeout of `stay:a` runs only once: a second run would arrive before the timeout of `stay:b`.
     client.expect(&[r#"["3",null,"stay:b","timeout",{}]"#]);
     // `join` can set a timeout, too. It always runs after the reply.
     client.send(r#"["5","5","stay:c","phx_join",{"timeout":0}]"#);
@@ -108,7 +108,7 @@ fn ch_a19_any_message_cancels_a_timeout() {
     client.expect(&[
         r#"["1","5","stay:event","phx_reply",{"response":1,"status":"ok"}]"#,
         r#"["2",null,"stay:info","informed",{"timeout":20}]"#,
-        // The shorter timeout was replaced, otherwise it would come first.
+        // The timeouts of 20 ms were cancelled by later messages. Otherwise they would arrive before this timeout.
         r#"["3",null,"stay:other","timeout",{}]"#,
     ]);
     client.expect_silence();
@@ -123,7 +123,7 @@ fn ch_a19_a_timeout_waits_for_a_callback_and_for_earlier_messages() {
     client.join("3", "stay:c");
     client.check(r#"["1","4","stay:a","slow_timeout",0]"#, &[]);
     client.send_all(&[r#"["2","5","stay:b","slow_timeout",1]"#, r#"["2","6","stay:b","count",{}]"#]);
-    // When this timeout runs, both others have run out.
+    // When the timeout of `stay:c` runs, the timeouts of `stay:a` and `stay:b` are overdue.
     client.send(r#"["3","7","stay:c","timeout",60]"#);
     client.expect(&[r#"["3",null,"stay:c","timeout",{}]"#]);
     server.open_gate(1);

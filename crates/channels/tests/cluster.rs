@@ -114,7 +114,8 @@ fn ch_p10_p11_p12_nodes_of_any_size_get_a_channels_messages_in_order_and_lose_no
     let hub = Hub::new();
     let one = start(1, hub.node("one"));
     let mut sender = one.join("room:a");
-    // More workers, then fewer: messages do not depend on their number, so nothing has to be resized.
+    // The other node restarts with more workers, and then with fewer. Messages between nodes do not depend on the
+    // number of workers, so the first node needs no change.
     for threads in [2, 3, 1] {
         let other = start(threads, hub.node("other"));
         let mut members: Vec<_> = (0..6).map(|_| other.join("room:a")).collect();
@@ -127,7 +128,7 @@ fn ch_p10_p11_p12_nodes_of_any_size_get_a_channels_messages_in_order_and_lose_no
                 numbers.clone().for_each(|n| assert_eq!(member.recv(), shout(n)));
             }
         }
-        // In the other direction, the sender gets nothing.
+        // A member of the other node uses `broadcast_from`. All clients get that broadcast, except for this member.
         members[0].check(r#"["1",null,"room:a","from",{"n":1}]"#, &[]);
         members[1].expect(&[r#"[null,null,"room:a","from",{"n":1}]"#]);
         sender.expect(&[r#"[null,null,"room:a","from",{"n":1}]"#]);
@@ -152,7 +153,8 @@ fn ch_a11_p16_a_closed_adapter_is_an_error_for_callers_that_ask_for_it() {
     adapter.shutdown();
     let sent = node.handle.broadcast("room:a", "news", json!({}));
     assert!(matches!(sent, Err(BroadcastError::Adapter(AdapterError::Closed))), "{sent:?}");
-    // A channel gets the error only if it asks for it. The members on this node get the broadcast anyway.
+    // A channel gets the adapter's error only if it uses a method that returns it. The members on this node get the
+    // broadcast anyway.
     client.check(
         r#"["1","2","room:a","shout",{"n":1}]"#,
         &[r#"[null,null,"room:a","news",{}]"#, r#"[null,null,"room:a","shout",{"n":1}]"#],
@@ -172,7 +174,7 @@ fn an_endpoint_whose_adapter_cannot_start_does_not_start() {
     let first = start(1, hub.node("one"));
     let second = try_start(1, hub.node("one"));
     assert!(matches!(second, Err(Error::Adapter(AdapterError::NodeTaken(_)))));
-    // The node that has the name keeps it.
+    // The first node keeps its name, and still works.
     first.handle.broadcast("room:a", "news", json!({})).unwrap();
     // A node that cannot listen does not join the others.
     let config = Config::new().with_listen(first.running.local_addr()).with_threads(1);
@@ -190,7 +192,7 @@ fn malformed_envelopes_are_refused() {
     node.handle.broadcast("room:a", "news", json!({ "n": 1 })).unwrap();
     client.expect(&[r#"[null,null,"room:a","news",{"n":1}]"#]);
     let inbound = adapter.inbound.lock().unwrap().clone().unwrap();
-    // Do not use the last message of the node, because that may be one about presences.
+    // Encode an envelope, instead of reusing the node's last one, which may be about presences.
     let payload = Payload::json(&json!({ "n": 1 })).unwrap();
     let good = Envelope::encode("one", "room:a", "news", payload.borrow(), 1_000).unwrap();
     let (name, long) = (b"\x03one", vec![1; 1_001]);

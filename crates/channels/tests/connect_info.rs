@@ -15,7 +15,7 @@ use wingbeat_testkit::ask;
 use crate::support;
 use crate::support::client::{Client, upgrade};
 
-/// Keeps what `connect` got, or refuses.
+/// A socket that stores what `connect` got of the request, or refuses the client.
 struct Told(Value);
 
 #[derive(Debug, PartialEq)]
@@ -68,7 +68,7 @@ impl Socket for Told {
     }
 }
 
-/// Replies with what its socket got.
+/// A channel that replies with the request data that its socket has stored.
 struct Tell;
 
 impl Channel for Tell {
@@ -104,7 +104,7 @@ fn serve(options: MountOptions) -> (Running, SocketAddr) {
 
 const TARGET: &str = "/told/websocket?vsn=2.0.0";
 
-/// Returns what the socket got, and the head of the response.
+/// Connects. Returns the request data that `connect` got, and the head of the response.
 #[track_caller]
 fn told(address: SocketAddr, target: &str, more: &str) -> (Value, String) {
     let (mut client, head) = Client::connect_with(address, target, more);
@@ -157,7 +157,7 @@ fn ch_c17_c18_c19_an_auth_token_in_a_subprotocol() {
         assert!(head.contains("sec-websocket-protocol: phoenix\r\n"), "{head}");
         assert!(!told["sec"].to_string().contains("bearer"), "{told}");
     }
-    // The alphabet of `btoa` has a character that subprotocols must not have.
+    // The base64 of `btoa` can contain a slash, which a subprotocol must not have. The server accepts the token anyway.
     let (told_slash, _) = told(address, TARGET, "sec-websocket-protocol: phoenix, base64url.bearer.phx.Pz8/\r\n");
     assert_eq!(told_slash["auth_token"], "???");
     let (told_nothing, head) = told(address, TARGET, "");

@@ -160,7 +160,8 @@ fn ch_c34_idle_clients_are_closed() {
     let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     client.join("1", "room:a");
-    // The timeout starts again while the kernel, which has a clock of its own, still acknowledges the reply.
+    // Advance by more than the timeout. The timeout restarts as long as the kernel still acknowledges the reply, and
+    // the kernel runs on the real clock.
     clock.advance(Duration::from_secs(5));
     assert_eq!(client.recv(), "close 1002");
     assert_eq!(server.logged(), "room:a closed");

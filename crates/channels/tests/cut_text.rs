@@ -113,7 +113,7 @@ fn ch_m17_text_cut_within_an_emoji_comes_by_msgpack_and_goes_to_it() {
     let mut packed = Client::connect(running.local_addr(), "/socket/websocket?vsn=3.0.0&name=hi+%ED%A0%BD");
     let mut text = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0&name=hi+%ED%A0%BD");
     let pack = |value: Value| rmp_serde::to_vec(&value).expect("it fits");
-    // As `@msgpack/msgpack` writes a short string: each UTF-16 unit separately.
+    // Encodes half a surrogate pair as `@msgpack/msgpack` does in a short string: as three bytes of invalid UTF-8.
     let cut = |value: Value| {
         let packed = pack(value);
         let at = packed.windows(3).position(|three| three == "\u{FFFD}".as_bytes()).expect("a replacement");
@@ -128,7 +128,8 @@ fn ch_m17_text_cut_within_an_emoji_comes_by_msgpack_and_goes_to_it() {
     text.send(r#"["1","1","room:a","phx_join",{"greeting":""}]"#);
     text.recv();
     text.send(r#"["1","2","room:a","track",{"cut":"hi \ud83d","\ude00":1}]"#);
-    // The channel passes the text on unchanged. MessagePack cannot represent it.
+    // The channel forwards the half of the pair unchanged to a JSON client. MessagePack cannot represent it, so that
+    // client gets U+FFFD.
     assert_eq!(text.recv(), r#"[null,null,"room:a","tracked",{"cut":"hi \ud83d","\ude00":1}]"#);
     let tracked = json!([null, null, "room:a", "tracked", { "cut": CUT, "\u{FFFD}": 1 }]);
     packed.expect(&[&format!("{:?}", pack(tracked))]);

@@ -44,7 +44,7 @@ impl Channel for Room {
     }
 }
 
-/// The rounds with their times, and why channels ended.
+/// An observer that records each round of the drain with its time, and the reason why each channel has ended.
 #[derive(Clone, Default)]
 struct Seen {
     rounds: Arc<Mutex<Vec<(DrainRound, Instant)>>>,
@@ -64,14 +64,14 @@ impl Observer for Seen {
 }
 
 impl Seen {
-    /// Count, total, index and rounds of each round.
+    /// The fields `count`, `total`, `index` and `rounds` of each `DrainRound`.
     fn rounds(&self) -> Vec<(usize, usize, usize, usize)> {
         let rounds = self.rounds.lock().expect("no panic");
         rounds.iter().map(|(round, _)| (round.count, round.total, round.index, round.rounds)).collect()
     }
 }
 
-/// Starts an endpoint with this number of clients, each in a room.
+/// Starts an endpoint with this number of clients, each of which has joined a topic.
 async fn endpoint(drainer: Drainer, clients: usize) -> (TestEndpoint, Vec<TestSocket>, Seen) {
     let seen = Seen::default();
     let endpoint = Endpoint::new(Config::new())
@@ -131,7 +131,8 @@ async fn the_default_drainer_spreads_all_clients_over_half_of_the_time() {
         let (endpoint, sockets, seen) = endpoint(Drainer::default(), 1_500).await;
         endpoint.drain(Drain::default().with_within(within)).await;
         let counts = Vec::from_iter(seen.rounds().iter().map(|round| round.0));
-        // The pauses are random, so several batches may be left when half of the time is over.
+        // Ignore the last round. The pauses are random, so it may close several batches at once when half of the time
+        // is over.
         let (_, timely) = counts.split_last().expect("a round");
         assert!(timely.len() >= 6 && timely.iter().all(|count| *count == batch), "{counts:?}");
         assert_eq!(codes(&sockets).await, [1012; 1_500]);

@@ -167,9 +167,9 @@ fn a_kick_ends_one_topic_of_all_sockets_of_an_id() {
     }
     eight.check(r#"["1","3","stay:a","shout",{}]"#, &[r#"[null,null,"stay:a","shout",{}]"#]);
     sevens[0].expect_silence();
-    // It may rejoin, because `join` accepts it.
+    // A kicked client may join again, because `join` accepts it.
     sevens[0].join("5", "stay:a");
-    // Clients in a topic with the name of the id get nothing.
+    // A kick sends nothing to clients that have joined a topic with the same name as the socket's id.
     eight.join("6", "users:7");
     server.endpoint.kick("users:7", "stay:a").expect("the workers take it");
     sevens[0].expect(&[r#"["5","5","stay:a","phx_close",{}]"#]);
@@ -203,7 +203,7 @@ fn a_kick_refuses_a_join_that_is_running() {
     let mut client = server.connect_as("7");
     client.check(r#"["1","1","stay:a","phx_join",{"panic":"wait"}]"#, &[]);
     server.endpoint.kick("users:7", "stay:a").expect("the workers take it");
-    // After only the refusal, npm `phoenix` would join again.
+    // The server also sends `phx_close`: after a refusal alone, npm `phoenix` would join again.
     client.expect(&[
         r#"["1","1","stay:a","phx_reply",{"response":{"reason":"kicked"},"status":"error"}]"#,
         r#"["1","1","stay:a","phx_close",{}]"#,
@@ -211,7 +211,7 @@ fn a_kick_refuses_a_join_that_is_running() {
     client.expect_silence();
     server.open_gate(1);
     assert_eq!(server.logged(), "stay:a kicked");
-    // A join that waits until the old channel has terminated: the client gets an answer for both.
+    // The kick arrives while a new join waits for the old channel to terminate. The client gets a `phx_close` for both.
     let behaviour = r#"{"panic":"terminate","slow":true}"#;
     client.send(&format!(r#"["2","2","stay:a","phx_join",{behaviour}]"#));
     client.expect(&[&format!(r#"["2","2","stay:a","phx_reply",{OK}]"#)]);
@@ -238,7 +238,7 @@ fn a_kick_refuses_joins_that_wait() {
             format!(r#"["{n}","{n}","stay:a","phx_close",{{}}]"#),
         ]
     };
-    // Behind a running join, and behind a channel that was already kicked.
+    // Joins 2 and 3 wait behind a running join. Join 4 waits behind a channel that was already kicked.
     client.check(r#"["1","1","stay:a","phx_join",{"panic":"wait"}]"#, &[]);
     for joins in [[1, 2, 3].as_slice(), &[4]] {
         for n in joins.iter().filter(|n| **n > 1) {

@@ -111,7 +111,7 @@ async fn sockets_of_one_worker_expire_each_at_its_own_time() {
     for seconds in [3 * HOUR, HOUR, 2 * HOUR, 2 * HOUR, 600] {
         sockets.push(endpoint.connecting::<User>().at("/red/websocket").params(ada(seconds)).await.expect("let in"));
     }
-    // This cancels the alarm that the worker waits for.
+    // This socket expires first, so its renewal cancels the timer that the worker is waiting for.
     sockets[4].reauth(ada(4 * HOUR), None).await.expect("renewed");
     for (index, after_previous) in [(1, HOUR), (2, HOUR), (3, 0), (0, HOUR), (4, HOUR)] {
         assert_eq!(lifetime(&sockets[index]).await, after_previous, "socket {index}");
@@ -123,7 +123,7 @@ async fn the_client_is_asked_each_time_the_rest_has_halved() {
     for (params, expected) in [
         (ada(600), &[150, 75, 38, 19, 9, 5, 2, 1, 1, 0][..]),
         (ada(8), &[4, 2, 1, 0]),
-        // It could not renew without an id.
+        // A socket without an id cannot be renewed, so the server does not ask its client.
         (json!({ "for": 8 }), &[]),
     ] {
         let (socket, mut seconds) = (connect(params).await, Vec::new());

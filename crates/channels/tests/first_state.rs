@@ -1,4 +1,4 @@
-//! When the broadcasts of a topic begin for a client, and how it gets a state without losing a change.
+//! Tests from which moment a client gets the broadcasts of a topic, and how it loads a state without missing a change.
 
 use std::time::Duration;
 

@@ -172,7 +172,7 @@ fn clients_that_do_not_ask_get_the_frames_of_phoenix() {
     plain.expect_silence();
     let (position, _) = said(&mut asking);
     old.expect(&[&format!(r#"{{"event":"said","payload":{{"n":1}},"ref":"{position}","topic":"chat:1"}}"#)]);
-    // A topic without history does not hold the position back.
+    // If the client also joins a topic without a history, the reply to a heartbeat still has its position.
     asking.send(r#"["2","2","plain:1","phx_join",{"phx_history":{}}]"#);
     asking.expect(&[r#"["2","2","plain:1","phx_reply",{"response":{},"status":"ok"}]"#]);
     assert!(asking.recv().contains(r#""kept":false"#));
@@ -229,7 +229,7 @@ fn missed_messages_exclude_own_and_filtered_ones() {
     let mut client = server.connect("2.0.0");
     let told = join(&mut client, &json!({}));
     let mut come_back = told.clone();
-    // The second time, another connection sends, but it is still the same client.
+    // In the second round, the client sends over a new connection, but the server must recognize it as the same client.
     for number in [1, 2] {
         client.send(&json!(["1", "2", "chat:1", "from", { "n": number }]).to_string());
         client.expect(&[r#"["1","2","chat:1","phx_reply",{"response":{},"status":"ok"}]"#]);
@@ -264,7 +264,7 @@ fn events_that_are_left_out_reach_members_and_push_nothing_out_of_the_history() 
     assert_eq!((&told["state"], &told["missed"], said(&mut back).1), (&json!("recovered"), &json!(1), 1));
 }
 
-/// The position of the newest message, as a client gets it that joins now.
+/// The position of the newest message, as a client that joins now receives it.
 fn position(server: &TestServer) -> Value {
     join(&mut server.connect("2.0.0"), &json!({}))["at"].clone()
 }
@@ -385,11 +385,11 @@ fn a_client_continues_at_another_node() {
     assert_eq!(join(&mut again, &json!({ "at": told["at"], "self": told["self"] }))["missed"], 5, "not its own");
 }
 
-/// Nodes of a newer release may use the same log.
+/// A node may find entries that it cannot decode, because nodes of a newer release may write to the same shared log.
 #[test]
 fn clients_are_told_of_a_gap_if_a_node_cannot_read_the_log() {
     const ENTRY: &[u8] = b"\xff\0\0\0\x07of a new version";
-    /// The entry can be read, but not its message.
+    /// An entry of a known format, whose message cannot be decoded.
     const MESSAGE: &[u8] = b"\x01\0\0\0\x08\0\0\0\x11\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xff";
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     let adapter = Hub::new().node("one");

@@ -239,7 +239,7 @@ fn ch_a12_each_client_gets_the_view_of_its_channel_and_equal_views_are_made_once
         client.expect(&[r#"[null,null,"view:a","shout",{"m":1}]"#]);
     }
     assert_eq!(server.app.handle_out_calls.load(Ordering::Relaxed), 25);
-    // Another intercepted event, whose view is not shared. And a broadcast to all but the sender.
+    // First another intercepted event, whose view is not shared. Then a broadcast to all members but the sender.
     users[0].check(r#"["1","4","view:a","other",{}]"#, &[r#"["1",null,"view:a","other",{"role":"user"}]"#]);
     users[1].expect(&[r#"["1",null,"view:a","other",{"role":"user"}]"#]);
     users[0].check(r#"["1","5","view:a","from",{"m":1}]"#, &[]);
@@ -325,7 +325,7 @@ fn ch_a12_intercepted_broadcasts_keep_their_order() {
     user.expect_silence();
     server.handle.broadcast("view:a", "icpt", json!({ "m": 1 })).unwrap();
     server.handle.broadcast("view:a", "other", json!({})).unwrap();
-    // The worker answers this after the broadcasts. It could read its socket before them.
+    // Wait until the worker has handled the broadcasts. Otherwise it could read the client's next push before them.
     server.counts();
     user.check(r#"["1","4","view:a","sandwich",{"m":2}]"#, &[]);
     server.app.gate.0.add_permits(1);
@@ -397,9 +397,10 @@ fn ch_a17_broadcasts_of_other_topics_come_to_handle_info() {
     client.check(&subscribe("other:a", 3, "subscribe"), &[&ok("3", "other:a")]);
     client.check(r#"["1","4","other:a","said",{"n":4}]"#, &[]);
     say("other:a", 5);
-    // The fastlane is faster.
+    // The client gets the broadcast twice: first directly as a member, then through its channel's subscription.
     client.expect(&[r#"[null,null,"other:a","said",{"n":5}]"#, &heard("other:a", "other:a", 5)]);
-    // The messages come in the order of the calls.
+    // The channel subscribes, broadcasts, unsubscribes and broadcasts again. These calls take effect in their order, so
+    // the channel gets only the first broadcast.
     client.check(&subscribe("news:9", 5, "subscribe_and_say"), &[&ok("5", "other:a"), &heard("other:a", "news:9", 1)]);
 }
 
@@ -440,7 +441,7 @@ fn ch_a17_p3_subscriptions_end_with_the_channel() {
         while !client.recv().contains(r#""hb""#) {}
         assert_eq!(server.counts(), [], "{end:?}");
     }
-    // Subscriptions that are made in `join`, also if the join is refused.
+    // A subscription that is made in `join` works, and it ends if the join is refused.
     let mut client = server.join("other:eager", "");
     server.handle.broadcast("news:join", "said", json!({ "n": 1 })).unwrap();
     client.expect(&[&heard("other:eager", "news:join", 1)]);

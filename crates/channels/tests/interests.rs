@@ -184,7 +184,7 @@ fn the_position_of_a_quiet_worker_moves_with_the_log() {
     expect_counts(&mut late, 2..=2);
 }
 
-/// The seeds choose topics and lengths; the threads run as the system lets them.
+/// The seeds choose the topics and the number of broadcasts. The order of the threads is left to the operating system.
 #[test]
 fn a_member_gets_each_broadcast_after_the_state_that_its_join_has_loaded() {
     let random = |seed| TestRng::from_seed(RngAlgorithm::XorShift, &[seed; 16]);

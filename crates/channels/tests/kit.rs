@@ -163,7 +163,7 @@ async fn ch_x1_without_a_paused_clock() {
     let socket = client().await;
     let room = room(&socket, "room:1").await;
     let ping = room.push("ping", json!({}));
-    // On a real clock, the time only ends a test that hangs.
+    // On a real clock, the timeout is long: it serves only to end a test that hangs.
     let patience = Duration::from_secs(20);
     assert_reply!(room, ping, "ok", within = patience);
     let begun = Instant::now();
@@ -183,7 +183,7 @@ async fn ch_x2_patterns_guards_and_refutations() {
     for text in ["one", "two", "three"] {
         room.push("whisper", json!({ "text": text, "n": 1 }));
     }
-    // They can be taken in any order, each one once.
+    // The assertions can match the three pushes in any order, but each push only once.
     assert_push!(room, "whispered", Said { text } if text.len() == 5);
     assert_push!(room, "whispered", { "text": "two" });
     assert_push!(room, "whispered", Said { .. });

@@ -24,11 +24,11 @@ use crate::support::broker::Broker;
 
 const TOPIC: &str = "room:a";
 
-/// A node of a hub that sends nothing before a flush.
+/// An adapter on a hub that holds all envelopes back until it is flushed.
 struct Holding {
     node: HubNode,
     held: Mutex<Vec<(String, Bytes)>>,
-    /// Notified when a flush begins that never ends. `None` if flushes end.
+    /// If this is set, a flush notifies it and then never ends.
     hangs: Option<Arc<Notify>>,
 }
 
@@ -200,7 +200,7 @@ async fn other_nodes_learn_that_the_presences_are_gone() {
         if let Some(mut running) = running {
             running.drain(Drain::default()).await;
         }
-        // Without a goodbye, the other node would wait for 30 s.
+        // The draining node announces its end. Otherwise the other node would keep its presences for 30 s.
         timeout(Duration::from_secs(15), other.run(diffs.recv())).await.expect("in time").expect("the leave");
         assert_eq!(other.handle().presence_count(TOPIC).keys, 0);
     }
@@ -216,7 +216,7 @@ async fn a_broker_that_hangs_does_not_prolong_a_drain() {
     assert_eq!(begun.elapsed().as_secs(), 7);
 }
 
-/// A second signal does this.
+/// A second shutdown signal causes such a drain with no time left.
 #[tokio::test(start_paused = true)]
 async fn a_drain_without_time_flushes_to_a_broker_that_answers() {
     let (endpoint, _other, mut heard) = two_nodes();

@@ -16,7 +16,7 @@ use wingbeat_transport::{CloseCode, Drain};
 use crate::support::Client;
 use crate::support::clock::Clock;
 
-/// Each write takes time.
+/// A mock database in which each write takes time.
 #[derive(Clone, Default)]
 struct Database(Arc<Mutex<Vec<String>>>);
 
@@ -114,7 +114,8 @@ async fn pushing(endpoint: &TestEndpoint, topic: &'static str, pushes: &[(&str, 
     channel
 }
 
-/// The rows that are written when a drain returns, and the seconds that it takes. Nothing may be written later.
+/// Drains the endpoint. Returns the rows that have been written by then, and the seconds that the drain took. Checks
+/// that nothing is written later.
 async fn drain(endpoint: &TestEndpoint, database: &Database) -> (Vec<String>, u64) {
     let begun = Instant::now();
     endpoint.drain(Drain::default()).await;
@@ -194,7 +195,8 @@ async fn a_task_from_before_the_start_can_do_its_last_work_when_the_connections_
     assert_eq!(drain(&endpoint, &database).await, (vec!["draining".to_owned(), "last".to_owned()], 2));
 }
 
-/// The shutdown is shorter than the server waits for the answer to a Close. The task comes from a plain thread.
+/// The shutdown may take 4 s, which is less than the server waits for the answer to a Close. The test also spawns a
+/// task from a thread that is no worker.
 #[test]
 fn terminate_has_time_even_if_the_client_never_answers_the_close() {
     let database = Database::default();

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Hub, HubNode, Inbound, Leases};
 use wingbeat_channels::{Config, Endpoint, hooks, not_found};
 
-/// Its leases work even while its messages do not.
+/// An adapter whose leases work even while its connection for messages is down.
 struct TwoConnections {
     node: HubNode,
     has_messages: AtomicBool,

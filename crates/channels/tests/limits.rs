@@ -96,7 +96,7 @@ impl Server {
     }
 }
 
-/// Sends `text`, which must be refused, for at most a minute.
+/// Sends `text`, and expects the refusal `rate_limited` with a retry time of at most one minute.
 #[track_caller]
 fn expect_refusal(client: &mut Client, text: &str) {
     client.send(text);
@@ -330,7 +330,7 @@ fn the_defaults_allow_what_applications_need() {
 #[test]
 fn the_default_limit_of_joins_stops_a_flood() {
     let server = serve(RateLimits::default().with_refusals(Rate::per_minute(100)));
-    // Time would refill the bucket.
+    // Pause the clock, so that the token bucket is not refilled.
     Clock::pause(server.running.workers());
     let mut client = server.connect();
     let joins: Vec<String> = (0..3000).map(|n| format!(r#"["{n}","{n}","nowhere:{n}","phx_join",{{}}]"#)).collect();
@@ -358,7 +358,7 @@ fn messages_that_wait_for_callbacks_share_a_limit_of_bytes() {
     let busy = |topic: &str, message_ref| {
         format!(r#"["1","{message_ref}","{topic}","phx_reply",{{"response":{{"reason":"busy"}},"status":"error"}}]"#)
     };
-    // The bytes are held by two callbacks and a mailbox.
+    // Two running callbacks and one push in a mailbox together take most of the limit on waiting bytes.
     client.send(&slow_echo("room:0", 1, 100_000));
     client.send(&slow_echo("room:1", 2, 100_000));
     client.send(&slow_echo("room:1", 3, 90_000));

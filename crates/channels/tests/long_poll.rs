@@ -32,7 +32,8 @@ fn serve(window: Duration) -> TestServer {
     serve_with(2, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)))
 }
 
-/// A server whose clock is paused. It has one worker, so no request is handled in the middle of a session's turn.
+/// A server whose clock is paused. It has one worker, so no request is handled while the worker is in the middle of a
+/// session's work.
 fn serve_paused(window: Duration) -> (TestServer, Clock) {
     let server = serve_with(1, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)));
     let clock = Clock::pause(server.running.workers());
@@ -131,7 +132,7 @@ fn an_ended_session_does_not_hide_the_applications_token() {
     let path = format!("/socket/longpoll?vsn=2.0.0&token={token}");
     let poller = Poller::open(address, &path);
     assert_eq!(poller.post("[not json"), 408);
-    // A poll that comes before the worker has written its Close ends with 204.
+    // A poll that arrives before the worker has written the session's Close gets 204. In that case, poll again.
     let answer = Some(poller.poll()).filter(|answer| answer.status() != 204).unwrap_or_else(|| poller.poll());
     assert_eq!(answer.status(), 410, "the application is asked about its own");
     let poller = Poller { token: answer.token(), ..poller };
@@ -319,7 +320,8 @@ fn ch_l11_messages_that_are_not_accepted_in_time_are_answered_with_408() {
     assert_eq!(finish_after(window, &clock, held).status(), 408);
     let handled = server.handle.stats().handled;
     assert!((1..40).contains(&handled), "{handled}");
-    // When the client polls again, it gets the replies to these. The rest of the body is never handled.
+    // When the client polls again, it gets the replies to the pushes that were handled. The rest of the body is never
+    // handled.
     let mut replies = 0;
     while replies < handled {
         replies += poller.poll().messages().len() as u64;
@@ -340,11 +342,11 @@ fn a_post_that_waits_is_refused_when_its_session_is_disconnected() {
         server.handle.broadcast("room:a", "news", json!({ "x": "x".repeat(10_000) })).expect("JSON");
         other.recv();
     }
-    // The session may be on the other worker, which answers this after the broadcasts.
+    // Wait until all workers have handled the broadcasts, because the session may be on the other worker.
     block_on(server.handle.list_sockets());
     std::thread::scope(|scope| {
         let post = scope.spawn(|| poller.post(r#"["1","2","room:a","shout",{}]"#));
-        // The session, the WebSocket and the POST.
+        // Wait for three connections: the session, the WebSocket and the POST.
         wait_for_connections(&server, 3);
         server.handle.disconnect("users:7").expect("the workers take it");
         assert!(matches!(post.join().expect("an answer at once"), 408 | 410));
@@ -371,7 +373,8 @@ fn no_line_of_a_body_with_an_error_is_handled() {
     assert_eq!(poller.poll().messages(), [HEARTBEAT_REPLY]);
 }
 
-/// Most clients read the response only after they have sent the whole body. This one is larger than all buffers.
+/// Most clients read the response only after they have sent the whole body. The body in this test is larger than all
+/// buffers.
 #[test]
 fn a_refusal_reaches_a_client_that_is_still_sending() {
     let server = serve(LONG);
@@ -403,7 +406,8 @@ fn a_client_that_polls_slowly_can_still_send() {
     let server = serve(LONG);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
-    // So many bytes that no reply reaches the session's buffer, but not so many that the connection stops reading.
+    // The broadcasts are so large that no later reply reaches the session's buffer, but not so large that the
+    // connection stops reading.
     let payload = "x".repeat(10_000);
     for _ in 0..8 {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
@@ -607,7 +611,7 @@ fn messages_that_nobody_polls_for_are_limited() {
     for _ in 0..50 {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
     }
-    // The time in which a client must read some of a burst, and the close timeout.
+    // Advance by the 30 s in which a client must read some of a burst, plus the close timeout of 5 s.
     clock.advance(Duration::from_secs(30 + 5) + 2 * PRECISION);
     assert_eq!(server.logged(), "room:a closed", "a slow consumer");
     assert_eq!(poller.post(HEARTBEAT), 410);
@@ -627,7 +631,7 @@ fn session_tokens_are_valid_for_one_mount_and_a_limited_time() {
     assert_eq!(poller.post(HEARTBEAT), 410);
 }
 
-/// Such a client sends no heartbeats, whose replies would have its position.
+/// A long-poll client sends no heartbeats, so it cannot get its position in the history from their replies.
 #[test]
 fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
     let window = Duration::from_millis(400);
@@ -717,7 +721,7 @@ fn bodies_and_sessions_have_limits() {
     assert!(poller.post_as("application/x-ndjson", "[1]\n[2]\n[3]").starts_with("HTTP/1.1 400 "));
     let slow = poller.hold_post("content-length: 9", "[");
     expect_held(body_timeout, &clock, &slow);
-    // After its response, the server waits for the rest of the body.
+    // End the request: after its response, the server still waits for the rest of the body.
     slow.shutdown(Shutdown::Write).expect("a socket");
     let slow = finish(slow);
     assert!(slow.head.starts_with("http/1.1 400 "), "{}", slow.head);

@@ -106,7 +106,7 @@ fn a_logout_closes_a_login_that_middleware_has_checked_before_it() {
     let handle = endpoint.handle();
     let log_in = move |mut request: Request, next: Next| {
         request.extensions_mut().insert(LoginTime::now());
-        // Later requests of a long-poll session end with its token.
+        // Only the first request of a long-poll session matches, because later queries end with the session's token.
         if request.uri().query().is_some_and(|query| query.ends_with("logs_out")) {
             handle.disconnect("ada").expect("the worker runs");
         }

@@ -13,7 +13,8 @@ use wingbeat_testkit::ask;
 use crate::support::Client;
 
 const MEMBERS: usize = 8;
-/// In each round, a member causes 8 broadcasts in its channel and 2 in its thread; in every fourth, 10 in a route.
+/// In each round, a member causes 8 broadcasts from its channel and makes 2 from its own thread. In every fourth round,
+/// it also requests an HTTP route that makes 10.
 const ROUNDS: usize = 1_000;
 const BROADCASTS: u64 = 100_000;
 
@@ -63,7 +64,7 @@ impl Channel for Counting {
     }
 }
 
-/// The counts of one member.
+/// How many broadcasts one member has received, and how many messages arrived in the wrong order.
 #[derive(Debug, Default, PartialEq)]
 struct Seen {
     broadcasts: u64,

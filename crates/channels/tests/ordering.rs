@@ -27,7 +27,7 @@ const WINDOW: usize = 120;
 struct Member {
     stream: TcpStream,
     input: Vec<u8>,
-    /// The next number of each sender.
+    /// For each sender, the number of the message that this member expects next.
     next: [usize; SENDERS],
 }
 
@@ -52,7 +52,7 @@ impl Member {
 
     /// Reads what is available; `false` if there is nothing.
     fn read(&mut self) -> bool {
-        // Keep this small, because it is zeroed each time.
+        // Keep this buffer small, because each call fills it with zeros.
         let mut buffer = [0; 16 << 10];
         match self.stream.read(&mut buffer) {
             Ok(0) => panic!("the server closed a member: {:?}", String::from_utf8_lossy(&self.input)),
@@ -123,7 +123,7 @@ fn ch_p10_a_hundred_thousand_messages_of_eight_senders_to_a_hundred_members() {
     let mut sent = [0; SENDERS];
     let each = MESSAGES / SENDERS;
     loop {
-        // The messages that all members have. Senders wait for the slowest member.
+        // For each sender, how many of its messages all members have received. Senders wait for the slowest member.
         let mut arrived = [each; SENDERS];
         for member in &members {
             for (arrived, next) in arrived.iter_mut().zip(member.next) {
@@ -169,7 +169,7 @@ fn ch_p10_a_hundred_thousand_messages_of_eight_senders_to_a_hundred_members() {
 
 #[test]
 fn ch_r28_the_join_reply_precedes_broadcasts_under_load() {
-    /// Ends the storm even if the test fails.
+    /// Stops the threads that broadcast when it is dropped, so that they end even if the test fails.
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
@@ -200,7 +200,7 @@ fn ch_r28_the_join_reply_precedes_broadcasts_under_load() {
         }
         for n in 0..100 {
             let mut client: Client = server.connect();
-            // This expects the reply as the first message.
+            // `join` expects the reply as the first message.
             client.join("1", "room:a");
             let mut events = ["storm", "shout"].to_vec();
             while !events.is_empty() {
@@ -212,7 +212,8 @@ fn ch_r28_the_join_reply_precedes_broadcasts_under_load() {
     });
 }
 
-/// The diff with the join waits in the worker's inbox while the worker itself publishes the leave.
+/// The presence diff with the join waits in the worker's inbox, while the worker itself publishes the diff with the
+/// leave.
 #[test]
 fn a_presence_does_not_leave_before_it_has_joined() {
     let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1))

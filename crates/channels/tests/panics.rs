@@ -116,7 +116,7 @@ fn ch_r21_panics_in_terminate_and_drop() {
         scene.client.expect(leave);
         scene.end();
 
-        // A join that replaces the channel waits until it has ended.
+        // A join that replaces the channel waits until the old channel has ended.
         let mut scene = Scene::begin(MountOptions::default());
         scene.join_well(&behaviour);
         scene.client.send(r#"["2","2","stay:a","phx_join",{}]"#);
@@ -125,7 +125,7 @@ fn ch_r21_panics_in_terminate_and_drop() {
             .client
             .expect(&[&format!(r#"["2","2","stay:a","phx_reply",{OK}]"#), r#"["1","1","stay:a","phx_close",{}]"#]);
 
-        // The channel ends with an error in any case.
+        // If the channel ends with an error anyway, the client gets that error, and none for the panic.
         let mut scene = Scene::begin(MountOptions::default());
         scene.join_well(&behaviour);
         scene.client.send(r#"["1","2","stay:a","stop_expired",{}]"#);
@@ -138,7 +138,7 @@ fn ch_r21_panics_in_terminate_and_drop() {
 #[test]
 fn ch_r21_a_drop_that_panics_when_its_connection_ends() {
     let scene = Scene::begin(MountOptions::default());
-    // As many clients as workers, so that one is on the same worker as the other channel.
+    // Connect as many clients as there are workers, so that one of them shares a worker with the scene's own client.
     let mut others: Vec<Client> = (0..4).map(|_| scene.server.connect()).collect();
     for client in &mut others {
         client.send(r#"["1","1","stay:a","phx_join",{"panic":"drop"}]"#);
@@ -168,7 +168,7 @@ fn ch_r21_futures_that_panic_when_they_are_dropped() {
     scene.client.send(r#"["3","3","stay:a","phx_join",{}]"#);
     scene.client.expect(&[&format!(r#"["3","3","stay:a","phx_reply",{OK}]"#), r#"["1","1","stay:a","phx_close",{}]"#]);
 
-    // The same, but the client is kicked.
+    // A callback that takes longer than its grace period, and whose client is kicked.
     let mut scene = Scene::begin(MountOptions::default().with_shutdown_grace(Duration::from_millis(20)));
     scene.join_well(r#"{"panic":"future"}"#);
     scene.client.check(r#"["1","2","stay:a","wait",{}]"#, &[]);

@@ -21,7 +21,7 @@ use wingbeat_channels::{
     PresenceDiff, PresenceOptions, Presences, Reason, Refusal, Reply, Routes, Socket, Topic, TrackError, Tracker,
 };
 
-/// Longer than any window here.
+/// Longer than the default window, in which the server collects presence changes into one diff.
 const A_WHILE: Duration = Duration::from_millis(200);
 
 struct UserSocket {
@@ -282,7 +282,7 @@ async fn ch_t8_untracking_one_key_or_all() {
     quiet(&endpoint).await;
     let untracked = room.push("untrack", json!({ "key": "b" }));
     assert_reply!(room, untracked, "ok");
-    // This also works if the key is not tracked.
+    // `untrack` also succeeds if the key is not tracked.
     let untracked = room.push("untrack", json!({ "key": "b" }));
     assert_reply!(room, untracked, "ok");
     assert_push!(watcher, "presence_diff", Diff { leaves, .. } if leaves.get("b").is_some_and(|b| b.metas[0]["status"] == "b"));
@@ -365,7 +365,7 @@ async fn ch_t11_keys_are_text() {
     assert!(endpoint.handle().presence("room:1", 1).await.is_some());
 }
 
-/// Adds names. For slow keys, it waits at the gate.
+/// A `fetch` that adds a name to each presence. For the key `slow`, it waits at the gate.
 struct Named {
     gate: Arc<Semaphore>,
     calls: Arc<Mutex<Vec<String>>>,
@@ -452,7 +452,7 @@ async fn ch_t14_a_slow_fetch_does_not_reorder_diffs() {
     quiet(&endpoint).await;
     let _quick = endpoint.handle().track("room:1", "quick", json!({ "status": 2 })).unwrap();
     drop(slow);
-    // Other topics do not wait for it.
+    // Other topics do not wait for the slow `fetch`.
     let _there = endpoint.handle().track("room:2", "quick", json!({})).unwrap();
     assert_push!(other, "presence_diff", { "joins": { "quick": {} } });
     refute_push!(room, "presence_diff");
@@ -608,7 +608,8 @@ async fn ch_t17_diffs_stay_on_their_node() {
     assert_eq!(events.last().map(String::as_str), Some("last"));
 }
 
-/// The number of presences on this node. Once it has those of the other node, it has published its own diff.
+/// The number of presences that this node lists. Once the node has the presence of the other node, it has published its
+/// own diff for it.
 async fn is_replicated(endpoint: &TestEndpoint) -> usize {
     endpoint.handle().presences("room:1").await.len()
 }
@@ -703,7 +704,7 @@ async fn clients_are_not_told_of_a_short_absence() {
     assert_eq!(present.refs(), before);
     assert_eq!(endpoint.handle().presence_count("room:1"), count(1, 2));
     refute_push!(watcher, "presence_diff");
-    // It comes back with another meta, which is an update.
+    // The presence comes back with another meta, which clients get as an update.
     alice.socket().close().await;
     let alice = join(&endpoint, "room:1", json!({ "key": "alice", "meta": { "status": "back" } })).await;
     let diff = value(&assert_push!(watcher, "presence_diff"));
@@ -809,7 +810,7 @@ async fn a_tracker_that_hangs_delays_no_client() {
     assert_push!(room, "presence_diff", { "joins": { "one": {} } });
     let _other = endpoint.handle().track("room:1", "other", json!({})).unwrap();
     assert_push!(room, "presence_diff", { "joins": { "other": {} } });
-    // Other topics of the same pattern are not affected, either.
+    // The tracker that hangs does not delay other topics of its pattern either.
     let elsewhere = join(&endpoint, "room:2", json!({ "state": false })).await;
     let _third = endpoint.handle().track("room:2", "third", json!({})).unwrap();
     assert_push!(elsewhere, "presence_diff", { "joins": { "third": {} } });

@@ -236,7 +236,7 @@ async fn ch_t20_t21_presences_of_a_silent_node_leave_after_30_s_and_come_back() 
     assert!(secs(14) + took >= secs(29), "{took:?}");
     assert_eq!(diffs(&mut at_b), [left("alice")]);
     a.expect(&["alice"]).await;
-    // The stored presences are back with the first message of the node, without a request.
+    // b has kept the presences of a. It lists them again with the next message from a, without requesting them.
     net.mend();
     net.take_sent("b", None);
     until(&[&a, &b], &b, &["alice"], secs(16)).await;
@@ -290,7 +290,7 @@ async fn ch_t24_a_node_that_shuts_down_tells_the_others() {
     let _bob = b.track("bob");
     until(&[&a, &b, &c], &b, &["alice", "bob"], secs(5)).await;
     until(&[&a, &b, &c], &c, &["alice", "bob"], secs(5)).await;
-    // The node ends with its last handle. A `Tracked` keeps the endpoint, too.
+    // A node ends when its last handle is dropped. A `Tracked` also keeps the endpoint alive, so drop it too.
     drop((a, alice));
     let took = until(&[&b, &c], &b, &["bob"], secs(1)).await;
     assert!(took < secs(1), "{took:?}");
@@ -345,7 +345,8 @@ async fn ch_t27_removals_arrive_through_a_third_node() {
     drop(alice);
     let _carol = a.track("carol");
     until(&[&a, &b, &c], &b, &["bob", "carol"], secs(5)).await;
-    // This happens with the next heartbeat of b, which says how far b has seen a, and before a counts as down for c.
+    // c catches up after the next heartbeat of b, which shows how many changes of a b has seen. That is before c
+    // considers a to be down.
     until(&[&a, &b, &c], &c, &["bob", "carol"], secs(22)).await;
 }
 
@@ -361,7 +362,8 @@ async fn ch_t31_topics_are_in_the_same_shard_on_every_node() {
         assert_eq!(b.endpoint.handle().presence_count(&format!("room:{n}")).metas, 1, "room:{n}");
     }
     assert_eq!(b.endpoint.handle().stats().presences_unheard, 0);
-    // With another number of shards, topics would be in other shards.
+    // A node with another number of shards ignores the others' presences, because it would put topics into other
+    // shards.
     let c = net.node_with("c", shards(4));
     pass(&[&a, &b, &c], secs(20)).await;
     assert!((0..40).all(|n| c.endpoint.handle().presence_count(&format!("room:{n}")).metas == 0));

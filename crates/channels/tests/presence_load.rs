@@ -35,7 +35,8 @@ impl Socket for User {
     }
 }
 
-/// A join tracks its `key`, or forwards the topic that it `follows`. Without either, it only gets the list.
+/// A channel whose join tracks the `key` in its payload, or forwards the topic named by `follows`. Without either
+/// field, the client only gets the presence list.
 struct Room;
 
 impl Channel for Room {
@@ -64,7 +65,7 @@ impl Channel for Room {
     }
 }
 
-/// Adds names, and counts its calls. A call for the key `slow` waits at the gate.
+/// A `fetch` that adds a name to each presence, and counts its calls. A call for the key `slow` waits at the gate.
 #[derive(Clone)]
 struct Names {
     calls: Arc<AtomicUsize>,
@@ -189,7 +190,7 @@ async fn clients_that_join_in_one_window_share_a_list_that_has_them_all() {
         views.push(TestPresence::new(&join(&endpoint, "chat:0", json!({})).await));
         drop(ghost);
     }
-    // The first client that waits for the shared list does not stay.
+    // The first of the clients that wait for a shared presence list disconnects. The others must still get the list.
     clients.remove(16).0.socket().close().await;
     for (client, key) in &clients {
         let list: Value = assert_push!(client, "presence_state").parse().expect("JSON");

@@ -152,7 +152,7 @@ fn ch_p5_a_broadcast_is_encoded_once_per_serializer_for_all_workers_and_members(
         client.expect(&[r#"{"event":"news","payload":{"n":1},"ref":null,"topic":"room:a"}"#]);
     }
     assert_eq!((v1.1.load(Ordering::Relaxed), v2.1.load(Ordering::Relaxed)), (1, 1));
-    // A topic without V1 clients.
+    // A broadcast to a topic without V1 clients is not encoded for V1.
     crowd[0].join("2", "room:b");
     server.handle.broadcast("room:b", "news", json!({ "n": 2 })).unwrap();
     crowd[0].expect(&[r#"[null,null,"room:b","news",{"n":2}]"#]);

@@ -48,7 +48,7 @@ fn ch_r30_infos_and_broadcasts_reach_a_raw_channel() {
     client.expect(&[r#"[null,null,"parrot:a","news",{}]"#]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     assert_eq!(runtime.block_on(server.joined().call(Count)), Ok(1));
-    // The raw channel has ended after that.
+    // The raw channel ends when it has answered a call, so its client does not get this broadcast.
     server.endpoint.broadcast("parrot:a", "news", serde_json::json!({})).expect("an object");
     client.check(
         r#"["1","3","parrot:a","phx_leave",{}]"#,
@@ -75,7 +75,7 @@ fn ch_r30_r21_how_a_raw_channel_ends() {
         &[r#"["1","1","parrot:a","phx_error",{"reason":"channel_crash"}]"#],
     );
     join(&mut client);
-    // Raw channels count towards the limit.
+    // Raw channels count towards the limit on the channels of a connection.
     client.check(
         r#"["3","3","stay:b","phx_join",{}]"#,
         &[r#"["3","3","stay:b","phx_reply",{"response":{"reason":"too many channels joined"},"status":"error"}]"#],

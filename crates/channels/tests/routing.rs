@@ -99,7 +99,8 @@ fn ch_r11_channels_that_still_terminate_count() {
     );
     server.open_gate(1);
     assert_eq!(server.logged(), "room:slow_end left");
-    // The log entry is written just before the channel ends.
+    // Repeat the join until it succeeds: the old channel writes its log entry just before it ends, so it may still
+    // count.
     let joined = |answer: &str| answer.contains("ok");
     while !joined(&{
         client.send(r#"["3","3","room:a","phx_join",{}]"#);

@@ -1,5 +1,5 @@
-//! Most pushes take a shortcut, on which the channel parses the payload without a check before. Both ways give the same
-//! answers, unless the channel's type accepts text that is not JSON.
+//! Tests the fast path for pushes, on which the channel parses the payload without an earlier check that it is JSON.
+//! The fast and the usual path give the same answers, unless the channel's type accepts text that is not JSON.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -39,7 +39,7 @@ fn read_or_panic<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Value, D::
     Ok(Value::deserialize(from).unwrap())
 }
 
-/// Tells which way a message took.
+/// An event type that records whether a push took the fast path (`shortcut`) or the `usual` one.
 #[derive(Serialize)]
 struct Way(&'static str);
 

@@ -26,7 +26,7 @@ use crate::support::clock::Clock;
 const MAX_MESSAGES: usize = 30;
 const MAX_BYTES: usize = 48 << 10;
 
-/// Much more than the kernel and the server buffer for one connection.
+/// The number of ticks in a flood. They are much more than the kernel and the server buffer for one connection.
 const COUNT: u64 = 4000;
 const KEYS: u64 = 20;
 
@@ -95,7 +95,7 @@ impl Channel for Feed {
     }
 }
 
-/// Intercepts every tick.
+/// A channel that intercepts every broadcast of the event `tick`.
 struct Seen;
 
 impl Channel for Seen {
@@ -257,7 +257,7 @@ fn flood(server: &Server, topic: &str) -> Vec<Client> {
     stuck
 }
 
-/// Whether the reply to this message is the next one.
+/// Sends a push, and returns whether its reply is the next message that the client receives.
 fn client_end(client: &mut Client, topic: &str) -> bool {
     client.send(&format!(r#"["1","end","{topic}","echo",{{}}]"#));
     client.recv().contains(r#""end""#)
@@ -305,8 +305,8 @@ fn drop_newest_delivers_the_oldest() {
     for got in check("newest:1") {
         let run = got.ticks.windows(2).take_while(|two| two[0] + 1 == two[1]).count() + 1;
         assert!(run >= MAX_MESSAGES, "{run}: {:?}", got.ticks);
-        // The kernel may accept a little more data once or twice after the queue was full, which makes space in it. But
-        // the late ticks are not among the received ones.
+        // After the queue was full, the kernel may accept a little more data once or twice, which makes space for some
+        // newer ticks. But no tick from the second half of the flood may arrive.
         assert!(got.ticks.last().is_some_and(|last| *last < COUNT / 2), "{:?}", got.ticks);
     }
 }
@@ -326,9 +326,11 @@ fn slow_clients_are_disconnected_by_default() {
     let server = serve();
     let clock = Clock::pause(server.running.workers());
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
-    // A check every 30 s closes a connection that has read nothing. Then it has twice the close timeout, which is 10 s.
+    // Every 30 s, the server closes the connections that have read nothing. It drops such a connection after twice the
+    // close timeout at the latest, which is 10 s.
     clock.advance(Duration::from_secs(30 + 20));
-    // On its own clock, the kernel may accept a little more a few times. Each time counts as reading at one check.
+    // The kernel runs on the real clock, and may accept a little more data a few times. Each time, one check of the
+    // server sees a client that reads, so allow for several checks.
     let mut checks = 0..6;
     let next = |_: &Client| loop {
         if let Ok(code) = server.closed.try_recv() {
@@ -390,8 +392,8 @@ fn drops_are_reported_for_each_topic() {
         }
     }
     assert_eq!([ticks[0] + reported[0], ticks[1] + reported[1]], sent);
-    // How many drops each of the two gets reported depends on the worker, because earlier messages may still be
-    // underway.
+    // How the reported drops are divided between the two topics depends on the worker's timing, because earlier
+    // messages may still be underway.
     assert!(reported.iter().all(|reported| *reported > 0) && reported[0] + reported[1] >= 200, "{reported:?}");
 }
 

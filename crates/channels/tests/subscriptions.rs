@@ -96,7 +96,7 @@ fn a_slow_subscription_gets_the_number_of_lost_broadcasts() {
     }
     assert_eq!(subscription.try_recv().unwrap_err(), Lagged(6));
     assert_eq!(numbers(&mut subscription), (6..1_030).collect::<Vec<_>>());
-    // Bytes are limited, too. A single broadcast always has space.
+    // The queue of a subscription also has a limit in bytes. But a single broadcast always fits, however large it is.
     for size in [10 << 20, 10 << 20, 20 << 20] {
         handle.broadcast("news:1", "big", Payload::Binary(vec![0; size].into())).unwrap();
     }
@@ -163,7 +163,7 @@ fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
         assert!(matches!(sent, Err(BroadcastError::Payload(_))), "{sent:?}");
     }
     assert!(subscription.try_recv().unwrap().is_none());
-    // After the server has ended, a broadcast reaches nobody, either.
+    // A broadcast after the server has stopped returns an error.
     let server = serve();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let handle = server.handle.clone();

@@ -20,7 +20,7 @@ use wingbeat_channels::{
     Routes, Socket, Topic, TryChannel,
 };
 
-/// Collects log lines from a level on. Each line has the names of its spans.
+/// Collects the log lines of a level and of all more severe levels. Each line has the names of its spans.
 #[derive(Clone)]
 struct Log {
     most: Level,
@@ -484,7 +484,7 @@ async fn ch_a32_a_callback_may_fail_with_any_error() {
     assert_reply!(typed, answered, "ok", { "is": "there" });
 }
 
-/// A page from a development server on another port.
+/// The refused origin is that of a page from a development server on another port.
 #[tokio::test(start_paused = true)]
 async fn ch_c21_the_log_says_how_to_accept_a_refused_origin() {
     let (log, _listening) = Log::listen(Level::WARN);
@@ -698,7 +698,7 @@ async fn limits_are_counted_by_name() {
 async fn durations_are_recorded_by_route() {
     let endpoint = TestEndpoint::start(endpoint());
     connect(&endpoint).await;
-    // A recorder may come after the first client.
+    // The application may install its metrics recorder after the first client has connected.
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     let _installed = metrics::set_default_local_recorder(&recorder);
     let socket = connect(&endpoint).await;

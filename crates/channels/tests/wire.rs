@@ -48,7 +48,7 @@ fn ch_c7_m2_m3_a_session_of_v1() {
                 r#"{"topic":"room:a","event":"shout","payload":{"m":1},"ref":"3"}"#,
                 &[r#"{"event":"shout","payload":{"m":1},"ref":null,"topic":"room:a"}"#],
             ),
-            // This is not allowed in V2.
+            // A push to the client whose payload is not an object, which V2 does not allow.
             (
                 r#"{"topic":"room:a","event":"push","payload":"text","ref":"3"}"#,
                 &[r#"{"event":"pushed","payload":"text","ref":null,"topic":"room:a"}"#],
@@ -81,7 +81,7 @@ fn ch_m2_m12_v1_has_no_binary_payloads() {
     v2.send_binary(&push("1", "2", "room:a", "shout", &[7]));
     let broadcast = [&[2, 6, 5], "room:ashout".as_bytes(), &[7]].concat();
     v2.expect(&[&shown(&broadcast)]);
-    // This client did not get the broadcast, and its channel still works.
+    // The V1 client did not get the binary broadcast, and its channel still works.
     v1.send(r#"{"topic":"room:a","event":"maybe","payload":1,"ref":"2"}"#);
     v1.expect(&[r#"{"event":"phx_reply","payload":{"response":1,"status":"maybe"},"ref":"2","topic":"room:a"}"#]);
     // V1 cannot send a reply with a binary payload, so the channel ends.

@@ -98,14 +98,15 @@ impl PayloadError {
         }
     }
 
-    /// The error for the client that sent the payload.
+    /// The payload of the error reply for the client that sent the wrong payload.
     #[doc(hidden)]
     pub fn explain(&self) -> impl serde::Serialize + use<> {
         let Self::Json(error) = self else {
             return Explanation { reason: INVALID_PAYLOAD, field: None, message: self.to_string() };
         };
         let text = error.to_string();
-        // Only the name of the event is read outside of a text, and so has no position.
+        // An unknown variant without a position is the name of the event. serde reads all other values from JSON text,
+        // so their errors have a line.
         let is_event = error.line() == 0 && text.starts_with("unknown variant `");
         let text = text.strip_suffix(&format!(" at line {} column {}", error.line(), error.column())).unwrap_or(&text);
         let (path, fault) = split_path(text);
@@ -122,7 +123,8 @@ impl PayloadError {
 
 const INVALID_PAYLOAD: &str = "invalid payload";
 
-/// How much of an error of the application's own `Deserialize` a client gets. It may quote the whole payload.
+/// The maximum number of characters that a client gets of an error from the application's own `Deserialize`. Such an
+/// error may quote the whole payload.
 const MAX_MESSAGE_CHARS: usize = 200;
 
 /// The beginnings of serde's own errors.
@@ -140,17 +142,18 @@ const FAULTS: [&str; 7] = [
 #[derive(serde::Serialize)]
 struct Explanation {
     reason: &'static str,
-    /// Such as `cards[2].text`; `None` if the payload as a whole is wrong.
+    /// The path of the wrong field, such as `cards[2].text`; `None` if the payload as a whole is wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
     message: String,
 }
 
-/// Splits `user.age: invalid type ..` into the path that the second reading has put in front, and the rest.
+/// Splits `user.age: invalid type ..` into the path of the field, which `SecondReading` has put in front, and the rest.
 fn split_path(text: &str) -> (Option<&str>, &str) {
     let split = match FAULTS.iter().filter_map(|fault| text.find(fault)).min() {
         Some(at) => text[..at].strip_suffix(": ").map(|path| (path, &text[at..])),
-        // An error of the application may have a colon of its own, but hardly after its first word.
+        // This error comes from the application, and its own text may contain a colon. So only a single word before the
+        // first colon counts as a path.
         None => text.split_once(": ").filter(|(path, _)| !path.contains(' ')),
     };
     split.map_or((None, text), |(path, fault)| (Some(path), fault))
@@ -172,7 +175,7 @@ fn outline(error: &serde_json::Error) -> String {
 /// the application can return any text.
 fn without_values(text: &str) -> Option<String> {
     let (at, fault) = FAULTS.iter().filter_map(|fault| Some((text.find(fault)?, *fault))).min()?;
-    // The name of the field is before the fault.
+    // `before` is kept unchanged: it has the path of the field and the first words of serde's error.
     let (before, rest) = text.split_at(at + fault.len());
     let end = match fault {
         "invalid type: " | "invalid value: " => rest.rfind(", expected ")?,

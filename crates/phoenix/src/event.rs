@@ -1,5 +1,5 @@
-//! Converts between events and the application's enums. serde gets the event and its payload as one map. If it fails,
-//! the event is read a second time, to accept more or to give a better error.
+//! Converts between events and the application's enums. serde gets the event and its payload as one map. If serde
+//! fails, the event is parsed a second time, to accept more payloads or to give a better error.
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
@@ -52,8 +52,8 @@ pub trait FromEvent: Sized {
     /// The event has no variant, or the payload does not match it.
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError>;
 
-    /// Converts an event whose payload may be any text. After `None`, the caller checks the text and calls
-    /// [`from_event`](Self::from_event), which accepts more and explains its errors.
+    /// Converts an event whose payload has not been checked to be JSON. If this returns `None`, the caller checks the
+    /// payload and calls [`from_event`](Self::from_event), which accepts more payloads and explains its errors.
     #[doc(hidden)]
     fn from_unchecked_event(_event: &str, _payload: &str) -> Option<Self> {
         None
@@ -75,7 +75,8 @@ impl<T: DeserializeOwned> FromEvent for T {
     }
 
     fn from_unchecked_event(event: &str, text: &str) -> Option<Self> {
-        // This payload is usually for a variant without fields, which only the second reading accepts.
+        // An empty object usually belongs to a variant without fields. Only `from_event` accepts that, at its second
+        // attempt.
         if text == "{}" {
             return None;
         }
@@ -98,7 +99,8 @@ fn read_again<T: DeserializeOwned>(
     {
         return Ok(read);
     }
-    // phoenix.js sends `{}` in place of null, so pages use both for an event without fields.
+    // Try `{}` in place of null. phoenix.js sends `{}` for a missing payload, so web pages use both for an event
+    // without fields.
     if payload == "null"
         && let Ok(read) = T::deserialize(EventDeserializer { event, payload: Some(FirstReading::Json("{}")) })
     {
@@ -185,7 +187,8 @@ fn keep_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Box<RawValue>>
     Deserialize::deserialize(from).map(Some)
 }
 
-/// `RawEvent` must not implement `Deserialize`: it also accepts bytes, which serde would refuse.
+/// `RawEvent` must not implement `Deserialize`, which would replace this implementation with the general one.
+/// `RawEvent` accepts binary payloads, which serde would refuse.
 impl FromEvent for RawEvent {
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError> {
         Ok(Self { event: text(event)?.to_string(), payload: payload.to_payload() })
@@ -201,16 +204,16 @@ fn text<'a>(event: &'a Name<'_>) -> Result<&'a str, PayloadError> {
     event.as_str().ok_or_else(|| PayloadError::Event(shorten(event.as_json().unwrap_or_default()).into()))
 }
 
-/// A payload in its [`FirstReading`] or its [`SecondReading`].
+/// A payload that serde can read, either at the first attempt ([`FirstReading`]) or at the second ([`SecondReading`]).
 trait Text<'de> {
     fn read<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, serde_json::Error>;
 }
 
-/// A payload as it came.
+/// A payload as the client sent it, for the first attempt to parse it.
 enum FirstReading<'a> {
     Json(&'a str),
-    /// The flag is set once serde has read the whole text. A type that ignores its payload does not show that it is
-    /// JSON.
+    /// Text that may not be JSON. The flag is set once serde has parsed the whole text. If the application's type
+    /// ignores its payload, the flag stays unset, and the text must still be checked.
     Unchecked(&'a str, &'a Cell<bool>),
     Binary(&'a [u8]),
 }
@@ -236,7 +239,8 @@ impl<'de> Text<'de> for &SecondReading<'de> {
     }
 }
 
-/// A binary payload. Only a type that asks for bytes gets it; a `String` or an ignored field would take it, too.
+/// A deserializer that gives a binary payload only to a type that asks for bytes. With serde's own deserializer for
+/// bytes, a `String` or an ignored field would accept the payload, too.
 struct OnlyBytes<'de>(&'de [u8]);
 
 impl<'de> Deserializer<'de> for OnlyBytes<'de> {

@@ -50,7 +50,7 @@ pub(crate) fn replace_in_utf8(bytes: &mut [u8]) {
     let mut at = 0;
     while let Some(rest) = bytes.get_mut(at..).filter(|rest| rest.len() >= 3) {
         match rest {
-            // No valid character begins with these bytes.
+            // These three bytes encode a surrogate. They never occur in valid UTF-8, so no valid character is replaced.
             [first @ 0xED, second @ 0xA0..=0xBF, third @ 0x80..=0xBF, ..] => {
                 (*first, *second, *third) = (0xEF, 0xBF, 0xBD);
                 at += 3;

@@ -51,7 +51,7 @@ impl<'a> Incoming<'a> {
         Some(at..at + self.event.len()).filter(|range| range.end <= head.len())
     }
 
-    /// `None` if the topic or the event is not a string.
+    /// Converts a decoded message. `None` if its topic or its event is not a string.
     pub(crate) fn from_message(message: Message<'a>) -> Option<Self> {
         Some(Self {
             join_ref: message.join_ref.into_text(),

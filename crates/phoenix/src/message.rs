@@ -23,10 +23,10 @@ pub mod events {
     pub const CLOSE: &str = "phx_close";
     /// From the client, on the topic [`PHOENIX`]: keeps the connection open.
     pub const HEARTBEAT: &str = "heartbeat";
-    /// Never sent to clients. A broadcast to the id of a socket that closes it.
+    /// Never sent to clients. A broadcast of this event to a socket's id closes that socket.
     pub const DISCONNECT: &str = "disconnect";
-    /// Never sent to clients. A broadcast to the id of a socket that ends its channel in the topic named by the
-    /// payload.
+    /// Never sent to clients. A broadcast of this event to a socket's id ends that socket's channel in the topic that
+    /// the payload names.
     pub const KICK: &str = "phx_kick";
     /// From the client: new credentials for a channel, before the old ones expire; on the topic [`PHOENIX`], for the
     /// socket. An extension of Wingbeat.
@@ -206,9 +206,9 @@ pub enum Outgoing<'a> {
     Reply {
         /// The ref of the join that the message belongs to, or null.
         join_ref: Ref<'a>,
-        /// The ref of that message.
+        /// The ref of the client's message that this reply answers.
         message_ref: Ref<'a>,
-        /// The topic of that message.
+        /// The topic of the client's message that this reply answers.
         topic: &'a Name<'a>,
         /// `ok`, `error` or any other text.
         status: &'a str,

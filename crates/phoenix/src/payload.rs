@@ -134,7 +134,7 @@ impl<'a> PayloadRef<'a> {
     /// The payload is bytes, or does not match `T`.
     pub fn parse<T: Deserialize<'a>>(self) -> Result<T, PayloadError> {
         match self {
-            // As for events: a type that cannot be null gets an empty object.
+            // If `T` does not accept null, try an empty object instead, as `FromEvent` does.
             Self::Json(json) if json.get() == "null" => {
                 from_json("null").or_else(|error| from_json("{}").map_err(|_| PayloadError::Json(error)))
             }

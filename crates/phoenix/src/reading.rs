@@ -1,8 +1,9 @@
 //! Parses JSON into types of the application.
 //!
-//! serde parses almost every text at the first attempt. If it fails, [`SecondReading`] parses the text again: it
+//! serde parses almost every text at the first attempt. If serde fails, [`SecondReading`] parses the text again: it
 //! replaces half a surrogate pair with U+FFFD, and adds the name of the field to an error. The repaired text has the
-//! same length as the original, in which it finds the strings that the application borrows.
+//! same length as the original, so the strings that the application borrows can be taken from the same offsets in the
+//! original.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -46,7 +47,7 @@ pub(crate) struct SecondReading<'a> {
     text: &'a str,
     /// The text without halves of surrogate pairs. All other characters have the same offset as in `text`.
     repaired: Cow<'a, str>,
-    /// The last string that was parsed. After a key this is the key.
+    /// The string that serde has parsed last. Directly after an object's key was parsed, this field has that key.
     last: Cell<Option<&'a str>>,
     /// Where parsing failed, such as `user.names[3]`.
     failed_at: RefCell<String>,
@@ -64,7 +65,8 @@ impl<'a> SecondReading<'a> {
     /// Calls `read`, and adds the field to its error.
     pub(crate) fn explain<T>(&self, read: impl FnOnce(&Self) -> Result<T, Error>) -> Result<T, Error> {
         read(self).map_err(|error| match &**self.failed_at.borrow() {
-            // The text of the error ends with line and column, which serde finds again in the new error.
+            // The new error keeps the position: the text of `error` ends with line and column, and `serde_json` parses
+            // them from there.
             field if !field.is_empty() && error.is_data() => Error::custom(format_args!("{field}: {error}")),
             _ => error,
         })
@@ -77,7 +79,7 @@ impl<'a> SecondReading<'a> {
         from.end().map(|()| value)
     }
 
-    /// The original of `part`, which is a slice of the repaired text.
+    /// The slice of the original text that has the same position as `part` has in the repaired text.
     fn original(&self, part: &str) -> Option<&'a str> {
         let at = offset_within(part, &self.repaired)?;
         self.text.get(at..at + part.len())

@@ -62,7 +62,8 @@ impl<'a> Ref<'a> {
                 && self.value().is_some_and(|value| other.value() == Some(value)))
     }
 
-    /// Whether another text can mean the same value: with escapes, numbers such as `1.0` and `1.00`, and objects.
+    /// Whether a different JSON text may have the same value as this ref. That is possible unless the ref is a string
+    /// without escapes: `1.0` equals `1.00`, for example.
     fn has_other_spellings(&self) -> bool {
         !self.0.starts_with('"') || self.0.contains('\\')
     }

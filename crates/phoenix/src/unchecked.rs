@@ -16,7 +16,7 @@ pub struct UncheckedMessage<'a> {
     pub topic: Name<'a>,
     /// The event.
     pub event: Name<'a>,
-    /// The text that stands where the payload belongs.
+    /// The text of the payload, which may not be JSON.
     pub payload: &'a str,
 }
 

@@ -1,8 +1,8 @@
 //! Serializes values of the application as JSON.
 //!
 //! `serde_json::value::to_raw_value` does the same, but doubles a buffer of 128 bytes until the text fits, and then
-//! shrinks it. Allocators have no fast path for either. Only `unsafe` turns a buffer of our own into a `RawValue`
-//! without parsing it again.
+//! shrinks it. Allocators have no fast path for growing or shrinking. So this module uses its own buffer, and needs
+//! `unsafe` to convert it into a `RawValue` without parsing it again.
 
 #![allow(unsafe_code)]
 
@@ -12,7 +12,8 @@ use alloc::vec::Vec;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-/// Most payloads fit into this, and glibc still takes it from the cache of the thread.
+/// The first capacity of the buffer. Most payloads fit into it, and glibc still allocates this size from its fast
+/// per-thread cache.
 const FIRST_BYTES: usize = 1024;
 
 pub(crate) fn to_json(value: &(impl Serialize + ?Sized)) -> Result<Box<RawValue>, serde_json::Error> {
@@ -20,7 +21,8 @@ pub(crate) fn to_json(value: &(impl Serialize + ?Sized)) -> Result<Box<RawValue>
     serde_json::to_writer(&mut buffer, value)?;
     let json = if buffer.len() < FIRST_BYTES { buffer.as_slice().to_vec() } else { buffer };
     // SAFETY: serde_json has written these bytes, so they are UTF-8. The safe `to_raw_value` makes a `RawValue` of the
-    // same bytes without a check. With both, only a `Serialize` that ignores an error can leave the JSON incomplete.
+    // same bytes without a check. There as here, only a `Serialize` that ignores an error can leave the JSON
+    // incomplete.
     Ok(unsafe { RawValue::from_string_unchecked(String::from_utf8_unchecked(json)) })
 }
 

@@ -103,7 +103,7 @@ proptest! {
     }
 }
 
-/// MessagePack clients cannot read binary replies.
+/// Whether the serializer is `V2Json`, the only one whose clients can read binary replies.
 fn is_v2(server: &dyn Serializer) -> bool {
     (server as &dyn std::any::Any).is::<V2Json>()
 }

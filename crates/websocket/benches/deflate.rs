@@ -26,7 +26,8 @@ fn messages(bytes: usize) -> Vec<String> {
         text.truncate(bytes);
         text
     };
-    // More than fits into a window, so that context takeover does not find the same message again.
+    // Together, the messages are larger than a compression window, so that context takeover does not find an earlier
+    // copy of the same message.
     (0..(96 << 10) / bytes.min(6 << 10)).map(message).collect()
 }
 
@@ -67,7 +68,7 @@ fn measure(config: DeflateConfig, bytes: usize) -> (f64, f64, usize) {
 }
 
 fn main() {
-    // `cargo test --all-targets` also runs this file, but needs no figures.
+    // `cargo test --all-targets` also runs this file. Measure only under `cargo bench`.
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }

@@ -57,7 +57,7 @@ fn measure(opcode: Opcode, payload: &[u8], piece_bytes: usize) -> f64 {
 }
 
 fn main() {
-    // `cargo test --all-targets` also runs this file, but needs no figures.
+    // `cargo test --all-targets` also runs this file. Measure only under `cargo bench`.
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }

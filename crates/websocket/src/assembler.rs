@@ -1,4 +1,4 @@
-//! Joins the fragments and pieces of one message (§5.4).
+//! Joins the frames of one message (§5.4). Each frame may arrive in several pieces, one for each read.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -17,13 +17,15 @@ pub(crate) struct Assembler {
     is_deflated: bool,
     payload: PayloadBuffer,
     fragments: u32,
-    /// The size that the message may reach; 0 if the current frame is its last.
+    /// The size up to which the buffer may grow in advance for later fragments; 0 if the current frame is the last one
+    /// of the message.
     max_bytes: usize,
     /// The incomplete frame; `None` between two fragments.
     frame: Option<PartialFrame>,
 }
 
-/// From this size on, in bytes, more memory is reserved in advance; see [`trusted_bytes`].
+/// Once a message has this many bytes, more memory is reserved in advance for the rest of its frame; see
+/// [`trusted_bytes`].
 const TRUSTED_FROM_BYTES: usize = 64 << 10;
 
 /// From this size on, in bytes, the caller provides the memory for a message.
@@ -41,7 +43,7 @@ pub(crate) enum Progress {
 
 /// A complete message.
 pub(crate) enum Gathered {
-    /// Ready for the caller.
+    /// An uncompressed message, which can be returned to the caller as it is.
     Whole(Received<'static>),
     /// Compressed bytes, still to be inflated (RFC 7692 §7.2.2).
     Deflated(MessageKind, Vec<u8>),
@@ -62,7 +64,7 @@ impl Assembler {
         self.payload.capacity()
     }
 
-    /// The size of the message at the end of its current frame.
+    /// The size that the message will have when its current frame is complete.
     pub(crate) fn announced_bytes(&self) -> usize {
         self.payload.len() + self.frame.as_ref().map_or(0, PartialFrame::remaining_bytes)
     }
@@ -100,7 +102,8 @@ impl Assembler {
 
     /// Grows the buffer to at least `bytes` in total. `lend` provides the memory for large buffers.
     fn grow(&mut self, mut bytes: usize, lend: &mut dyn FnMut(usize) -> Vec<u8>) {
-        // More fragments follow. Without space for them, each one would copy the whole message.
+        // If more fragments follow, double the buffer. Otherwise each fragment would grow the buffer again, and so copy
+        // the whole message.
         if bytes > self.payload.capacity() {
             bytes = bytes.max(self.payload.len().saturating_mul(2).min(self.max_bytes));
         }

@@ -51,7 +51,7 @@ pub fn encode_server_frame_with(opcode: Opcode, output: &mut Vec<u8>, write: imp
         output[guessed - 1] = payload_bytes as u8;
         return;
     }
-    // Encodes the longer header after the payload, where there is space, then moves both into place.
+    // The payload needs a longer header. Encode that header after the payload, then move both into place.
     let end = output.len();
     encode_server_header(opcode, payload_bytes, output);
     let header_bytes = output.len() - end;

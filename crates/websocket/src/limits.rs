@@ -25,7 +25,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// 8 MiB a message, in one frame or in up to 1,024.
+    /// At most 8 MiB per message, in at most 1,024 frames.
     pub const DEFAULT: Self = Self { max_frame_bytes: usize::MAX, max_message_bytes: 8 << 20, max_fragments: 1024 };
 
     /// Sets the largest payload of one data frame, in bytes.

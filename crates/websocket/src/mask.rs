@@ -78,7 +78,7 @@ impl Mask {
     /// The key, repeated to fill 8 bytes.
     #[inline]
     const fn word(self) -> u64 {
-        // This does not build an array of eight bytes, because the compiler would load each byte separately.
+        // Repeat the key with a shift. For an array of eight bytes, the compiler would load each byte separately.
         let key = u32::from_ne_bytes(self.0) as u64;
         key << 32 | key
     }

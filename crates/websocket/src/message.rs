@@ -87,7 +87,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Whether it is text or binary.
+    /// Whether the message is text or binary.
     #[must_use]
     pub const fn kind(&self) -> MessageKind {
         match self {
@@ -157,19 +157,19 @@ impl OwnedMessage {
         }
     }
 
-    /// Whether it is text or binary.
+    /// Whether the message is text or binary.
     #[must_use]
     pub fn kind(&self) -> MessageKind {
         self.as_message().kind()
     }
 
-    /// Whether it is text.
+    /// Whether the message is text.
     #[must_use]
     pub fn is_text(&self) -> bool {
         self.kind() == MessageKind::Text
     }
 
-    /// Whether it is binary.
+    /// Whether the message is binary.
     #[must_use]
     pub fn is_binary(&self) -> bool {
         self.kind() == MessageKind::Binary

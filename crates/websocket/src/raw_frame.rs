@@ -9,9 +9,9 @@ use crate::mask::Mask;
 /// The direction of a frame, as this side of the connection sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
-    /// The peer sent it.
+    /// The peer sent the frame.
     Received,
-    /// This side sent it.
+    /// This side sent the frame.
     Sent,
 }
 
@@ -132,7 +132,7 @@ impl Default for FrameFinder {
 #[derive(Debug)]
 struct Unfinished {
     header: Header,
-    /// Rotated so that it fits the next byte of the payload.
+    /// The masking key, rotated so that its first byte belongs to the next byte of the payload.
     mask: Mask,
     remaining_bytes: u64,
 }
@@ -211,8 +211,8 @@ impl FrameFinder {
         let at = self.payload.len();
         let kept = count.min(self.max_payload_bytes.saturating_sub(at));
         self.payload.extend_from_slice(&input[..kept]);
-        // Bytes beyond the limit are not unmasked. All later ones are dropped, too, so the key need not be rotated for
-        // them.
+        // Unmask only the bytes that are kept. After the limit, all further bytes of the payload are dropped, so the
+        // key need not be rotated for the dropped bytes.
         mask.apply_piece(&mut self.payload[at..]);
         if is_whole {
             self.finish(report);

@@ -9,7 +9,7 @@ use crate::mask::Unmasked;
 use crate::partial_frame::PartialFrame;
 pub(crate) use crate::utf8_check::check;
 
-/// The text is not UTF-8, whatever follows.
+/// The error for text that is not UTF-8, and that no further bytes can make valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Invalid;
 
@@ -130,7 +130,7 @@ impl PayloadBuffer {
         self.take(bytes.len(), piece.ascii().is_some())
     }
 
-    /// Memory for the next bytes.
+    /// The part of the buffer after the payload, into which the next bytes can be read.
     pub(crate) fn space(&mut self) -> &mut [u8] {
         &mut self.bytes[self.len..]
     }
@@ -224,7 +224,8 @@ mod tests {
         Ok((text, pending.is_empty()))
     }
 
-    /// The same through a [`PayloadBuffer`]; no text if it ends within a character.
+    /// Checks text in pieces with a [`PayloadBuffer`]. Returns the text, `None` if it ends within a character, or the
+    /// index of the piece that made it invalid.
     fn collect(pieces: &[&[u8]]) -> Result<Option<String>, usize> {
         let mut payload = PayloadBuffer::new(true);
         for (index, piece) in pieces.iter().enumerate() {

@@ -35,28 +35,31 @@ mod avx2 {
     const REGISTER: usize = 32;
     /// The number of bytes before a byte that can belong to the same character.
     const BEFORE: usize = 3;
-    /// The bytes that a step needs: two registers, and the bytes before them.
+    /// The bytes that one step of the loop reads: two registers, and the three bytes before them.
     const STEP: usize = BEFORE + 2 * REGISTER;
 
     /// [`is_utf8`] needs at least this many bytes.
     pub(super) const MIN_BYTES: usize = STEP;
 
-    // What can be wrong with two bytes in a row. The tables contain, for each half of a byte, the mistakes that it
-    // allows. A mistake that the halves of both bytes allow is there.
+    // Each of the following bits stands for one kind of mistake in two consecutive bytes. Three tables give the
+    // mistakes that are possible with a certain half of the first or second byte. The two bytes have a mistake if all
+    // three lookups return its bit.
     /// A character that needs more bytes is followed by another character.
     const TOO_SHORT: u8 = 1 << 0;
     /// A continuation follows a character of one byte.
     const TOO_LONG: u8 = 1 << 1;
     /// A character of three bytes would fit into two.
     const OVERLONG_3: u8 = 1 << 2;
-    /// The character is above U+10FFFF. The second bit covers the first bytes F5 to FF.
+    /// The character is above U+10FFFF. `TOO_LARGE_FIRST` covers a first byte of F5 to FF with a second byte of 80 to
+    /// 8F.
     const TOO_LARGE: u8 = 1 << 3;
     const TOO_LARGE_FIRST: u8 = 1 << 6;
     /// The character is half of a surrogate pair.
     const SURROGATE: u8 = 1 << 4;
     /// A character of two bytes would fit into one.
     const OVERLONG_2: u8 = 1 << 5;
-    /// A character of four bytes would fit into three. It shares a bit, because its first byte differs.
+    /// A character of four bytes would fit into three. This mistake can share its bit with `TOO_LARGE_FIRST`, because
+    /// the two have different first bytes.
     const OVERLONG_4: u8 = 1 << 6;
     /// Two continuations. They are a mistake unless a character of three or four bytes began before them.
     const TWO_CONTINUATIONS: u8 = 1 << 7;
@@ -65,7 +68,7 @@ mod avx2 {
     const ANY_LOW: u8 = TOO_SHORT | TOO_LONG | TWO_CONTINUATIONS;
     const LARGE: u8 = ANY_LOW | TOO_LARGE | TOO_LARGE_FIRST;
 
-    /// By the high half of the first byte.
+    /// The mistakes that are possible in a pair of bytes, indexed by the high half of the first byte.
     const FIRST_HIGH: [u8; 16] = {
         let mut table = [TOO_LONG; 16];
         (table[0x8], table[0x9], table[0xA], table[0xB]) =
@@ -76,7 +79,7 @@ mod avx2 {
         table[0xF] = TOO_SHORT | TOO_LARGE | TOO_LARGE_FIRST | OVERLONG_4;
         table
     };
-    /// By the low half of the first byte.
+    /// The mistakes that are possible in a pair of bytes, indexed by the low half of the first byte.
     const FIRST_LOW: [u8; 16] = {
         let mut table = [LARGE; 16];
         table[0x0] = ANY_LOW | OVERLONG_2 | OVERLONG_3 | OVERLONG_4;
@@ -86,7 +89,7 @@ mod avx2 {
         table[0xD] = LARGE | SURROGATE;
         table
     };
-    /// By the high half of the second byte.
+    /// The mistakes that are possible in a pair of bytes, indexed by the high half of the second byte.
     const SECOND_HIGH: [u8; 16] = {
         let continuation = TOO_LONG | OVERLONG_2 | TWO_CONTINUATIONS;
         let mut table = [TOO_SHORT; 16];
@@ -114,7 +117,7 @@ mod avx2 {
             }
             rest = &rest[2 * REGISTER..];
         }
-        // Some of the last bytes are checked a second time, so that they fill a step.
+        // The remaining bytes do not fill a step, so check the last full step of the text. It repeats some bytes.
         mistakes = _mm256_or_si256(mistakes, mistakes_in(end));
         mistakes = _mm256_or_si256(mistakes, unfinished_at_end(load(end, BEFORE + REGISTER)));
         _mm256_testz_si256(mistakes, mistakes) == 1
@@ -132,7 +135,7 @@ mod avx2 {
         _mm256_subs_epu8(bytes, load(&HIGHEST, 0))
     }
 
-    /// The mistakes of all bytes of a step, except those before it.
+    /// The UTF-8 mistakes in the two registers of `step`. Its first three bytes serve only as the bytes before them.
     #[target_feature(enable = "avx2")]
     #[inline]
     fn mistakes_in(step: &[u8; STEP]) -> __m256i {
@@ -140,7 +143,7 @@ mod avx2 {
         _mm256_or_si256(mistakes_at(BEFORE), mistakes_at(BEFORE + REGISTER))
     }
 
-    /// The mistakes of the first bytes of the text. Before them is nothing, which is like ASCII.
+    /// The UTF-8 mistakes in the first register of the text. The missing bytes before the text are treated as ASCII.
     #[target_feature(enable = "avx2")]
     #[inline]
     fn mistakes_at_start(bytes: __m256i) -> __m256i {
@@ -180,7 +183,7 @@ mod avx2 {
         _mm256_and_si256(bytes, every(0x0F))
     }
 
-    /// A register that contains `byte` only.
+    /// A register that is filled with copies of `byte`.
     #[target_feature(enable = "avx2")]
     #[inline]
     fn every(byte: u8) -> __m256i {
@@ -224,7 +227,7 @@ mod tests {
     #[test]
     fn ws_t2_every_pair_of_bytes_in_a_long_text() {
         let mut text = [b'a'; 200];
-        // Both ends of a register, the last step, and the end.
+        // Puts the pair at the start of the text, across the border of two registers, and at the end of the text.
         for at in [0, 31, 198] {
             for pair in (0..=u16::MAX).step_by(TEST_STEP.pow(2)) {
                 text[at..at + 2].copy_from_slice(&pair.to_be_bytes());

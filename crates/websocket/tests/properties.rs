@@ -134,7 +134,7 @@ proptest! {
 
     #[test]
     fn ws_sec14_the_result_does_not_depend_on_how_the_bytes_are_split(
-        // Bytes that resemble frames more often than random ones.
+        // Bytes that form frame headers more often than uniformly random bytes do.
         bytes in prop::collection::vec(
             prop_oneof![any::<u8>(), Just(0x81), Just(0x01), Just(0x80), Just(0x00), Just(0x89), Just(0x82), 0x80..0x88_u8],
             0..200,

@@ -335,7 +335,7 @@ fn ws_r9_interim_responses_are_skipped() {
     let early = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </x>\r\n\r\n";
     let bytes = [&early[..], &head(&[], &[])].concat();
     assert!(matches!(judge(&offering(), &bytes), Ok(Answer::Accepted(_))));
-    // They count towards the limit on the head, so a server cannot send them without end.
+    // Interim responses count towards the limit on the head, so a server cannot send them without end.
     let endless = b"HTTP/1.1 103 Early Hints\r\n\r\n".repeat(2000);
     assert_eq!(offering().handle_input(&endless).err(), Some(ResponseError::TooLarge));
 }

@@ -255,7 +255,7 @@ fn ws_s15_l4_l5_limits_of_the_head() {
         let parsed = parse_head(&with_request_line(&line), limits);
         assert_eq!(parsed.as_ref().is_ok_and(Option::is_some), fits, "{size}");
         assert!(fits || parsed.unwrap_err() == HeadError::TargetTooLong);
-        // The same for an incomplete target.
+        // The limit also applies to a target that is incomplete.
         let unfinished = parse_head(line.strip_suffix(" HTTP/1.1").unwrap().as_bytes(), limits);
         assert_eq!(unfinished.map(|_| ()).is_ok(), fits, "{size}");
     }
@@ -268,7 +268,7 @@ fn ws_s15_l4_l5_limits_of_the_head() {
 fn ws_sec18_two_thousand_headers() {
     let parsed = parse_head(&head(&[], &["X: y"; 2000]), HeadLimits::DEFAULT);
     assert_eq!(parsed.unwrap_err().status(), 431);
-    // Also if the head is incomplete.
+    // The request is also refused if its head is incomplete.
     let begun = ["GET / HTTP/1.1\r\n", &"X: y\r\n".repeat(101)].concat();
     assert_eq!(parse_head(begun.as_bytes(), HeadLimits::DEFAULT).unwrap_err().status(), 431);
 }

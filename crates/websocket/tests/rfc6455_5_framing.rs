@@ -94,7 +94,7 @@ fn ws_f5_reserved_bits() {
             }
         }
     }
-    // Also between fragments, where RSV1 would not even be allowed with compression (RFC 7692 §6.1).
+    // A reserved bit is also an error in a continuation frame, where not even compression allows RSV1 (RFC 7692 §6.1).
     let stream = [masked(TEXT, b"a"), masked(0x40 | FIN, b"b")].concat();
     assert_eq!(outcome("continuation", Role::Server, &stream).error, Some(ProtocolError::ReservedBits(0xC0)));
 }

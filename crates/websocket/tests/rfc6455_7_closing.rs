@@ -47,7 +47,7 @@ fn ws_c2_nothing_is_sent_after_our_close() {
         let mut output = Vec::new();
         connection.close(Some(CloseFrame::new(CloseCode::GOING_AWAY, "bye")), &mut output);
         assert!(connection.is_closing() && !connection.is_done());
-        // Neither input nor calls have an effect now.
+        // After the Close, neither received frames nor calls that send add anything to the output.
         let stream = [to(role, FIN | TEXT, b"x"), to(role, FIN | PING, b"y"), to(role, FIN | CLOSE, b"")].concat();
         output.extend(feed(&mut connection, [&stream[..]]).output);
         assert!(connection.send_text("z", &mut output).is_err());

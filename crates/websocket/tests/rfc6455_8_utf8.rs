@@ -75,7 +75,8 @@ fn ws_t2_fails_at_the_first_impossible_byte() {
         for padding in ["", "水"] {
             let payload = [padding.as_bytes(), bad].concat();
             let at = padding.len() + at;
-            // The header announces more bytes than arrive. The text is valid up to the byte before this one.
+            // The header announces more bytes than arrive. The first `at - 1` bytes are valid so far, and the next byte
+            // must fail.
             let header_bytes = 6;
             let frame = masked(FIN | TEXT, &[&payload[..], b"never sent"].concat());
             for (end, error) in [(at - 1, None), (at, Some(ProtocolError::InvalidUtf8))] {

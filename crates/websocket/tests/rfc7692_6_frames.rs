@@ -119,7 +119,7 @@ fn ws_f17_control_frames_inside_a_compressed_message() {
 
 #[test]
 fn ws_f21_text_is_checked_when_it_is_inflated() {
-    // One stored block each: a complete character, a half, and no text.
+    // Wraps a payload in one stored block, which is DEFLATE's form for uncompressed data.
     let stored = |payload: &[u8]| {
         let len = payload.len() as u8;
         [&[0, len, 0, !len, 0xFF], payload, &[0]].concat()

@@ -24,7 +24,7 @@ fn examples_7_2_3() {
     for role in [Role::Server, CLIENT] {
         for payload in [&HELLO[..], &HELLO_STORED, &HELLO_FINAL, &HELLO_BLOCKS] {
             let frame = to(role, FIN | RSV1 | TEXT, payload);
-            // The next message must be valid, whatever this one did to the compressor.
+            // Later messages must still inflate, whatever state this payload leaves in the decompressor.
             let outcome = outcome(role, &[&frame[..], &frame, &to(role, FIN | TEXT, b"plain"), &frame].concat());
             let hello = || text("Hello");
             let expected = [hello(), hello(), text("plain"), hello()];
@@ -152,7 +152,7 @@ fn ws_d4_a_client_told_8_bits_does_not_compress() {
     let mut output = Vec::new();
     client.send_text_with(&wordy(1000), Compression::Always, &mut pool, &mut output).unwrap();
     assert_eq!((output[0], pool.deflated_messages()), (FIN | TEXT, 0));
-    // It can still inflate messages of the peer.
+    // The client can still inflate messages of the server.
     assert_eq!(feed_with(&mut client, &mut pool, [to(CLIENT, FIN | RSV1 | TEXT, &HELLO)]).received, [text("Hello")]);
 }
 
@@ -183,7 +183,8 @@ fn ws_d18_the_inflated_message_has_the_limit_of_any_message() {
         let outcome = outcome_with(Role::Server, NO_TAKEOVER, limits, &bytes);
         assert_eq!((outcome.received.len(), outcome.error), (usize::from(error.is_none()), error), "{size}");
     }
-    // Also if the message ends with a final block exactly when the buffer is full: the buffer does not grow again then.
+    // The limit also applies if the message ends with a final block exactly when the buffer is full. The buffer does
+    // not grow again then, so the check before growing does not run.
     let mut payload = deflated(NO_TAKEOVER, &[b'x'; 301]);
     payload[0] |= 1;
     let bytes = [payload.len(), payload.len() - 1].map(|end| masked(FIN | RSV1 | BINARY, &payload[..end]));
@@ -228,7 +229,7 @@ fn ws_d20_the_limit_on_the_ratio_applies_only_to_large_messages() {
     // 2 MB of text that compresses well are allowed.
     let bytes = masked(FIN | RSV1 | BINARY, &deflated(config, wordy(2_000_000).as_bytes()));
     assert_eq!(outcome_with(Role::Server, config, Limits::DEFAULT, &bytes).error, None);
-    // The error is that of the smaller limit.
+    // If a message exceeds the limits on size and on ratio, the error names the limit that it reaches first.
     let limits = Limits::DEFAULT.with_max_message_bytes(1000);
     let bytes = masked(FIN | RSV1 | BINARY, &deflated(config, &[0; 300_000]));
     let outcome = outcome_with(Role::Server, config, limits, &bytes);
@@ -353,7 +354,7 @@ fn one_broadcast_is_compressed_once_for_each_window() {
         .collect();
     let messages = [wordy(3000), wordy(500), wordy(40_000)];
     for (round, message) in messages.iter().enumerate() {
-        // Each server sends a message of its own, then all send the same two.
+        // Each server compresses one message itself. Then all servers send two broadcasts, as shared frames.
         for (server, client) in &mut pairs {
             let mut output = Vec::new();
             server.send_text_with(&messages[0], Compression::Auto, &mut pool, &mut output).unwrap();
@@ -377,7 +378,7 @@ fn one_broadcast_is_compressed_once_for_each_window() {
             assert_eq!(pool.deflated_messages(), before + 2);
         }
     }
-    // Without support for a window size, there is no frame for it.
+    // The pool encodes no frame for a window size that it does not support.
     for window_bits in [0, 8, 16, 255] {
         assert!(!pool.encode_server_frame(MessageKind::Text, messages[0].as_bytes(), window_bits, &mut Vec::new()));
     }
@@ -433,7 +434,7 @@ fn ws_sec35_decompression_bombs_of_every_form_meet_the_same_limit() {
         frames.concat()
     };
     let good = masked(FIN | RSV1 | TEXT, &HELLO);
-    // 5,000 zeros, then copies of them from the window.
+    // The client sends 5,000 zeros, and then a larger message that copies zeros from the window.
     let mut pool = DeflatePool::new(TAKEOVER);
     let (mut client, mut output) = (connection(CLIENT, TAKEOVER), Vec::new());
     client.send_binary_with(&[0; 5000], Compression::Always, &mut pool, &mut output).unwrap();
@@ -469,7 +470,7 @@ fn ws_sec37_each_connection_keeps_its_history_whichever_pool_inflates() {
             let mut output = Vec::new();
             let received = match (round + index) % 3 {
                 0 => server.handle_input_with(&mut pool, &mut bytes, &mut output),
-                // A new pool, and no pool.
+                // The other two cases inflate with a new pool, and without a pool.
                 1 => server.handle_input_with(&mut DeflatePool::new(TAKEOVER), &mut bytes, &mut output),
                 _ => server.handle_input(&mut bytes, &mut output),
             };

@@ -199,7 +199,7 @@ fn ws_d17_bad_offers_are_declined() {
         check(TAKEOVER, offer, None);
         check(DEFAULT, offer, None);
     }
-    // A quoted value must be a token without its quotes, and then means the same (RFC 6455 §9.1).
+    // A value in quotes must be a token when the quotes are removed, and means the same as that token (RFC 6455 §9.1).
     let quoted = upgrade(r#"permessage-deflate; server_max_window_bits="10""#).unwrap();
     let params = TAKEOVER.accept(quoted.extension_offers()).unwrap();
     assert_eq!(params.server_window_bits(), 10);
@@ -233,9 +233,9 @@ fn ws_r5_the_client_takes_what_it_offered_and_nothing_else() {
     let params = accepted.deflate.unwrap();
     assert!(!params.has_server_takeover() && !params.has_client_takeover());
     assert_eq!((params.server_window_bits(), params.client_window_bits()), (15, 15));
-    // A server may accept no extension.
+    // A server may decline all extensions.
     assert_eq!(connect(DEFAULT, "").unwrap().deflate, None);
-    // An extension that is repeated or was not offered.
+    // The handshake fails if an extension is repeated, was not offered, or is malformed.
     for answer in [format!("{BARE}, {BARE}"), "permessage-bzip2".into(), format!("{BARE};")] {
         assert_eq!(connect(TAKEOVER, &answer).unwrap_err(), ResponseError::Extension, "{answer}");
     }

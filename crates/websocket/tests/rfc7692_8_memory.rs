@@ -67,7 +67,7 @@ fn ws_d22_context_takeover_uses_at_most_the_reserved_memory() {
             }
         });
         let paid = params.takeover_bytes(Role::Server);
-        // The rest of the connection's heap state is small.
+        // The 512 bytes allow for the rest of the connection's heap state.
         assert!(held <= paid + 512, "{held} bytes of {paid}, {window_bits} bits");
         assert!(held > paid * 3 / 4, "{held} bytes of {paid}, {window_bits} bits");
     }
@@ -87,8 +87,8 @@ fn ws_d18_a_decompression_bomb_uses_little_more_than_the_limit() {
     let mut input = masked(FIN | RSV1 | BINARY, bomb);
     let mut output = Vec::new();
     warm_up(&mut pool);
-    // The memory after the error, and the peak: the message up to its limit, and briefly the smaller buffer that it
-    // replaces, at most a quarter of the limit.
+    // Measures the memory after the error, and the peak. The peak is the message up to its limit, plus the previous
+    // buffer while the message grows. That buffer has at most a quarter of the limit.
     let (received, held, most) = measure(|| server.handle_input_with(&mut pool, &mut input, &mut output).map(|_| ()));
     assert_eq!(received, Err(ProtocolError::MessageTooBig { limit: LIMIT }));
     assert!(held == 0 && most <= LIMIT + LIMIT / 4 + 1, "{held} bytes held, {most} at most");

@@ -148,7 +148,7 @@ proptest! {
         config in config(),
         sizes in sizes(),
     ) {
-        // A valid stream with one changed byte gets further than random bytes.
+        // Change up to three bytes. The decompressor reads further into an almost valid stream than into random bytes.
         let mut payload = [start, &bytes].concat();
         for (index, flip) in flips {
             if !payload.is_empty() {

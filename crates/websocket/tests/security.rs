@@ -36,7 +36,7 @@ fn ws_sec2_masking_hides_a_payload_that_a_page_chose() {
         assert!(!output.windows(poison.len()).any(|bytes| bytes == poison));
         seen.insert(output);
     }
-    // Two random keys of four bytes can be equal.
+    // A few frames may be equal, because two random keys of four bytes can be equal.
     assert!(seen.len() > 9_990, "{} of 10,000 differ", seen.len());
     let outcome = outcome("unmasked", Role::Server, &plain(FIN | BINARY, poison));
     assert_eq!((outcome.received, outcome.error), (vec![], Some(ProtocolError::NotMasked)));
@@ -216,7 +216,8 @@ fn ws_sec19_runs_of_spaces_are_read_in_linear_time_in_real_time() {
             let judge = |spaces: usize| {
                 let value = [shape[0].as_bytes(), &b" ".repeat(spaces), shape[1].as_bytes()].concat();
                 let head = request_with(name, &value);
-                // All runs read equally many spaces. A shorter run would be interrupted less often.
+                // All runs read equally many spaces in total. Otherwise the comparison would be unfair, because the
+                // operating system interrupts a shorter run less often.
                 let times = (512 << 10) / spaces as u32;
                 let run = || {
                     for _ in 0..times {
@@ -287,7 +288,7 @@ fn ws_sec36_no_byte_in_a_header_breaks_anything() {
         }
     }
     assert_eq!(HOST.as_str(), "host");
-    // The same for a client.
+    // A client does not panic either at such a byte in a header of the response, and does not accept the response.
     let uri = WebSocketUri::parse("ws://h").expect("a URI");
     let options = ClientOptions::default().with_subprotocols(["a"]).with_extensions(["a"]);
     let client = ClientHandshake::new(&uri, *b"the sample nonce", options).expect("good options");

@@ -73,7 +73,7 @@ fn ws_sec9_what_is_announced_is_not_reserved() {
             assert_eq!(received, None);
             input.drain(..used);
         });
-        // At most twice the received bytes, measured at each step.
+        // The buffer may at most double, so one step allocates no more than the bytes received so far.
         assert!(held as isize <= at as isize + 1024, "{held} bytes more at {at}");
     }
 }
@@ -133,7 +133,8 @@ fn ws_sec33_a_connection_never_holds_more_than_the_limit() {
                 }
             });
             kept += held as isize;
-            // The old and the new buffer while it grows, and the state of a message.
+            // The peak allows for both the old and the new buffer while the buffer grows. The 1,024 bytes allow for the
+            // state of a message.
             assert!(kept <= (LIMIT + 1024) as isize && most <= 2 * LIMIT + 1024, "{kept} kept, {most} at most");
             if result.is_err() {
                 refused += 1;

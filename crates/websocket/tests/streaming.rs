@@ -130,7 +130,7 @@ fn ws_t4_invalid_text_is_refused_at_its_first_invalid_byte() {
         ("alone", &[b"\xFF"]),
     ] {
         let mut bytes = Vec::new();
-        // The client of this test refuses to send invalid text.
+        // Encode the frames by hand, because a `Connection` refuses to send invalid text.
         for (index, part) in parts.iter().enumerate() {
             let fin = if index + 1 == parts.len() { 0x80 } else { 0 };
             bytes.extend([fin | u8::from(index == 0), 0x80 | part.len() as u8]);

@@ -56,7 +56,7 @@ async fn edits_reach_the_others_and_outlive_a_restart() {
     edit(&ada, "paint", json!({ "id": "a", "colour": "blue" })).await;
     edit(&ada, "move", json!({ "id": "a", "at": [2400, 1600] })).await;
     edit(&ada, "delete", json!({ "id": "b" })).await;
-    // Neither a late edit nor a repeated `add` undoes anything.
+    // An edit of a deleted card does not restore it, and a repeated `add` does not reset a card.
     edit(&bert, "move", json!({ "id": "b", "at": [1, 1] })).await;
     edit(&ada, "add", json!({ "id": "a", "card": card("tea") })).await;
 

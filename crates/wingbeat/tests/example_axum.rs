@@ -30,7 +30,7 @@ async fn channels_and_a_raw_handler_beside_pages() {
     });
     let mut channel = talked.await.expect("no panic");
     let told = tokio::task::spawn_blocking(move || channel.expect_close(1012));
-    // The client hangs up when it has the Close, and this ends the shutdown.
+    // The client closes its connection when it receives the Close, which lets the shutdown finish.
     running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE).await;
     told.await.expect("no panic");
 }

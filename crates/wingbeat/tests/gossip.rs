@@ -326,7 +326,7 @@ fn what_is_too_much_is_refused_and_then_ended() {
     let limited = answers.iter().filter(|answer| answer["error"] == "rate limit exceeded").count();
     assert_eq!((limited, answers.len()), (9, 10 + 9 + 2));
     assert_eq!(answers[19..], [failure("authenticate", "disconnected due to rate limit abuse"), json!(4000)]);
-    // After one second, the server accepts two more.
+    // One second after the rate limit was reached, the server accepts two more messages.
     sim.log_in(2, "b", &[]);
     for _ in 0..11 {
         sim.say(2, &send);
@@ -406,7 +406,8 @@ async fn cl_gv3_a_game_comes_back_when_the_server_said_it_would() {
     let socket = GossipSocket::new(Listener(told), Credentials::new("Ann", "x"));
     let backoff = Backoff::new(Duration::ZERO, Duration::ZERO);
     let ann = start(socket, url, Options::default().with_backoff(backoff)).await.unwrap();
-    // The answer shows that the game is logged in. The request must fail, because the client does not report success.
+    // The answer to a request shows that the game is logged in. The test uses an invalid request, because the client
+    // reports only failures.
     let empty = || Command::SignIn { name: String::new() };
     ann.info(empty()).unwrap();
     assert!(matches!(events.recv().await, Some(GameEvent::Failure(_))));
@@ -432,7 +433,7 @@ async fn two_games_chat() {
         async { (starting.await.unwrap(), events) }
     };
     let (ann, mut ann_hears) = connect("Ann", "secret").await;
-    // Ann hears of other games only after her login. The answer shows that she is logged in.
+    // Ann gets events about other games only after her login. The answer to this request shows that she is logged in.
     ann.info(Command::SignIn { name: String::new() }).unwrap();
     assert!(matches!(ann_hears.recv().await, Some(GameEvent::Failure(_))));
     let (bob, mut bob_hears) = connect("Bob", "secret").await;

@@ -14,7 +14,7 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 use wingbeat::transport::{Config, Server, not_found};
 
-/// So many lines of 1 KB fit neither into the queue nor into a pipe.
+/// The number of lines in a flood. With 1 KB each, they fit neither into the log's queue nor into a pipe.
 const FLOOD_LINES: usize = 10_000;
 
 /// Logs one line of each level.
@@ -49,7 +49,7 @@ fn program_that_exits() {
     std::process::exit(0);
 }
 
-/// Logs too much, survives a panic, says so, and ends with its input.
+/// Logs more than the queue holds, catches a panic, prints `survived`, and ends when its standard input is closed.
 #[test]
 #[ignore = "the other tests start it"]
 fn program_that_floods() {
@@ -69,7 +69,7 @@ fn program_with_a_panic_hook() {
     std::panic::catch_unwind(|| panic!("on purpose")).unwrap_err();
 }
 
-/// The worker catches the panic of the job, but not that of the subscriber to which it reports it.
+/// The worker catches the panic of the job and logs it. The subscriber then panics too, and that panic ends the worker.
 #[tokio::test]
 #[ignore = "the other tests start it"]
 async fn program_whose_worker_dies() {

@@ -55,7 +55,7 @@ fn old_types_of_the_clients_work_as_before() {
     assert!(channels_client::Socket::connect("no address", options).is_err());
 }
 
-/// These names are re-exports, of which the compiler does not warn.
+/// These old names are re-exports, and the compiler gives no deprecation warning for a re-export.
 #[test]
 fn variants_can_be_imported_through_the_old_names_of_enums() {
     use client::Cause::Lost;

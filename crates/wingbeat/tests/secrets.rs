@@ -19,7 +19,7 @@ use wingbeat::token::Tokens;
 use wingbeat::transport::{self, Accept, Answer, Handshake, Mount, Request, Server, Upgrade, WebSocket};
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
 
-/// It is base64, so that it can be the content of a key.
+/// The secret that no output may show. It is valid base64, so that it can be the content of a key.
 const MARKER: &str = "MarkedSecret0MarkedSecret0Marked";
 
 #[track_caller]
@@ -53,7 +53,7 @@ fn settings_and_their_errors_show_no_secret() {
     assert_hidden(ProxyOptions::default().with_headers(headers));
 }
 
-/// Sends the `Debug` output of all that it gets.
+/// A mount that sends the `Debug` output of each request, handshake and socket to the test.
 struct Printer(Sender<String>);
 
 impl Printer {

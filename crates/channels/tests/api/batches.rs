@@ -37,7 +37,8 @@ pub(super) fn expect_batch(client: &mut Client, topics: &[&str], count: usize) {
     }
 }
 
-/// Shows that nothing else was sent: one more batch is the next that `clients` get, on either of its ways.
+/// Checks that nothing else was sent: the next message that `clients` get is a new broadcast, both in a topic without a
+/// history and in a topic with one.
 #[track_caller]
 pub(super) fn expect_nothing_more(node: &Node, clients: &mut [Client]) {
     for topic in ["room:a", "room:kept"] {
@@ -166,10 +167,11 @@ fn a_queue_of_the_history_with_little_space_takes_all_and_a_full_one_stops_all()
     let node = Node::start(with_history(config()));
     let mut clients = [(); 2].map(|()| node.join(MIXED));
     let stopped = stop_worker(&node);
-    // A queue that is not empty also gets the messages of other topics.
+    // Put a message into the history queue of the stopped worker. A queue that is not empty also gets the messages of
+    // topics in which its worker has no member.
     node.handle.broadcast("room:kept", "said", json!({ "n": 0 })).expect("space");
     expect_batch(&mut clients[0], KEPT, 1);
-    // The queue takes 256 MiB. Nobody is in this topic, so the bytes are never copied or touched.
+    // Almost fill the queue, which holds 256 MiB. This topic has no member, so the bytes are never copied or touched.
     let almost_all = Payload::Binary(vec![0; (256 << 20) - 100].into());
     node.handle.broadcast("room:kept:other", "e", almost_all).expect("space");
     assert_eq!(outcome(&node.post("/api/batch", &batch(MIXED, 60))), ok());
@@ -227,7 +229,7 @@ fn a_batch_that_is_too_large_for_the_broker_is_not_sent() {
     expect_nothing_more(&node, &mut [client]);
 }
 
-/// Sends a batch that is larger than an ordinary entry of the log, and returns when it waits for the broker.
+/// Sends a batch that is larger than an ordinary entry of the shared log. Returns while the batch waits for the broker.
 fn begin_unconfirmed(node: &Node, broker: &Broker) -> TcpStream {
     broker.change(|state| state.is_full = true);
     let mut batch = batch(MIXED, 5);
@@ -245,7 +247,7 @@ fn a_caller_that_hangs_up_sends_nothing_before_the_end_of_its_body_and_all_after
     let broker = Broker::default();
     let node = node_of(broker.clone());
     let mut client = node.join(MIXED);
-    // Only a space is missing, so the JSON is complete.
+    // The caller sends all of the body except for a final space, so the JSON itself is complete.
     let cut = node.begin(request("/api/batch", AUTHORIZATION, &format!("{} ", batch(PLAIN, 3))).trim_end());
     cut.shutdown(Shutdown::Write).expect("a connection");
     (&cut).read_to_end(&mut Vec::new()).expect("the server closes");

@@ -5,7 +5,7 @@ use wingbeat_channels::presence::{Presence, Presences};
 
 use super::*;
 
-/// Adds to each key how many keys `fetch` was called with.
+/// Adds a field to each presence: the number of keys that this call of `fetch` got.
 struct Counting;
 
 impl Presence for Counting {

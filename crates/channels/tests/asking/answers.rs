@@ -1,4 +1,4 @@
-//! Which message answers a question, and what the server does with those that do not.
+//! Tests which message counts as the answer to a question, and what the server does with invalid answers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,7 +35,7 @@ async fn a_question_follows_what_its_callback_has_sent_before() {
     doc.push("push_and_ask", json!({}));
     let first = scene.messages().await;
     assert_eq!(events(&first), ["pushed", "broadcast", "phx_ask"]);
-    // The callback has waited by now, so it continues as a task.
+    // The callback has awaited the first answer, so it runs as a task when it asks the second question.
     doc.push("phx_answer", ok(&first[2][4]["id"], 1));
     assert_eq!(events(&scene.messages().await), ["phx_reply", "pushed", "broadcast", "phx_ask"]);
 }

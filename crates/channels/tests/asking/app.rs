@@ -1,4 +1,4 @@
-//! An application whose channels ask their clients, and note what came of it.
+//! An application whose channels ask their clients questions, and record the results.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,11 +17,11 @@ use wingbeat_phoenix::{Message, Outgoing};
 /// Longer than any test.
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
-/// What a test sees of the channels.
+/// The state that the channels share with the test.
 pub(crate) struct App {
     /// The answers as JSON, and the errors as text.
     notes: Mutex<Vec<String>>,
-    /// Those of the latest join.
+    /// The handle and the recipient of the channel that has joined last.
     handle: Mutex<Option<ChannelHandle>>,
     pub(crate) recipient: Mutex<Option<Recipient>>,
     /// A join with `"waits": true` takes a permit, and so does `terminate` after `"waits_at_end": true`.
@@ -82,7 +82,7 @@ impl Socket for User {
     }
 }
 
-/// The payload of the join says what it does besides.
+/// A channel that asks its client. Flags in the join's payload choose what else it does in `join` and `terminate`.
 struct Asking {
     asks_at_end: bool,
     waits_at_end: bool,
@@ -127,7 +127,7 @@ impl Channel for Asking {
                 }
                 Outcome::NoReply
             }
-            // From another thread, so that the kick waits in the inbox while the worker reads on.
+            // Kick from another thread, so that the kick waits in the inbox while the worker reads further messages.
             "kick" => {
                 let endpoint = cx.endpoint().clone();
                 std::thread::spawn(move || endpoint.kick("user", "doc:1").unwrap()).join().unwrap();

@@ -197,7 +197,7 @@ async fn a_full_inbox_refuses_a_question_and_the_channel_continues() {
     config.transport.max_inbox_commands = 64;
     let scene = Scene::start_with(config, MountOptions::new(), json!({})).await;
     let doc = scene.join("doc:1").await;
-    // The worker runs only inside the kit's functions, so nothing leaves its inbox here.
+    // Fill the worker's inbox. The worker runs only inside the test kit's functions, so it takes no command meanwhile.
     while scene.app.handle().info(()).is_ok() {}
     assert!(matches!(scene.app.handle().ask::<Value>("q", ()).await, Err(AskError::Busy)));
     scene.settle().await;

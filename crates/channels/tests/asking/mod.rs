@@ -41,7 +41,7 @@ impl Scene {
         self.socket.join(topic, json!({})).await.unwrap().1
     }
 
-    /// Asks the client of the latest join in a task.
+    /// Spawns a task that asks a question of the client that has joined last.
     fn ask(&self) {
         self.spawn(self.app.handle().ask("q", ()).within(HOUR));
     }
@@ -50,7 +50,8 @@ impl Scene {
         tokio::spawn(self.app.clone().note(ask))
     }
 
-    /// Lets the server do all that needs no time. The paused clock moves only when all tasks are idle.
+    /// Lets the server finish all work that waits for no timer. A short sleep is enough, because the paused clock
+    /// advances only when all tasks are idle.
     async fn settle(&self) {
         self.endpoint.run(tokio::time::sleep(Duration::from_millis(1))).await;
     }

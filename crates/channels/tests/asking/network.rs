@@ -1,4 +1,5 @@
-//! Questions over real sockets. The runtime of the test asks, so each question comes from outside of its worker.
+//! Tests questions over real TCP connections. The test's own runtime asks, so each question reaches its worker from
+//! another thread.
 
 use std::sync::Arc;
 
@@ -104,7 +105,7 @@ fn a_lost_connection_fails_its_questions() {
 fn the_policy_for_slow_clients_drops_no_question() {
     let server = Server::start();
     let mut client = server.join("lossy:1");
-    // Much more than the kernel buffers.
+    // The flood is much larger than the kernel's buffers.
     let flood = || {
         for _ in 0..400 {
             server.handle.broadcast("lossy:1", "tick", json!({ "pad": "x".repeat(30_000) })).unwrap();

@@ -9,7 +9,7 @@ use super::*;
 use crate::support::broker::Broker;
 use crate::support::poller::Poller;
 
-/// The `connect` of [`SlowLogin`] meets the test here when it begins, and again before it returns.
+/// The `connect` of [`SlowLogin`] waits for the test at this barrier when it begins, and again before it returns.
 static LOGIN: std::sync::LazyLock<Barrier> = std::sync::LazyLock::new(|| Barrier::new(2));
 
 struct SlowLogin;
@@ -110,7 +110,7 @@ async fn a_worker_closes_its_clients_in_batches() {
     for _ in 0..501 {
         sockets.push(endpoint.connect::<User>(json!({})).await.expect("a socket"));
     }
-    // The thread that reads the log runs in real time.
+    // Keep the paused clock from advancing, because the thread that reads the shared log runs in real time.
     let clock = wingbeat_testkit::hold_clock();
     overtake(&broker);
     for socket in &sockets[..500] {

@@ -54,7 +54,8 @@ fn a_message_from_the_shared_log_does_not_overtake_an_earlier_broadcast() {
         block_on(read_from_log.recv()).expect("the subscription keeps up");
     };
     while_busy(&server, || {
-        // The node has told the worker of one message when it reads the next.
+        // Send two messages: once the node has read the second from the shared log, it has notified the worker of the
+        // first.
         (0..2).for_each(&mut say);
         server.handle.broadcast("plain:1", "said", json!({})).expect("the inbox has space");
         (2..4).for_each(&mut say);

@@ -102,7 +102,7 @@ fn a_broadcast_while_no_node_with_the_history_runs_is_a_gap() {
     assert_eq!(recover(&start(&hub, "new", &[("chat:*", SMALL)]), &at).0, "gap");
 }
 
-/// A node whose envelopes a test can lose, and whose reconnects it can report.
+/// A node's adapter that a test can make drop its broadcasts, or report a reconnect.
 struct Unsteady {
     node: HubNode,
     inbound: OnceLock<Inbound>,
@@ -151,7 +151,8 @@ fn all_clients_get_a_gap_if_their_node_could_not_hear_a_node_without_the_history
     let mut connected = keeper.connect("2.0.0");
     join(&mut connected, &json!({}));
     let _other = start_with(to_other.clone(), &[]);
-    // The keeper learns of the other node only from its answer. At the second time, it knows that node.
+    // The node `keeper` has the history. In the first round, it learns of the other node only from that node's answer
+    // after the reconnect. In the second round, it knows the other node already.
     for is_mute in [false, true] {
         to_other.is_mute.store(is_mute, Ordering::Relaxed);
         let at = position(&keeper);

@@ -1,4 +1,4 @@
-//! Tests nodes whose broker is away, refuses entries or loses the log.
+//! Tests nodes whose broker is unreachable, refuses entries or loses the shared log.
 
 use wingbeat_testkit::{block_on, eventually};
 use wingbeat_websocket::CloseCode;
@@ -90,7 +90,7 @@ fn a_broker_that_refuses_the_log_is_unavailable_until_it_accepts_it_again() {
     broker.change(|state| state.is_full = true);
     server.say(1);
     eventually("the broker is unavailable", || !server.handle.is_broker_available());
-    // This does not wait until the message is given up.
+    // While the broker is unavailable, `flush` returns without waiting for the node to give up the message.
     block_on(server.handle.flush());
     broker.change(|state| state.is_full = false);
     assert_eq!(said(&mut client).1, 1);
@@ -116,7 +116,8 @@ fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
     let old = node(hub.node("old"));
     block_on(old.handle.ready());
     let _tracked = old.handle.track("plain:1", "ann", json!({})).expect("space");
-    // A new node waits a short time for answers. That time passes only while the others run, too.
+    // A new node waits a short time for the answers of the other nodes. Pause all clocks and advance them together, so
+    // that this time passes only while the other nodes run, too.
     let mut clocks = vec![Clock::pause(old.running.workers())];
     for name in ["new", "newer", "newest"] {
         let new = node(hub.node(name));

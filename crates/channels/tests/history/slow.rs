@@ -14,7 +14,8 @@ fn say_much(server: &TestServer, topic: &str) {
     }
 }
 
-/// Reads messages, which must have no holes, up to another event. Returns their number, and that event's name and payload.
+/// Reads `said` messages, of which none may be missing, up to another event. Returns their number, and that event's
+/// name and payload.
 #[track_caller]
 fn read_said(client: &mut Client) -> (usize, Value, Value) {
     let mut count = 0;

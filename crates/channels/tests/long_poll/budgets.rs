@@ -1,5 +1,6 @@
-//! Tests that sessions count in the budgets. A server with 8 MiB of memory has 2 MiB for input, and 1 MiB for the copies
-//! of long polling. Large messages wait while the copies take more than 256 KiB.
+//! Tests that long-poll sessions count towards the memory budgets. A server with 8 MiB of memory has 2 MiB for input,
+//! and 1 MiB for the copies of messages that sessions keep for their responses. Large messages wait while these copies
+//! take more than 256 KiB.
 
 use super::*;
 
@@ -34,7 +35,7 @@ fn all_sessions_get_a_broadcast_whose_copies_would_exceed_the_budget() {
 fn a_session_that_keeps_its_copy_while_others_wait_is_ended() {
     let (server, clock, pollers) = joined(1);
     broadcast(&server, &clock, 300_000);
-    // A client with a cursor keeps its copy until its next poll.
+    // For a client that sends a cursor, the session keeps its copy of the message until the next poll.
     assert_eq!(pollers[0].poll_with("&_wingbeat_cursor=1").messages().len(), 1);
     let reader = Poller::open(server.running.local_addr(), SOCKET);
     reader.join("room:a");

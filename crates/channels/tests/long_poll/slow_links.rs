@@ -1,5 +1,5 @@
-//! Tests that the length of a transfer ends no session. The kernel takes a whole response at once, so a client on a slow
-//! link looks like one that waits before its next poll.
+//! Tests that a slow transfer does not end a session. The kernel accepts a whole response at once, so to the server, a
+//! client on a slow link looks like a client that waits before its next poll.
 
 use super::*;
 
@@ -51,7 +51,7 @@ fn a_client_on_a_slow_link_gets_a_whole_burst() {
 
 #[test]
 fn a_client_can_push_while_it_receives_a_response() {
-    // So much waits that the connection stops reading, but it is no burst.
+    // So much output waits that the connection stops reading, but the output stays within its limits.
     let (server, clock, poller, _) = receiving(9);
     let push = r#"["1","2","room:a","ok",{}]"#;
     let post = poller.hold_post(&format!("content-length: {}", push.len()), push);

@@ -57,7 +57,7 @@ impl Channel for ReturnsResult {
     }
 }
 
-/// Without `Deserialize`.
+/// An event type that lacks `Deserialize`.
 enum Said {
     Hello,
 }

@@ -1,4 +1,4 @@
-//! What may not be held while a callback waits. `waiting.stderr` has the compiler's errors.
+//! Values that a callback must not hold across an `await`. `waiting.stderr` has the compiler's errors.
 
 use std::sync::Mutex;
 

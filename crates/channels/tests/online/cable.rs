@@ -17,7 +17,7 @@ pub(super) struct Cable {
 pub(super) struct State {
     inbound: OnceLock<Inbound>,
     is_cut: AtomicBool,
-    /// It seems connected, but loses what the node sends, and a flush waits.
+    /// The node seems connected, but all that it sends is lost, and a flush waits.
     pub(super) is_mute: AtomicBool,
     pub(super) calls_for_leases: AtomicUsize,
 }
@@ -59,7 +59,7 @@ impl Adapter for Cable {
         self.node.shutdown();
     }
 
-    /// So small that updates and copies have several parts.
+    /// This limit is so small that updates and copies of the list of online users need several envelopes.
     fn max_envelope_bytes(&self) -> usize {
         700
     }

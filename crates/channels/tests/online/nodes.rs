@@ -1,4 +1,4 @@
-//! Deploys, crashes and outages.
+//! Tests the reports of who is online during deploys, crashes and outages of the broker.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use wingbeat_transport::Drain;
 use super::world::{Caller, OFFLINE_AFTER, World};
 use crate::support::broker::Broker;
 
-/// Node 0 reports and has `ann` and `amy`. Node 1 has `bob` and `ben`.
+/// Node 0 is the one that reports, and has the users `ann` and `amy`. Node 1 has `bob` and `ben`.
 async fn two_nodes() -> World {
     let mut world = World::of(2).await;
     for (node, id) in [(0, "ann"), (0, "amy"), (1, "bob"), (1, "ben")] {
@@ -44,7 +44,7 @@ async fn a_rolling_deploy_reports_only_who_really_comes_or_goes() {
 async fn a_short_drain_starts_no_calls_that_it_would_cancel_and_a_long_one_keeps_reporting() {
     for (seconds, during_drain) in [(3, 64), (30, 200)] {
         let mut world = World::default();
-        // The second connection stays for half of the drain.
+        // The drain closes one connection at once, and the second only after half of its time.
         world.drainer = Drainer::new(DrainOptions::default().with_batches(1, Duration::from_secs(60)));
         for id in ["ann", "amy"] {
             world.start();
@@ -168,7 +168,7 @@ async fn a_node_that_returns_hands_its_users_to_a_replacement_that_began_without
             world.connect(0, id).await;
         }
         assert_eq!(world.reports_after(1.0).await, "+amy +ann +bob");
-        // That `bob` has gone stays in the queue.
+        // The backend fails, so the report that `bob` is offline stays in the queue.
         world.answer(|_| Err(Retry::after(Duration::from_secs(100))));
         world.close(0, "bob").await;
         world.pass(7.0).await;

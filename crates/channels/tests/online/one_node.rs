@@ -1,4 +1,4 @@
-//! Who counts as online, and how the reporter is called.
+//! Tests on one node which users count as online, and how the application's reporter is called.
 
 use std::time::Duration;
 

@@ -15,9 +15,10 @@ const USERS: usize = 12;
 struct Run {
     world: World,
     random: SeededRandom,
-    /// For each user, whether each expected report says online.
+    /// The expected reports of each user: `true` for online, `false` for offline.
     expected: BTreeMap<String, Vec<bool>>,
-    /// The users who have gone in this round. They stay away until it is over, so they must be reported.
+    /// The users who have gone offline in this round. They do not reconnect before the round is over, so they must be
+    /// reported.
     gone: HashSet<String>,
 }
 
@@ -48,7 +49,8 @@ impl Run {
         }
     }
 
-    /// Most of these sockets come back in time.
+    /// Reconnects most of these users before they count as offline. Expects an offline report for each user who has no
+    /// connection then.
     async fn reconnect(&mut self, ids: Vec<String>) {
         self.pause(4.0).await;
         for id in &ids {

@@ -41,10 +41,10 @@ type Answer = Box<dyn FnMut(&Change) -> Result<(), Retry> + Send>;
 pub(super) struct Backend {
     pub(super) answer: Option<Answer>,
     pub(super) latency: Duration,
-    /// When each call began.
+    /// Each call of the backend: when it began, and the change that it reported.
     pub(super) calls: Vec<(Instant, Change)>,
     pub(super) accepted: Vec<Change>,
-    /// The node of the last call.
+    /// The node that made the last call of the backend.
     pub(super) caller: usize,
     pub(super) most_at_once: usize,
     pub(super) has_overlapped: bool,
@@ -92,21 +92,21 @@ pub(super) struct Node {
 pub(super) struct World {
     pub(super) hub: Hub,
     pub(super) nodes: BTreeMap<usize, Node>,
-    /// For the nodes that start from now on.
+    /// The drainer of the nodes that start from now on.
     pub(super) drainer: Drainer,
     backend: Arc<Mutex<Backend>>,
     started: usize,
 }
 
 impl World {
-    /// Node 0 has no adapter.
+    /// A world with a single node, which has no adapter.
     pub(super) fn without_broker() -> Self {
         let mut world = Self::default();
         world.start_with(|endpoint, _| endpoint);
         world
     }
 
-    /// The nodes are numbered from 0, and node 0 reports.
+    /// A world with this many nodes. They are numbered from 0, and node 0 reports who is online.
     pub(super) async fn of(nodes: usize) -> Self {
         let mut world = Self::default();
         for _ in 0..nodes {
@@ -151,13 +151,13 @@ impl World {
         sockets.remove(index).1.close().await;
     }
 
-    /// Returns the id of each socket that the node had.
+    /// Drains and removes the node. Returns the id of each socket that the node had.
     pub(super) async fn drain(&mut self, node: usize) -> Vec<String> {
         self.run(self.nodes[&node].endpoint.drain(Drain::default())).await;
         self.kill(node)
     }
 
-    /// Returns the id of each socket that the node had.
+    /// Removes the node as if it had crashed. Returns the id of each socket that the node had.
     pub(super) fn kill(&mut self, node: usize) -> Vec<String> {
         let node = self.nodes.remove(&node).unwrap();
         node.cable.cut();

@@ -1,4 +1,4 @@
-//! Removals that meet a full queue, a closed connection or a lost envelope. The clock is paused.
+//! Tests logouts and kicks together with a full queue, a closed connection or a lost envelope. The clock is paused.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -43,7 +43,7 @@ impl Socket for User {
     }
 }
 
-/// Each event takes 40 s.
+/// A channel that takes 40 s for each event.
 struct Slow;
 
 impl Channel for Slow {
@@ -66,7 +66,7 @@ impl Channel for Slow {
     }
 }
 
-/// One end of a line between two nodes, which a test can cut.
+/// The adapter at one end of a connection between two nodes, which a test can cut.
 #[derive(Clone, Default)]
 struct Line {
     end: usize,
@@ -99,7 +99,7 @@ impl Adapter for Line {
 
     fn shutdown(&self) {}
 
-    /// Only the far end notices the cut.
+    /// Only the node `far` notices that the connection is cut.
     fn is_connected(&self) -> bool {
         self.end == 0 || !self.is_cut.load(Ordering::Relaxed)
     }

@@ -1,5 +1,6 @@
-//! Removes a client at a random moment of its login, its join, its pushes and its close. The callbacks count these
-//! moments and make the removal themselves, so each later start of a callback is certain to be too late.
+//! Removes a client at a random moment of its login, its join, its pushes and its close. A moment is a numbered point
+//! in a callback. The callbacks count these moments and make the removal themselves, so any callback that starts
+//! afterwards is certainly an error.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -20,9 +21,9 @@ use wingbeat_transport::CloseCode;
 
 use crate::support::peer::{Peer, Transport};
 
-/// The session hook has one moment, and `connect` has two.
+/// The moments of a login at which a removal can happen: one in the session hook, and two in `connect`.
 const LOGIN_MOMENTS: u64 = 3;
-/// `join` and each push have two moments.
+/// The number of pushes during which a removal can happen. `join` and each push have two moments for it.
 const PUSHES: u64 = 3;
 const LONG: Duration = Duration::from_secs(3600);
 
@@ -39,7 +40,7 @@ struct Plan {
     way: Way,
     transport: Transport,
     moment: u64,
-    /// A callback waits before each moment whose bit is set.
+    /// A bit mask: if bit `n` is set, the callback awaits before moment `n` of the trial.
     waits: u64,
     /// The connection ends while a callback waits before this moment.
     closes_before: Option<u64>,
@@ -64,7 +65,7 @@ impl Plan {
     fn draw(seed: u64) -> Self {
         let mut random = SeededRandom::new(seed);
         let way = [Way::Disconnect, Way::Kick, Way::SocketExpiry, Way::ChannelExpiry][random.index(4)];
-        // Only `connect` gives a socket its expiry.
+        // A socket cannot expire during its login, because only `connect` sets its expiry.
         let first = if way == Way::SocketExpiry { LOGIN_MOMENTS } else { 0 };
         let moment = random.within(first..LOGIN_MOMENTS + 2 + 2 * PUSHES);
         let closes = moment >= LOGIN_MOMENTS && random.chance(40);
@@ -81,7 +82,7 @@ impl Trial {
 
     fn count_moment(&self) {
         if self.moments.fetch_add(1, SeqCst) == self.plan.moment {
-            // From another thread, the removal waits in the inbox while the worker goes on.
+            // Remove from another thread, so that the removal waits in the inbox while the worker continues.
             thread::scope(|scope| drop(scope.spawn(|| self.remove())));
         }
     }
@@ -98,14 +99,15 @@ impl Trial {
             Way::ChannelExpiry => {}
         }
         (0..self.plan.crowd).for_each(|other| remover.disconnect(&other.to_string()).expect("the nodes run"));
-        // A node learns of an expiry from a timer, which has no order with broadcasts to a channel that has joined.
+        // The removed client must not get this broadcast. Skip it for an expiry after the join: a node notices an
+        // expiry by a timer, and a broadcast may be delivered before that timer fires.
         if matches!(self.plan.way, Way::Disconnect | Way::Kick) || self.plan.moment < LOGIN_MOMENTS + 2 {
             remover.broadcast(name.as_str(), "secret", json!({})).expect("the nodes run");
         }
         self.is_removed.store(true, SeqCst);
     }
 
-    /// The two moments of a callback. Returns whether it has waited, and so runs as a task.
+    /// Passes the two moments of a callback. Returns whether the callback has awaited, and so runs as a task.
     async fn work(&self) -> bool {
         let mut has_waited = false;
         for _ in 0..2 {
@@ -123,7 +125,7 @@ impl Trial {
     }
 }
 
-/// The bystander has no trial.
+/// A socket with its trial; `None` for the bystander, a client that is never removed.
 struct User(Option<Arc<Trial>>);
 
 impl Socket for User {
@@ -199,7 +201,7 @@ fn run(has_second_node: bool, plans: impl Iterator<Item = Plan>) {
         let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_shutdown_grace(LONG);
         let mut options = options.with_session(move |_| next.lock().take().inspect(|trial| trial.count_moment()));
         let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
-        // A callback that logs out a crowd keeps its worker for seconds.
+        // Use long timeouts, because a callback that logs out many users blocks its worker for seconds.
         (config.transport.handshake_timeout, options.join_timeout) = (LONG, LONG);
         let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_history("*", History::new());
         let endpoint = if has_second_node { endpoint.with_adapter(hub.node(name)) } else { endpoint };
@@ -216,7 +218,7 @@ fn run(has_second_node: bool, plans: impl Iterator<Item = Plan>) {
         *next.lock() = Some(trial.clone());
         let received = act(&trial, plan.transport.connect(running.local_addr(), "_csrf_token=t"), &node);
         eventually("all work of the client has ended", || Arc::strong_count(&trial) == 1);
-        // On a busy machine, a login can expire before its moment.
+        // On a busy machine, a login can expire before the moment that the plan has chosen.
         assert!(trial.is_removed() || plan.way == Way::SocketExpiry, "the moment has not come");
         assert_eq!(trial.late_starts.load(SeqCst), 0, "callbacks have started after the removal");
         assert!(!received.contains("secret"), "{received}");
@@ -250,7 +252,8 @@ fn act(trial: &Trial, mut peer: Peer, node: &EndpointHandle) -> String {
     let find = || block_on(node.list_sockets()).into_iter().find(|socket| socket.id.as_ref() == Some(topic));
     match (&mut peer, find()) {
         (Peer::WebSocket(client), Some(_)) => client.close(),
-        // A long-poll client cannot close, and its session would end only after a silence.
+        // Close the session on the server. A long-poll client cannot send a Close, so its session would end only by a
+        // timeout.
         (Peer::LongPoll(..), Some(socket)) => {
             let _ = node.workers().expect("it runs").handle(socket.connection).close(CloseCode::NORMAL, "");
             while peer.recv_json().is_some() {}

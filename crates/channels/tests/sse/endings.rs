@@ -1,4 +1,4 @@
-//! How a stream ends.
+//! Tests how a stream of server-sent events ends.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a stream contains.
+//! Tests the content of a stream of server-sent events.
 
 use std::time::Duration;
 
@@ -109,7 +109,7 @@ fn a_client_that_goes_away_ends_its_channels_and_its_presence_at_once() {
         ann.until("presence_state");
         let mut bob = site.open("topic=hall&name=bob");
         assert!(bob.until("presence_state").payload["ann"].is_object(), "{way:?}");
-        // No timer can find out that the client is gone.
+        // Pause the clock, so that the server must notice the closed connection without a timer.
         let _clock = Clock::pause(site.running.workers());
         drop(bob);
         assert_eq!(site.noted(), "hall closed", "{way:?}");

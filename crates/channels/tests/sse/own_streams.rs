@@ -62,7 +62,7 @@ fn a_drain_ends_a_response_from_a_subscription_but_neither_other_responses_nor_t
     let address = running.local_addr();
     let readers = [Reader::http1(address, &reader::get("/endless", "")), Reader::http2(address, "/endless")];
     let (mut finite, sender) = (Reader::http1(address, &reader::get("/finite", "")), sender.recv().unwrap());
-    // This task waits on the thread that polls the bodies.
+    // This task feeds the finite response. It runs on the thread that also polls the bodies of the responses.
     let mut subscription = handle.subscribe("last");
     handle.spawn(async move { sender.send(subscription.recv().await.unwrap().event().to_owned()).unwrap() });
     handle.broadcast("t", "before", json!({})).unwrap();
@@ -99,7 +99,7 @@ fn a_drain_cuts_off_a_response_from_several_subscriptions() {
 
 #[test]
 fn a_response_is_cut_off_only_after_its_data_is_written() {
-    // This is more than the window of an HTTP/2 client.
+    // More bytes than the flow-control window of an HTTP/2 client allows.
     const BYTES: usize = 200_000;
     let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1));
     let (handle, of_route) = (endpoint.handle(), endpoint.handle());

@@ -15,7 +15,7 @@ pub(crate) struct Event {
     pub(crate) topic: String,
     pub(crate) event: String,
     pub(crate) payload: Value,
-    /// Its `lastEventId`.
+    /// The `lastEventId` of the event.
     pub(crate) id: String,
 }
 
@@ -155,7 +155,7 @@ impl Reader {
         self.parser.events.drain(..).map(|it| format!("{} {} {}", it.topic, it.event, it.payload)).collect()
     }
 
-    /// The status and the body of a refusal for good.
+    /// The status and the body of a permanent refusal, after which a browser does not try again.
     pub(crate) fn refusal(mut self) -> (u16, Value) {
         assert_eq!(self.headers["access-control-allow-origin"], "*");
         (self.status, serde_json::from_reader(&mut self.body).expect("JSON"))

@@ -1,4 +1,4 @@
-//! What a client gets when it comes back with an id.
+//! Tests which events a client gets when it reconnects with the id of its last event.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ fn resume(site: &Site, query: &str, id: &str) -> Reader {
     site.open_with(query, &format!("Last-Event-ID: {id}\r\n"))
 }
 
-/// The `state` of each topic.
+/// The `state` in each of the next `N` events `phx_history`, one for each topic.
 fn states<const N: usize>(mut reader: Reader) -> [String; N] {
     [(); N].map(|()| reader.until("phx_history").payload["state"].as_str().unwrap().to_owned())
 }
@@ -18,13 +18,13 @@ fn numbers(events: impl IntoIterator<Item = Event>) -> Vec<u64> {
     events.into_iter().filter_map(|event| event.payload["n"].as_u64()).collect()
 }
 
-/// The events up to a new message in `log:a`.
+/// Broadcasts a marker to `log:a`, and returns the events that arrive before it.
 fn catch_up(site: &Site, reader: &mut Reader) -> Vec<Event> {
     site.handle.local_broadcast("log:a", "end", json!({})).unwrap();
     std::iter::repeat_with(|| reader.next()).take_while(|event| event.event != "end").collect()
 }
 
-/// What a client has after each line of `bytes`, if the stream is cut there.
+/// The state of a client's parser after each line of `bytes`, as if the stream had been cut there.
 fn cuts(bytes: &[u8]) -> impl Iterator<Item = Parser> {
     (0..bytes.len()).filter(|at| bytes[*at] == b'\n').map(|at| {
         let mut parser = Parser::default();

@@ -1,4 +1,5 @@
-//! A server whose topics `log:*` have a history. The name of a user or a topic says how it is answered.
+//! A server whose topics `log:*` have a history. The name of a user or a topic chooses how the server answers the
+//! connect or the join.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ pub(crate) struct Site {
     _axum: Option<Runtime>,
 }
 
-/// What a test may change.
+/// The settings of the server that a test may change.
 pub(crate) struct Setup {
     pub(crate) config: Config,
     pub(crate) options: MountOptions,
@@ -90,7 +91,7 @@ impl Site {
         self.open_with(query, "")
     }
 
-    /// `more` are header lines, which are not sent over HTTP/2.
+    /// Opens a stream with the additional header lines `more`. They are not sent over HTTP/2.
     pub(crate) fn open_with(&self, query: &str, more: &str) -> Reader {
         let target = format!("/socket/sse?{query}");
         match (self.way, &self.identity) {
@@ -114,7 +115,7 @@ impl Site {
         self.handle.broadcast(topic, "said", json!({ "n": n })).expect("the worker takes it");
     }
 
-    /// The next thing that a channel has noted: that it waits, or why it ends.
+    /// The next report of a channel to the test: that it waits, or why it ends.
     #[track_caller]
     pub(crate) fn noted(&self) -> String {
         self.notes.recv_timeout(PATIENCE).expect("a channel notes something in time")

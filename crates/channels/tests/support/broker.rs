@@ -1,4 +1,5 @@
-//! An adapter whose log a test can empty or trim, or make refuse or lose entries. Its reads do not notice another log.
+//! An adapter whose shared log a test can empty or trim, or make refuse or lose entries. Its `read` reports no error if
+//! the log has been replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,17 +19,17 @@ pub struct State {
     pub entries: Vec<Bytes>,
     /// How many of the oldest entries the log has dropped.
     pub dropped: u64,
-    /// It says that it adds messages of its own to the log, as PostgreSQL does.
+    /// Whether the adapter claims to add messages of its own to the log, as PostgreSQL does.
     pub has_messages_in_log: bool,
     pub is_away: bool,
     pub is_full: bool,
-    /// It seems connected, but a flush waits.
+    /// Whether a flush waits, although the adapter seems connected.
     pub hangs: bool,
     /// The connection is lost during this flush, counted from 1.
     pub lost_in_flush: Option<usize>,
-    /// It confirms the next entry, and does not keep it.
+    /// Whether the broker confirms the next entry without storing it.
     pub loses_next: bool,
-    /// How many more envelopes it takes outside of the log; `None` for any number.
+    /// How many more envelopes the broker accepts outside of the log; `None` for any number.
     pub room: Option<usize>,
     ids: Vec<u64>,
     is_closed: bool,
@@ -39,7 +40,7 @@ impl Broker {
         self.0.send_modify(change);
     }
 
-    /// Whether no node refers to it any more.
+    /// Whether no node refers to this broker any more.
     pub fn is_unused(&self) -> bool {
         Arc::strong_count(&self.0) == 1
     }
@@ -65,7 +66,8 @@ impl Adapter for Broker {
     fn broadcast(&self, topic: &str, _: Bytes) -> Result<(), AdapterError> {
         self.check()?;
         let mut is_full = false;
-        // Presence and the announcements of nodes send envelopes at times of their own.
+        // Do not count the envelopes of presence and of node announcements, because a test cannot control when they are
+        // sent.
         if !topic.starts_with("phx_presence") && !topic.starts_with("phx_node") {
             self.change(|state| {
                 (is_full, state.room) = (state.room == Some(0), state.room.map(|it| it.saturating_sub(1)));

@@ -126,7 +126,7 @@ impl Client {
         self.expect_silence();
     }
 
-    /// Expects exactly these, in order.
+    /// Expects exactly these messages, in order.
     #[track_caller]
     pub fn expect(&mut self, answers: &[&str]) {
         for answer in answers {

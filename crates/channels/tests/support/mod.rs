@@ -1,6 +1,6 @@
-//! A server with rooms, and a client on a loopback socket. Tests do not sleep: callbacks that have to wait do so at a
-//! gate, which the test opens. To show that the server sends nothing more, a test sends a heartbeat: its reply must be
-//! the next message.
+//! A server with channels, and a client on a loopback socket. Tests do not sleep: callbacks that have to wait do so at
+//! a gate, a semaphore that the test opens. To show that the server sends nothing more, a test sends a heartbeat: its
+//! reply must be the next message.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
 pub mod broker;
@@ -61,7 +61,7 @@ pub fn serve_config(config: Config, options: MountOptions) -> TestServer {
     TestServer { running, handle, gate, log: logged }
 }
 
-/// A socket without clients.
+/// A socket without channels, for a test in which no client connects.
 pub struct Nobody;
 
 impl wingbeat_channels::Socket for Nobody {

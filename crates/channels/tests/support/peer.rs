@@ -1,4 +1,4 @@
-//! A client over either transport.
+//! A client that uses either a WebSocket or long poll.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -48,7 +48,8 @@ impl Transport {
         let status = head[9..12].parse().expect("a status");
         let has_retry_after = head.contains("\r\nretry-after: ");
         if self == Self::LongPoll {
-            // Phoenix clients read only the body, and fail on any other status there.
+            // Phoenix clients read only the status in the body, and fail if a refusal has any other status than 403
+            // there.
             assert_eq!(body["status"].as_u64(), matches!(status, 200 | 401).then_some(403), "{head}");
             assert_eq!(head.contains("access-control-expose-headers: retry-after"), has_retry_after, "{head}");
         }
@@ -123,7 +124,8 @@ impl Peer {
         assert_eq!(self.ask(topic, "phx_join"), "ok");
     }
 
-    /// All messages before the reply to a heartbeat, or until the end. Repeated ones are named once.
+    /// All messages before the reply to a heartbeat, or until the connection ends. Consecutive equal messages are
+    /// listed once.
     #[track_caller]
     pub(crate) fn rest(&mut self) -> Vec<String> {
         self.push("phoenix", "heartbeat");

@@ -93,8 +93,8 @@ impl Poller {
 
     fn hold_request(&self, request: &str) -> TcpStream {
         let mut stream = dial(self.address);
-        // Send it together with another request. The response to that one shows that the server has read both. A server
-        // that has not begun to answer a poll may close the connection.
+        // Send a HEAD request before `request`, in the same write. The response to the HEAD shows that the server has
+        // read both. Without that proof, a server that has not begun to answer a poll may close the connection.
         let question = "HEAD / HTTP/1.1\r\nhost: h\r\n\r\n";
         stream.write_all(format!("{question}{request}").as_bytes()).expect("the server reads");
         let mut answer = Vec::new();

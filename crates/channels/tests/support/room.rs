@@ -147,7 +147,7 @@ impl Channel for Room {
                 let (socket_ref, gate) = (cx.socket_ref(), cx.state().gate.clone());
                 tokio::spawn(async move {
                     gate.acquire().await.expect("never closed").forget();
-                    // The server may have stopped by then.
+                    // Ignore errors, because the server may have stopped before the gate opened.
                     let _ = socket_ref.reply(Reply::ok(json!({ "n": 1 })));
                     let _ = socket_ref.reply(Reply::ok(json!({ "n": 2 })));
                 });

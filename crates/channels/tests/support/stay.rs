@@ -111,22 +111,22 @@ impl Socket for StaySocket {
     }
 }
 
-/// The value of a route.
+/// The value that a route assigns to its channels.
 pub struct Colour(&'static str);
 
-/// A question to the channel from another task.
+/// A call to the channel from another task, which the channel answers with its count.
 pub struct Count(pub Caller<u64>);
 
 /// How the channel must behave. The client sends this with the join.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct Behaviour {
-    /// Milliseconds from now.
+    /// After how many milliseconds the channel expires.
     expires: Option<u64>,
     timeout: Option<u64>,
     /// Where to panic, or what else to do in `join`, such as `refuse`.
     panic: String,
-    /// Whether to wait at the gate there first.
+    /// Whether the callback waits at the gate before it panics.
     slow: bool,
 }
 
@@ -245,7 +245,7 @@ impl Channel for Stay {
                 fill_inbox(cx);
                 assert!(cx.try_push("refused", json!({})).is_err());
                 cx.push("lost", json!({}));
-                // The callback goes on until it waits.
+                // A lost push does not stop the callback before its next `await`, so this entry is logged.
                 let _ = cx.state().log.send("pushed".into());
                 if name == "flood_push" {
                     std::future::pending::<()>().await;

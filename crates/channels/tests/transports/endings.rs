@@ -27,7 +27,8 @@ fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Sit
     let clock = Clock::pause(site.running.workers());
     let mut ada = site.enter(transport, "ada");
     act(&mut site, &mut ada, &clock);
-    // Only long poll has a reason of its own for silence.
+    // Only long poll has a separate reason, `inactive`, for a silent client. Treat it as `closed` to compare the
+    // transports.
     let reason = site.noted().replace("inactive", "closed");
     let (cause, _) = eventually("the end is counted", || {
         clock.advance(PRECISION);
@@ -84,14 +85,16 @@ pub(crate) fn cases() -> Vec<Case> {
                 setup.config.transport.send_buffer_bytes = Some(4096);
             },
             |site, _, clock| {
-                // More than a burst may have.
+                // Send more output than the server allows even for a burst.
                 site.flood(2800);
-                // The close timeout of 5 s starts again whenever the kernel, on its own clock, has taken more.
+                // Advance by much more than the close timeout of 5 s. It restarts whenever the kernel, which runs on
+                // the real clock, has accepted more data.
                 clock.advance(Duration::from_secs(30));
             },
         ),
         connection("silence", "closed; idle", impatient, |_, ada, clock| {
-            // The timeout starts again while the kernel still acknowledges the last reply.
+            // Advance by more than the idle timeout, which restarts as long as the kernel still acknowledges the last
+            // reply.
             clock.advance(Duration::from_secs(5));
             // A WebSocket ends at once if its client answers the Close.
             if let Peer::WebSocket(_) = ada {

@@ -31,7 +31,8 @@ fn reauth(query: &str) -> String {
     json!([null, "9", "phoenix", "reauth", { "auth_query": query }]).to_string()
 }
 
-/// Ada expires after `event`, and goes on. Returns the reason that `terminate` gets, and what she still receives.
+/// Ada's socket expires after she has pushed `event`, and she keeps pushing. Returns the reason that `terminate` gets,
+/// and the messages that she still receives.
 fn expire(transport: Transport, event: &str) -> String {
     let (site, clock) = start();
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
@@ -51,7 +52,8 @@ fn expire(transport: Transport, event: &str) -> String {
     format!("{reason}; {}, {}", ada.recv(), ada.recv())
 }
 
-/// A callback blocks the worker until after the expiry, so the next push is there before the timer.
+/// A callback blocks the worker until after the expiry, so the worker reaches the next push before the expiry's timer
+/// fires.
 fn push_behind_expiry(transport: Transport) -> String {
     let (site, _clock) = start();
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));

@@ -1,5 +1,5 @@
-//! Collects what is logged at the level `info` and above. A row reads only the lines of its own worker: the servers of
-//! earlier rows still run, and the watchdog reports any worker that the machine has kept waiting.
+//! Collects the log lines of the level `info` and above. A test case reads only the lines of its own worker: the
+//! servers of earlier cases still run, and the watchdog reports any worker that a busy machine has delayed.
 
 use std::fmt::Debug;
 use std::sync::Mutex;
@@ -17,7 +17,8 @@ struct Log;
 
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        // These lines have one throttle for the whole process, so they depend on how long earlier rows took.
+        // Ignore the lines of `observer::limits`. They have one throttle for the whole process, so they depend on how
+        // long earlier test cases took.
         *metadata.level() <= Level::INFO && metadata.target() != "wingbeat_transport::observer::limits"
     }
 
@@ -48,7 +49,8 @@ pub(crate) fn install() {
     tracing::subscriber::set_global_default(Log).expect("the first subscriber");
 }
 
-/// Runs `act`, and returns the limit that `worker` has logged meanwhile, or `-`. It may do so once a second.
+/// Runs `act`, and returns the limit that `worker` has logged meanwhile, or `-`. Checks that the worker has logged at
+/// most one such line per second.
 #[track_caller]
 pub(crate) fn limit_during(worker: ThreadId, act: impl FnOnce()) -> String {
     LINES.lock().expect("no panic").clear();

@@ -1,5 +1,5 @@
-//! `disconnect`, `kick` and an expiry hold at once, whatever the client and its channel are doing. The presences of the
-//! topic linger for an hour, and callbacks have an hour to end.
+//! Tests that `disconnect`, `kick` and an expiry take effect at once, whatever the client and its channel are doing.
+//! The presences of the topic linger for an hour, and callbacks have an hour to end.
 
 use serde_json::json;
 use wingbeat_testkit::eventually;
@@ -18,7 +18,7 @@ enum Logout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Idle,
-    /// The client has 90 KB to read, so it is far from the Close.
+    /// The client has 90 KB of unread output, so it would read a Close only much later.
     Behind,
     CallbackWaits,
     TerminateWaits,
@@ -29,7 +29,8 @@ pub(crate) fn see_ada_leave(bob: &mut Peer) {
     while bob.recv_json().expect("bob stays")[4]["leaves"]["ada"].is_null() {}
 }
 
-/// Ada is logged out, and goes on. Returns the reason that `terminate` gets, and what she still receives.
+/// Ada is logged out, and keeps pushing. Returns the reason that `terminate` gets, and the messages that she still
+/// receives.
 fn log_out(transport: Transport, logout: Logout, state: State) -> String {
     let site = Site::start(|_| {});
     let mut bob = site.enter(Transport::WebSocket, "bob");
@@ -74,7 +75,8 @@ fn log_out(transport: Transport, logout: Logout, state: State) -> String {
     if logout == Logout::Disconnect {
         eventually("the disconnect is counted", || site.handle.stats().disconnects == 1);
     } else if !received.iter().any(|message| message == "unmatched topic") {
-        // `terminate` has noted its reason, but its task has not reported yet.
+        // `terminate` has recorded its reason, but the worker has not yet seen its task end. Wait for the reply to the
+        // push.
         while received.last().is_none_or(|last| last != "unmatched topic") {
             received.push(ada.recv());
         }
@@ -94,7 +96,7 @@ fn log_out_and_tell(transport: Transport, event: &str) -> String {
     ada.rest().join(", ")
 }
 
-/// A push arrives together with the one that lets the channel expire, and so before the timer.
+/// A push arrives in the same write as the push that makes the channel expire, and so before the expiry's timer fires.
 fn push_behind_expiry(transport: Transport) -> String {
     let site = Site::start(|_| {});
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), site.enter(transport, "ada"));
@@ -133,7 +135,8 @@ fn kick_during_rejoin(transport: Transport) -> String {
     site.handle.kick("ada", "room:1").expect("the worker takes it");
     assert_eq!(ada.recv(), "kicked");
     site.open_gate();
-    // Both are true. It is the kick if the callback has returned before its task saw that it was replaced.
+    // Both reasons are correct. The reason is the kick if the callback has returned before its task saw that the
+    // channel was replaced.
     let reason = site.noted();
     assert!(["duplicate join", "kicked"].contains(&reason.as_str()), "{reason}");
     ada.rest().join(", ")
@@ -157,7 +160,7 @@ fn disconnect_during_connect(transport: Transport) -> String {
     let connecting = std::thread::spawn(move || transport.connect(address, "name=slow"));
     assert_eq!(site.noted(), "waits");
     site.handle.disconnect("slow").expect("the worker takes it");
-    // For this `connect`, the next one, and that of a poll that finds its session gone.
+    // Open the gate for three calls of `connect`: this one, the next one, and that of a poll whose session is gone.
     (0..3).for_each(|_| site.open_gate());
     let refused = connecting.join().expect("it connects").ask("room:1", "phx_join");
     format!("{refused}; the next time {}", transport.connect(address, "name=slow").ask("room:1", "phx_join"))

@@ -1,5 +1,5 @@
-//! Runs each limit and each kind of ending over a WebSocket and over long poll. A row of the tables says what the
-//! client, the application and the operator see, and it must be the same for both.
+//! Runs each limit and each kind of ending over a WebSocket and over long poll. Each test case says what the client,
+//! the application and the operator see, and that must be the same for both transports.
 
 #[path = "../support/mod.rs"]
 mod support;
@@ -14,7 +14,7 @@ mod site;
 
 use support::peer::Transport;
 
-/// A row: runs over one transport, and returns what it has observed.
+/// A test case: `run` runs it over one transport, and returns the result to compare with `expected`.
 struct Case {
     name: String,
     run: Box<dyn Fn(Transport) -> String>,
@@ -27,7 +27,7 @@ impl Case {
     }
 }
 
-/// One test, because the rows share the log of the process.
+/// All cases run in one test, because they share the log of the process.
 #[test]
 fn limits_and_endings_are_the_same_over_both_transports() {
     log::install();

@@ -13,7 +13,7 @@ use crate::{Case, log};
 
 const ATTEMPTS: u64 = 10;
 
-/// How long `connect` may take in the row in which it never ends.
+/// How long `connect` may take in the test case in which it never ends.
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The address of all clients, as a trusted proxy names it.
@@ -22,7 +22,7 @@ const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
 /// While `ada` has one WebSocket, a client tries to connect again and again.
 fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &str) -> String {
     let site = Site::start(change);
-    // With a running clock, the worker also logs a line whenever the machine has made one of its batches slow.
+    // Pause the clock. Otherwise the worker would also log a line whenever a busy machine has made it slow.
     let (clock, worker, address) = (Clock::pause(site.running.workers()), site.worker(), site.address());
     let (mut ada, _) = Client::connect_with(address, "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
     ada.expect_silence();

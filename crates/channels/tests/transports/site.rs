@@ -1,4 +1,4 @@
-//! A server with rooms that have presence, and the means to make their callbacks wait.
+//! A server with channels that have presence, and a gate at which their callbacks can wait.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::support::peer::{Peer, Transport};
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
 
-/// How long the event `block` keeps the worker, whose clock must be paused.
+/// How long the event `block` blocks the worker, whose clock must be paused.
 pub(crate) const BLOCK: Duration = Duration::from_secs(6);
 
 pub(crate) struct Site {
@@ -32,14 +32,14 @@ pub(crate) struct Site {
     notes: Receiver<String>,
 }
 
-/// What a row may change.
+/// The settings of the server that a test case may change.
 pub(crate) struct Setup {
     pub(crate) config: Config,
     pub(crate) options: MountOptions,
 }
 
 impl Site {
-    /// It has one worker, so that what a test does reaches the clients in this order.
+    /// Starts a server with one worker, so that the actions of a test reach the clients in their order.
     pub(crate) fn start(change: impl FnOnce(&mut Setup)) -> Self {
         let proxies = ["127.0.0.1".parse().expect("an address")];
         let listener = Listener::tcp(([127, 0, 0, 1], 0).into()).with_trusted_proxies(proxies);
@@ -79,7 +79,7 @@ impl Site {
         self.gate.add_permits(1);
     }
 
-    /// The next thing that a channel has noted: that it waits, or why it ends.
+    /// The next report of a channel to the test: that it waits, or why it ends.
     #[track_caller]
     pub(crate) fn noted(&self) -> String {
         self.notes.recv_timeout(PATIENCE).expect("a channel notes something in time")
@@ -112,7 +112,7 @@ impl App {
     }
 }
 
-/// A name, and an expiry.
+/// A socket, with its user's name and the time at which it expires.
 struct User(String, Option<SystemTime>);
 
 impl Socket for User {

@@ -170,7 +170,7 @@ impl Socket for Typed {
     }
 }
 
-/// Sends what its client asks for, whether it fits or not.
+/// A channel that sends whatever its client asks for, whether or not it matches the declared types.
 struct Puppet;
 
 impl Channel for Puppet {

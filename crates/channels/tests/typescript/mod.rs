@@ -24,7 +24,7 @@ use app::{Edit, Heard, Typed};
 #[derive(Deserialize)]
 struct Values {
     pushed: Vec<(String, Value)>,
-    /// The same events, as the server writes them.
+    /// The events of `pushed`, as the server writes them.
     sent: Vec<(String, Value)>,
     wrong: Vec<(String, Value, String)>,
 }
@@ -38,7 +38,8 @@ fn panic_of(run: impl FnOnce()) -> Option<String> {
     catch_unwind(AssertUnwindSafe(run)).err().map(|panic| *panic.downcast().unwrap())
 }
 
-/// Joins a board with the reply `joined`, and makes its channel answer `add` with `what`. Reads nothing after the join.
+/// Joins a board with the reply `joined`, and makes its channel send `value` as the reply or event `what`. Reads
+/// nothing after the join. Returns the test kit's panic message, if there is one.
 fn kit_says(joined: Value, what: &str, value: &Value) -> Option<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     panic_of(|| {

@@ -55,8 +55,8 @@ pub trait Serializer: Any + fmt::Debug + Send + Sync {
     /// The frame is malformed, or this serializer does not support text frames.
     fn decode_text<'a>(&self, text: &'a str, scratch: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError>;
 
-    /// Reads a text frame up to its payload, if that is faster. A result that passes its check must be the message
-    /// that [`decode_text`](Self::decode_text) returns.
+    /// Reads a text frame without checking its payload; `None` if the serializer has no such fast path for this frame.
+    /// If the result passes its `check`, it must equal the message that [`decode_text`](Self::decode_text) returns.
     #[doc(hidden)]
     fn decode_unchecked<'a>(&self, _text: &'a str) -> Option<UncheckedMessage<'a>> {
         None
@@ -80,8 +80,8 @@ pub trait Serializer: Any + fmt::Debug + Send + Sync {
         outgoing.has_binary_payload()
     }
 
-    /// Whether [`encode_at`](Self::encode_at) writes the position. If not, the server sends it in a separate message,
-    /// [`events::HISTORY`](crate::events::HISTORY). Default: no.
+    /// Whether [`encode_at`](Self::encode_at) writes a broadcast's position in the history. If not, the server sends
+    /// the position in a separate message, [`events::HISTORY`](crate::events::HISTORY). Default: no.
     fn carries_position(&self, outgoing: &Outgoing<'_>) -> bool {
         let _ = outgoing;
         false

@@ -89,8 +89,8 @@ impl Serializer for Msgpack {
 fn to_json<'a>(bytes: &'a [u8], scratch: &mut Vec<u8>) -> Result<Option<&'a [u8]>, decode::Error> {
     scratch.clear();
     let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes);
-    // Two more than the limit: one for the array of the message, and one because the deserializer refuses the depth
-    // itself.
+    // Two more than the limit: one for the array of the message, and one because the deserializer already fails when it
+    // reaches its maximum depth.
     deserializer.set_max_depth(MAX_DEPTH + 2);
     let payload = deserializer.deserialize_any(MessageArray(scratch))?;
     // Checks for the end of the frame. Every value begins with a marker, so reading a bool finds no marker only at the
@@ -408,7 +408,8 @@ mod tests {
         let replaced = "\u{FFFD}";
         let frame = broadcast(&raw(r#"{"a":"hi \ud83d","\ude00":["\ud83d\ude00"]}"#)).unwrap();
         assert_eq!(frame, pack(&json!([null, null, "t", "e", { "a": "hi \u{FFFD}", replaced: ["😀"] }])));
-        // Some encoders write half a surrogate pair like this. The same bytes in a float do not change.
+        // Some encoders write half a surrogate pair as the bytes `ed a0 bd`. The same bytes in a float must not be
+        // replaced.
         let float = b"\xcb\x3f\xed\xa0\xbd\0\0\0\0";
         let text = [&b"\xd9\x26"[..], &b"x".repeat(35), b"\xed\xa0\xbd"].concat();
         let item = [&b"\x83\xa1a\xa6hi \xed\xa0\xbd\xa1f"[..], float, b"\xa3\xed\xb8\x80", &text].concat();
@@ -441,7 +442,7 @@ mod tests {
         for (depth, fits) in [(MAX_DEPTH, true), (MAX_DEPTH + 1, false), (1_000_000, false)] {
             assert_eq!(payload(&[&b"\x91".repeat(depth)[..], b"\xc0"].concat()).is_ok(), fits, "{depth}");
         }
-        // One object with nested arrays.
+        // The payload of a broadcast must be an object, so the nested arrays are inside one.
         for (depth, fits) in [(MAX_DEPTH - 2, true), (MAX_DEPTH - 1, false), (1_000_000, false)] {
             let payload = raw(&alloc::format!("{{\"a\":{}{}}}", "[".repeat(depth), "]".repeat(depth)));
             assert_eq!(broadcast(&payload).is_ok(), fits, "{depth}");

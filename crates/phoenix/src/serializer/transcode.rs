@@ -9,7 +9,8 @@ use serde::ser::{self, Serialize, SerializeMap, SerializeSeq, Serializer};
 /// Passes what a deserializer reads to a serializer.
 pub(super) struct Transcode<'a, 'de, S> {
     pub(super) to: S,
-    /// Receives the value if it is bytes; the serializer then gets `null`. Without it, bytes are an error.
+    /// The place for the value if the value is bytes; the serializer then gets `null`. If this field is `None`, bytes
+    /// are an error.
     pub(super) bytes: Option<&'a mut Option<&'de [u8]>>,
 }
 
@@ -21,7 +22,7 @@ impl<'de, S: Serializer> DeserializeSeed<'de> for Transcode<'_, 'de, S> {
     }
 }
 
-/// Values that need only a call of the serializer's method for this type.
+/// Defines visitor methods that only pass their value to the serializer's method for the same type.
 macro_rules! pass_on {
     ($($visit:ident: $type:ty => $serialize:ident),* $(,)?) => {$(
         fn $visit<E: de::Error>(self, value: $type) -> Result<S::Ok, E> {
@@ -88,7 +89,8 @@ impl<'de, D: Deserializer<'de>> Serialize for Source<D> {
     }
 }
 
-/// An item of an array, or a key or value of a map. `$write` writes it.
+/// Defines a seed that copies one item of an array, or one key or value of a map. `$write` is the serializer's method
+/// that writes it.
 macro_rules! part {
     ($name:ident: $trait:ident, $write:ident) => {
         struct $name<'a, S>(&'a mut S);

@@ -98,8 +98,8 @@ fn decode_any(text: &str) -> Result<Message<'_>, DecodeError> {
     Ok(message)
 }
 
-/// A faster way for what clients usually send: no spaces, only `null` and strings without escapes before the payload,
-/// nothing after it. `None` if `text` differs; it may still be a valid message.
+/// A faster decoder for the frames that clients usually send: no spaces, only `null` and strings without escapes before
+/// the payload, and no item after it. `None` if `text` has another form; it may still be a valid message.
 fn decode_plain(text: &str) -> Option<Message<'_>> {
     split_plain(text)?.check()
 }

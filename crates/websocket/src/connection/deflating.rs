@@ -36,8 +36,9 @@ impl Connection {
         own.can_deflate().then_some(own.bits())
     }
 
-    /// Call this after a shared compressed frame was sent on this connection. The compressor then no longer refers to
-    /// earlier messages, because it does not know the shared one. Without context takeover this does nothing.
+    /// Call this after a frame that was compressed for many connections was sent on this connection. The connection's
+    /// own compressor has not seen that frame, so it must no longer refer to earlier messages. Without context takeover
+    /// this does nothing.
     pub fn reset_deflater(&mut self) {
         if let Some(deflater) = self.contexts().and_then(|contexts| contexts.deflater.as_mut()) {
             deflater.reset();

@@ -49,7 +49,8 @@ impl Connection {
         self.handle_any(input, output)
     }
 
-    /// Not inlined, so that the caller's loop over small frames needs no register for the closure.
+    /// Handles all input that the fast path of `handle_input` does not. It is not inlined, so that the caller's loop
+    /// over small frames needs no register for the `lend` closure.
     #[inline(never)]
     fn handle_any<'a>(
         &mut self,
@@ -114,7 +115,7 @@ impl Connection {
         let message = if let Progress::Message = progress { self.take_message() } else { None };
         match message.map(Assembler::finish).transpose().map_err(|error| self.record_failure(error))? {
             Some(Gathered::Whole(received)) => Ok(Some(received)),
-            // Compressed messages have no payload space.
+            // `Deflated` cannot occur, because `payload_space` returns no memory for a compressed message.
             Some(Gathered::Deflated(..)) | None => Ok(None),
         }
     }
@@ -196,14 +197,15 @@ impl Connection {
         self.heap.as_ref().and_then(|heap| heap.message.as_ref()).map_or(0, Assembler::buffer_bytes)
     }
 
-    /// For `wingbeat-transport`: the size of the incomplete message at the end of its current frame, in bytes.
+    /// For `wingbeat-transport`: the size in bytes that the incomplete message will have when its current frame is
+    /// complete.
     #[doc(hidden)]
     pub fn announced_bytes(&self) -> usize {
         self.heap.as_ref().and_then(|heap| heap.message.as_ref()).map_or(0, Assembler::announced_bytes)
     }
 
-    /// Whether another message has begun since the last call, and is incomplete. A caller with a clock can limit the
-    /// time that one message may take.
+    /// Whether a new message has begun since the last call, and is still incomplete. A caller with a clock can use this
+    /// to limit the time that one message may take.
     pub fn take_begun(&mut self) -> bool {
         self.heap.as_mut().is_some_and(|heap| heap.message.is_some() && core::mem::take(&mut heap.has_begun))
     }

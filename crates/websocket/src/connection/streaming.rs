@@ -22,7 +22,7 @@ use crate::utf8::{Invalid, PartialCharacter};
 #[cfg(feature = "deflate")]
 const MAX_DEFLATED_BYTES: usize = 1 << 10;
 
-/// The pool of decompressors; nothing without the feature `deflate`.
+/// The pool of decompressors. Without the feature `deflate`, this type is `()`.
 #[cfg(feature = "deflate")]
 pub(super) type Pool = DeflatePool;
 #[cfg(not(feature = "deflate"))]
@@ -32,7 +32,7 @@ pub(super) type Pool = ();
 #[derive(Debug)]
 pub(super) struct StreamedMessage {
     kind: MessageKind,
-    /// Whether a part was returned.
+    /// Whether a part of this message has already been returned to the caller.
     has_begun: bool,
     fragments: u32,
     /// The sum of the payload sizes of all frames so far.

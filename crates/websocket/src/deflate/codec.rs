@@ -8,16 +8,16 @@ use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, 
 
 /// The last bytes of a flush. They are removed from each message (RFC 7692 §7.2.1).
 const TAIL: [u8; 4] = [0x00, 0x00, 0xFF, 0xFF];
-/// Appended to a message before its end is inflated: the removed tail, and an empty final block. The stream ends
-/// exactly there only if the message is complete.
+/// The bytes that are inflated after each message: the tail that the sender has removed, and an empty final block. The
+/// DEFLATE stream ends exactly at the end of these bytes only if the message is complete.
 pub(crate) const END: [u8; 9] = [0x00, 0x00, 0xFF, 0xFF, 0x01, 0x00, 0x00, 0xFF, 0xFF];
 /// The compressed form of an empty message: a stored block without its tail (RFC 7692 §7.2.3.6).
 const EMPTY: u8 = 0x00;
 /// Smallest free space in the output buffer for zlib, in bytes: a flush needs some.
 const MIN_SPACE_BYTES: usize = 64;
 
-/// The maximum memory of a [`Deflater`], in bytes: two windows, a link for each byte of one, the hash table and the
-/// symbols.
+/// The maximum memory of a [`Deflater`], in bytes. zlib needs a buffer of twice the window size, a link of two bytes
+/// for each byte of the window, and tables of fixed size.
 pub(crate) const fn deflater_bytes(window_bits: u8) -> usize {
     (4 << window_bits) + DEFLATER_FIXED_BYTES
 }
@@ -44,7 +44,7 @@ impl Deflater {
     #[must_use]
     pub(crate) fn deflate(&mut self, message: &[u8], output: &mut Vec<u8>) -> bool {
         if message.is_empty() {
-            // zlib does not flush a second time without new data.
+            // zlib cannot compress an empty message, because it does not flush a second time without new data.
             output.push(EMPTY);
             return true;
         }
@@ -72,7 +72,7 @@ impl Deflater {
 /// Why a message did not inflate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InflateError {
-    /// It is not a DEFLATE stream.
+    /// The message is not a DEFLATE stream.
     Invalid,
     /// The inflated message exceeds the limit.
     TooBig,
@@ -106,7 +106,8 @@ impl Inflater {
         }
         self.restart(history, &[])?;
         let mut is_whole = self.inflate_part(history, message, max_bytes, &mut output)?;
-        // A message may end with a final block and without the tail, although RFC 7692 §7.2.3.4 demands one.
+        // A message that ends with a final block is complete without `END`. It is accepted, although RFC 7692 §7.2.3.4
+        // demands an empty block after the final one.
         if !is_whole {
             is_whole = self.inflate_part(history, &END, max_bytes, &mut output)?;
         }

@@ -36,7 +36,7 @@ pub(crate) fn remember(history: &mut Vec<u8>, message: &[u8], window_bytes: usiz
     let excess = (history.len() + message.len()).saturating_sub(window_bytes);
     history.drain(..excess);
     if history.capacity() < history.len() + message.len() {
-        // Doubled, but never beyond the window: the budget has reserved no more.
+        // Double the capacity, but never beyond the window size: the budget has reserved no more memory than that.
         let wanted = (history.len() + message.len()).max(history.capacity() * 2).min(window_bytes);
         history.reserve_exact(wanted - history.len());
     }

@@ -101,7 +101,7 @@ impl Window {
     const MAX_BITS: u8 = 15;
     const BITS: u8 = 0x0F;
     const TAKEOVER: u8 = 0x10;
-    /// Set if the server's answer contains the size.
+    /// This bit is set if the server's answer in the handshake states the window size.
     const NAMED: u8 = 0x20;
 
     const fn new(bits: u8, has_takeover: bool, is_named: bool) -> Self {
@@ -151,13 +151,13 @@ struct Parameters {
     server_no_takeover: bool,
     client_no_takeover: bool,
     server_bits: Option<u8>,
-    /// The value may be missing in an offer.
+    /// `client_max_window_bits`. `Some(None)` if the parameter has no value, which is valid in an offer.
     client_bits: Option<Option<u8>>,
 }
 
 impl Parameters {
-    /// `None` if a parameter is unknown or repeated, or if a value is missing, unexpected or out of range (RFC 7692
-    /// §7.1).
+    /// Reads the parameters of `extension`. `None` if a parameter is unknown or repeated, or if a value is missing,
+    /// unexpected or out of range (RFC 7692 §7.1).
     fn read(extension: &Extension<'_>) -> Option<Self> {
         let mut read = Self::default();
         for (index, (name, value)) in extension.params.iter().enumerate() {
@@ -177,7 +177,7 @@ impl Parameters {
     }
 }
 
-/// 8 to 15, decimal, without leading zeros (RFC 7692 §7.1.2).
+/// Parses a window size in bits: 8 to 15, decimal, without leading zeros (RFC 7692 §7.1.2).
 fn window_bits(text: &str) -> Option<u8> {
     match text.as_bytes() {
         [digit @ (b'8' | b'9')] => Some(digit - b'0'),

@@ -12,8 +12,8 @@ use crate::error::ProtocolError;
 #[derive(Debug)]
 pub(crate) struct InflateStream {
     inflater: Inflater,
-    /// The last inflated data, at most `window_bytes`; with context takeover also that of earlier messages. The next
-    /// part may refer to it even after a final block (RFC 7692 §7.2.3.5), at which zlib forgets it.
+    /// The last inflated data, at most `window_bytes`; with context takeover also that of earlier messages. zlib drops
+    /// its own copy at a final block, but the next part may still refer to this data (RFC 7692 §7.2.3.5).
     window: Vec<u8>,
     window_bytes: usize,
     deflated_bytes: usize,
@@ -23,7 +23,7 @@ pub(crate) struct InflateStream {
 }
 
 impl InflateStream {
-    /// A message that may refer to `history`, with a decompressor from the pool.
+    /// Begins to inflate a message that may refer to `history`, with a decompressor from the pool.
     pub(crate) fn new(pool: &mut DeflatePool, history: Vec<u8>, window_bytes: usize) -> Result<Self, ProtocolError> {
         let mut inflater = pool.take_inflater();
         inflater.restart(&history, &[]).map_err(|_| ProtocolError::InvalidDeflate)?;
@@ -63,7 +63,7 @@ impl InflateStream {
             }
             self.is_whole = self.inflater.inflate_part(&self.window, part, space, &mut inflated)?;
         }
-        // No compressed bytes at all are an empty message, as in [`Inflater::inflate`].
+        // A message without any compressed bytes counts as empty, as in [`Inflater::inflate`], so it needs no `END`.
         if is_final && !self.is_whole && self.deflated_bytes > 0 {
             self.is_whole = self.inflater.inflate_part(&self.window, &END, space, &mut inflated)?;
             if !self.is_whole {
@@ -76,7 +76,8 @@ impl InflateStream {
         Ok(inflated)
     }
 
-    /// Returns the decompressor to the pool, and the data that later messages may refer to to the caller.
+    /// Gives the decompressor back to the pool. Returns the end of the inflated data, to which later messages may
+    /// refer.
     pub(crate) fn finish(self, pool: &mut DeflatePool) -> Vec<u8> {
         pool.give_inflater(self.inflater);
         self.window

@@ -57,7 +57,7 @@ fn check_connection_header(headers: &HeaderMap) -> Result<(), ResponseError> {
     if has_token(headers, &CONNECTION, "upgrade") { Ok(()) } else { Err(ResponseError::NoConnectionUpgrade) }
 }
 
-/// `accept` is the expected Sec-WebSocket-Accept.
+/// Checks that the response has exactly one Sec-WebSocket-Accept, with the value `accept`.
 pub(super) fn check_accept(headers: &HeaderMap, accept: &str) -> Result<(), ResponseError> {
     if single_value(headers, &SEC_WEBSOCKET_ACCEPT) == Some(accept.as_bytes()) {
         Ok(())
@@ -88,7 +88,7 @@ fn check_deflate(request: &HeaderMap, headers: &HeaderMap) -> Result<(), Respons
         return Ok(());
     };
     let mut offers = offered_extensions(request).filter(|offer| offer.name == DEFLATE_EXTENSION).peekable();
-    // If it was not offered at all, `check_extensions` reports that.
+    // If the client has not offered permessage-deflate at all, `check_extensions` reports the fault.
     let is_agreed = offers.peek().is_none() || offers.any(|offer| may_answer(&offer, &answer));
     if is_agreed { Ok(()) } else { Err(ResponseError::Deflate) }
 }

@@ -34,7 +34,7 @@ pub struct ClientOptions {
     pub subprotocols: Vec<String>,
     /// Whether the handshake fails if the server chooses no subprotocol. Default: no, as in §4.1.
     pub requires_subprotocol: bool,
-    /// Extensions to offer, each as the header needs it (§9.1).
+    /// Extensions to offer, each in the syntax of the Sec-WebSocket-Extensions header (§9.1).
     pub extensions: Vec<String>,
     /// Offers permessage-deflate before the other extensions, and checks the server's answer (RFC 7692). Default: no
     /// compression.
@@ -62,7 +62,7 @@ impl ClientOptions {
         Self { requires_subprotocol, ..self }
     }
 
-    /// Offers `extensions`, each as the header needs it.
+    /// Offers `extensions`, each in the syntax of the Sec-WebSocket-Extensions header.
     #[must_use]
     pub fn with_extensions<S: Into<String>>(self, extensions: impl IntoIterator<Item = S>) -> Self {
         Self { extensions: extensions.into_iter().map(Into::into).collect(), ..self }
@@ -313,7 +313,7 @@ fn extension_names(offers: &[String]) -> Result<Vec<String>, InvalidRequest> {
     Ok(names)
 }
 
-/// Leaves out what may be a secret.
+/// Hides the headers and subprotocols that may contain secrets.
 impl fmt::Debug for ClientOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut options = f.debug_struct("ClientOptions");
@@ -326,7 +326,7 @@ impl fmt::Debug for ClientOptions {
     }
 }
 
-/// Leaves out what may be a secret.
+/// Hides the parts of the request that may contain secrets.
 impl fmt::Debug for ClientHandshake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClientHandshake")
@@ -335,7 +335,7 @@ impl fmt::Debug for ClientHandshake {
     }
 }
 
-/// Leaves out what may be a secret.
+/// Hides the headers and subprotocols that may contain secrets.
 impl fmt::Debug for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -345,7 +345,7 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// Leaves out what may be a secret.
+/// Hides the headers and subprotocols that may contain secrets.
 impl fmt::Debug for Accepted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut accepted = f.debug_struct("Accepted");

@@ -124,7 +124,7 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
     format!("\"{text}\"")
 }
 
-/// As [`quoted`], unless the subprotocol may be a token.
+/// The same as [`quoted`], but returns `***` if the subprotocol may be an access token.
 pub(super) fn quoted_subprotocol(bytes: &[u8]) -> String {
     redact::subprotocol(&quoted(bytes)).into()
 }
@@ -154,7 +154,7 @@ pub enum InvalidRequest {
     UriTooLong,
 }
 
-/// Prints the message, which leaves out a subprotocol that may be a token.
+/// Prints the error message, which hides a subprotocol that may be an access token.
 impl fmt::Debug for InvalidRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

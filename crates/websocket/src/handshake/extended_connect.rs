@@ -154,7 +154,7 @@ impl ConnectRequest {
     }
 
     /// The 200 response (RFC 8441 §5), with the `subprotocol` and the `extensions` that the server chose. Each
-    /// extension is as the header needs it, in the order in which they are applied.
+    /// extension has the syntax of Sec-WebSocket-Extensions. List them in the order in which they are applied.
     ///
     /// # Errors
     ///
@@ -223,7 +223,7 @@ fn check_connection_headers(headers: &HeaderMap) -> Result<(), ConnectError> {
     Ok(())
 }
 
-/// `TE` is not in the list: HTTP/2 allows it with the value `trailers`.
+/// Whether HTTP/2 forbids this header of HTTP/1.1. `TE` is not in the list: HTTP/2 allows it with the value `trailers`.
 fn is_connection_header(name: &HeaderName) -> bool {
     [CONNECTION, UPGRADE, TRANSFER_ENCODING].contains(name)
         || ["keep-alive", "proxy-connection"].contains(&name.as_str())
@@ -253,7 +253,7 @@ fn check_host(request: &Parts) -> Result<(), ConnectError> {
 #[derive(Clone)]
 pub struct ClientConnect {
     request: Request<()>,
-    /// The same handshake over HTTP/1.1. It checks the responses.
+    /// The equivalent handshake of HTTP/1.1, which checks the responses for this one.
     offer: ClientHandshake,
 }
 
@@ -331,7 +331,7 @@ impl ClientConnect {
     }
 }
 
-/// Leaves out subprotocols that may be tokens.
+/// Hides subprotocols that may be access tokens.
 impl fmt::Debug for ConnectRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut request = f.debug_struct("ConnectRequest");
@@ -340,7 +340,7 @@ impl fmt::Debug for ConnectRequest {
     }
 }
 
-/// Leaves out what may be a secret.
+/// Hides the parts of the request that may contain secrets.
 impl fmt::Debug for ClientConnect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClientConnect").field("request", &Redacted::Request(&self.request)).finish_non_exhaustive()

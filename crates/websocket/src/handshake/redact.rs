@@ -1,5 +1,6 @@
-//! URLs, headers and subprotocols without their secrets, for errors, logs and `Debug`. `***` takes the place of what is
-//! left out. An application can put a secret under any name, so a request shows only values that are known to be none.
+//! URLs, headers and subprotocols without their secrets, for errors, logs and `Debug`. `***` replaces each hidden
+//! value. An application can put a secret under any name, so a request shows only the values that are known not to be
+//! secret.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -13,7 +14,7 @@ use super::uri::split_authority;
 
 const HIDDEN: &str = "***";
 
-/// The headers of a request that are no secret.
+/// The request headers whose values are never secret.
 const PUBLIC_HEADERS: [&str; 13] = [
     "accept",
     "accept-encoding",
@@ -30,14 +31,14 @@ const PUBLIC_HEADERS: [&str; 13] = [
     "user-agent",
 ];
 
-/// A name that contains one of these words announces a secret.
+/// A header or subprotocol whose name contains one of these words probably carries or precedes a secret.
 const SECRET_WORDS: [&str; 11] =
     ["auth", "bearer", "cookie", "credential", "jwt", "key", "password", "secret", "session", "signature", "token"];
 
-/// A longer subprotocol is more likely a token than a name.
+/// A subprotocol that is longer than this is hidden, because it is more likely an access token than a name.
 const MAX_SUBPROTOCOL_BYTES: usize = 23;
 
-/// A URL or a path without user, password, fragment and the values of its query. The text may be invalid.
+/// Hides the user, the password, the fragment and the query values of a URL or a path. `text` need not be a valid URL.
 pub fn url(text: &str) -> String {
     let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric());
     let start = match text.split_once("://") {
@@ -48,7 +49,8 @@ pub fn url(text: &str) -> String {
     let (scheme, rest) = text.split_at(start);
     let (authority, resource) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let (user, host) = authority.rsplit_once('@').map_or(("", authority), |(_, host)| ("***@", host));
-    // If a password contains `/`, `?` or `#`, it is unknown where it ends.
+    // An `@` after the authority may mean that the password contains `/`, `?` or `#`. The end of the password is then
+    // unknown, so everything after the scheme is hidden.
     let is_path = start == 0 && authority.is_empty();
     if resource.contains('@') && !is_path && (start == 0 || !user.is_empty() || split_authority(host).is_err()) {
         return [scheme, HIDDEN].concat();
@@ -62,7 +64,7 @@ pub fn url(text: &str) -> String {
 }
 
 fn query_pair(pair: &str) -> Cow<'_, str> {
-    // Equals signs at the end may be the padding of a token in base64 that has no name.
+    // Ignore equals signs at the end: they may be the base64 padding of a secret that has no name before it.
     match pair.trim_end_matches('=').split_once('=') {
         Some((name, _)) => format!("{name}={HIDDEN}").into(),
         None if pair.is_empty() => pair.into(),
@@ -70,8 +72,8 @@ fn query_pair(pair: &str) -> Cow<'_, str> {
     }
 }
 
-/// A list of subprotocols without those that may be tokens. Browsers cannot set headers, so many servers take a token
-/// as a subprotocol, or as the one after a name such as `access_token`.
+/// Hides the subprotocols that may be access tokens. Browsers cannot set headers, so many servers expect the token as a
+/// subprotocol, sometimes after a subprotocol with a name such as `access_token`.
 pub(crate) fn subprotocols(subprotocols: &[impl AsRef<str>]) -> Vec<&str> {
     let mut is_announced = false;
     let shown = subprotocols.iter().map(AsRef::as_ref).map(|name| {
@@ -81,18 +83,18 @@ pub(crate) fn subprotocols(subprotocols: &[impl AsRef<str>]) -> Vec<&str> {
     shown.collect()
 }
 
-/// One subprotocol, unless it may be a token.
+/// Returns the subprotocol, or `***` if it may be an access token.
 pub fn subprotocol(name: &str) -> &str {
     if subprotocols(&[name]) == [HIDDEN] { HIDDEN } else { name }
 }
 
-/// The value of a header that a client sends, if it is known to be no secret.
+/// The value of a request header for display. It is hidden unless the header is known not to be secret.
 fn request_header(name: &str, value: &[u8]) -> String {
     header(name, value, PUBLIC_HEADERS.iter().any(|public| name.eq_ignore_ascii_case(public)))
 }
 
-/// The value of a header that a server sends, unless its name announces a secret. The other values help to find out why
-/// a server refuses.
+/// The value of a response header for display. It is hidden if the header's name suggests a secret. Other values are
+/// shown, because they help to find out why a server refuses a request.
 pub fn response_header(name: &str, value: &[u8]) -> String {
     header(name, value, !announces_secret(name) || name.eq_ignore_ascii_case("www-authenticate"))
 }
@@ -112,7 +114,7 @@ fn announces_secret(name: &str) -> bool {
     SECRET_WORDS.iter().any(|word| name.contains(word))
 }
 
-/// The encoded head of a request, line by line.
+/// The lines of an encoded request head, with their secrets hidden.
 pub fn request_lines(head: &[u8]) -> Vec<String> {
     let head = String::from_utf8_lossy(head);
     let mut lines = head.trim_end().lines();
@@ -124,7 +126,7 @@ pub fn request_lines(head: &[u8]) -> Vec<String> {
     first.into_iter().chain(headers).collect()
 }
 
-/// The `Debug` form of headers, a request or a response.
+/// Headers, a request or a response, whose `Debug` output hides secrets.
 #[derive(Clone, Copy)]
 pub enum Redacted<'a> {
     /// Headers that a client sends.

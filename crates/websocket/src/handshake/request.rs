@@ -89,8 +89,8 @@ impl UpgradeRequest {
         self.accept_with(subprotocol, &[])
     }
 
-    /// The same as [`accept`](Self::accept), with the `extensions` that the server chose: each as the header needs it,
-    /// in the order in which they are applied (§9.1).
+    /// The same as [`accept`](Self::accept), with the `extensions` that the server chose. Each has the syntax of
+    /// Sec-WebSocket-Extensions. List them in the order in which they are applied (§9.1).
     ///
     /// # Errors
     ///
@@ -186,7 +186,7 @@ fn only<'h>(headers: &'h HeaderMap, name: &http::HeaderName) -> Result<&'h Heade
     }
 }
 
-/// Leaves out subprotocols that may be tokens.
+/// Hides subprotocols that may be access tokens.
 impl fmt::Debug for UpgradeRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut request = f.debug_struct("UpgradeRequest");

@@ -71,7 +71,7 @@ pub(crate) struct Inflater {
     window_bytes: usize,
     /// All inflated data so far.
     history: Vec<u8>,
-    /// The largest distance so far.
+    /// The largest distance of a back reference so far, in bytes.
     pub(crate) farthest: usize,
 }
 

@@ -132,7 +132,7 @@ pub(crate) fn feed(connection: &mut Connection, pieces: impl IntoIterator<Item: 
 #[track_caller]
 pub(crate) fn outcome_with(name: &str, role: Role, limits: Limits, bytes: &[u8]) -> Outcome {
     let whole = feed(&mut Connection::new(role, limits), [bytes]);
-    // For large streams, only sizes around powers of two.
+    // A large stream is split only into pieces whose size is a power of two, from 64 on.
     let all = bytes.len() < 2_000;
     let sizes = (1..=bytes.len()).filter(|size| all || (*size >= 61 && (*size & (*size - 1)) < 2));
     for size in sizes {

@@ -1,5 +1,5 @@
-//! Formats the message and the fields of a line or a span. `tracing-subscriber` writes a value with `%` unchanged, so a
-//! client's text in it could begin a line of its own.
+//! Formats the message and the fields of a log line or a span, and escapes control characters. `tracing-subscriber`
+//! does not escape a field that is logged with `%`, so a client's text in such a field could forge a log line.
 
 use std::fmt;
 

@@ -3,7 +3,8 @@
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{Directive, LevelFilter};
 
-/// These libraries log each attempt to connect. The adapters report an outage and its cause themselves.
+/// Directives that silence the brokers' client libraries, which log each attempt to connect. The adapters report an
+/// outage and its cause themselves.
 const QUIET_LIBRARIES: [&str; 2] = ["async_nats=off", "tokio_postgres=off"];
 
 /// Returns the filter, and a sentence for each mistake in `text`.
@@ -28,13 +29,14 @@ pub(super) fn parse(text: &str) -> (EnvFilter, Vec<String>) {
         directives.push("warn");
     }
     if level < Some(LevelFilter::DEBUG) {
-        // A later directive for the same target replaces these.
+        // Put these directives first, so that a directive in `RUST_LOG` for the same target replaces them.
         directives.splice(..0, QUIET_LIBRARIES);
     }
     (EnvFilter::builder().parse_lossy(directives.join(",")), mistakes)
 }
 
-/// A single word that is no level selects a crate, and hides all other lines.
+/// Whether a directive that is not a level looks like a misspelt one. The filter would read such a word as the name of
+/// a crate, and hide the lines of all other crates.
 fn may_be_misspelt_level(directive: &str) -> bool {
     directive != "wingbeat" && !directive.contains(['=', '_', ':', '['])
 }

@@ -31,7 +31,7 @@ impl Fields {
         }
     }
 
-    /// The line, with its line feed.
+    /// Formats the fields as one line of JSON, with its line feed.
     pub(super) fn into_line(self, level: Level, target: &str) -> String {
         let mut line = format!(r#"{{"timestamp":"{}","level":"{level}","target":{}"#, now(), Value::from(target));
         for (name, value) in self.0 {
@@ -87,7 +87,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for JsonLines {
 
     fn on_event(&self, event: &Event<'_>, cx: Context<'_, S>) {
         let mut fields = Fields::default();
-        // This puts the message before the fields of the spans.
+        // Reserve the first position for the message, so that it comes before the fields of the spans.
         fields.set("message", "");
         for span in cx.event_scope(event).into_iter().flat_map(Scope::from_root) {
             let extensions = span.extensions();
@@ -96,7 +96,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for JsonLines {
             }
         }
         event.record(&mut fields);
-        // A line from the crate `log` has its place in the code as fields.
+        // A line from the crate `log` has its target and its source location in fields named `log.*`. Remove these
+        // fields, and use only the target.
         let of_log: Vec<_> = fields.0.extract_if(.., |(name, _)| name.starts_with("log.")).collect();
         let target = of_log.iter().find(|(name, _)| *name == "log.target").and_then(|(_, target)| target.as_str());
         let metadata = event.metadata();

@@ -25,7 +25,7 @@ use json::{Fields, JsonLines};
 use queue::Queue;
 
 static QUEUE: Queue = Queue::new();
-/// Set when the log has started.
+/// The format of the log lines. It is set when `init` has installed the subscriber.
 static FORMAT: OnceLock<Format> = OnceLock::new();
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,8 +70,8 @@ pub fn init() {
             Format::Text
         }
     };
-    // This fails if the program already has a subscriber. It also fails if the program has a logger of the crate `log`,
-    // but our subscriber is installed then.
+    // `try_init` fails if the program already has a subscriber. It also fails if the program has a logger of the crate
+    // `log`, but in that case our subscriber has been installed.
     let installed = match format {
         Format::Text => {
             let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines);
@@ -102,7 +102,8 @@ fn now() -> String {
     time
 }
 
-/// A line about the log itself, with the number of `lost` lines. It does not pass the filter, which could hide it.
+/// Formats a warning about the log itself, with the number of `lost` lines. The warning bypasses the `RUST_LOG` filter,
+/// which could hide it.
 fn warning(message: &str, lost: Option<u64>) -> String {
     if !is_json() {
         let lost = lost.map(|lost| format!(" lost={lost}")).unwrap_or_default();
@@ -132,7 +133,7 @@ fn start(mistakes: &[String]) {
 /// Passes the lines of the subscriber to the queue.
 struct Lines;
 
-/// The subscriber writes each line with one call.
+/// The writer for one log line. The subscriber passes the whole line in one call of `write`.
 struct Line {
     may_be_last: bool,
 }

@@ -11,17 +11,18 @@ use super::is_json;
 use super::json::Fields;
 use super::queue::Queue;
 
-/// Replaces the default panic hook. A hook of the application stays.
+/// Replaces the default panic hook. If the application has installed its own hook, that hook is kept.
 pub(super) fn send_to(queue: &'static Queue) {
-    // Taking a hook installs the default one. If the comparison ever misses that both are equal, the default stays.
+    // The first `take_hook` installs the default hook, so the second one returns the default for comparison. If the
+    // comparison ever fails to recognize the default hook, the only effect is that the default hook stays.
     let (current, default) = (panic::take_hook(), panic::take_hook());
     if !ptr::eq(&*current, &*default) {
         return panic::set_hook(current);
     }
     panic::set_hook(Box::new(|panic| {
-        // The first line break is that after the location.
+        // The standard library puts a line break between the location and the message. Replace it with a space.
         queue.push(line(&panic.to_string().replacen('\n', " ", 1)).as_bytes());
-        // A panic may abort the process, which then calls no exit handler.
+        // Wait for the line to be written, because a panic may abort the process, which then calls no exit handler.
         if cfg!(panic = "abort") { queue.finish() } else { queue.wait_unless_behind() }
     }));
 }
@@ -32,7 +33,7 @@ fn line(panic: &str) -> String {
     let backtrace = Some(Backtrace::capture()).filter(|backtrace| backtrace.status() == BacktraceStatus::Captured);
     if !is_json() {
         let backtrace = backtrace.map(|backtrace| format!("stack backtrace:\n{backtrace}")).unwrap_or_default();
-        // The message may quote a client, so it must not begin a line.
+        // Escape the message: it may quote a client's text, which must not be able to forge a log line.
         return format!("thread '{thread}' {}\n{backtrace}", Escaped(panic));
     }
     let mut fields = Fields::default();

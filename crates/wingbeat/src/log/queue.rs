@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 
 use super::warning;
 
-/// How much may wait. The writer holds at most as much again.
+/// The maximum size of the queued lines. The writer thread holds at most as many bytes again.
 const MAX_BYTES: usize = 4 << 20;
-/// Linux does not mix a write of this size to a pipe with those of other processes.
+/// The maximum size of one write, unless a single line is longer. Up to this size, Linux does not mix a write to a pipe
+/// with the writes of other processes.
 const WRITE_BYTES: usize = 4096;
-/// How long the writer gathers lines after a write. Waking it for each line would cost more than the line.
+/// How long the writer thread waits for more lines after a write. Waking the thread for each line would cost more than
+/// writing the line.
 const GATHER_TIME: Duration = Duration::from_millis(5);
-/// How long the exit waits for the writer.
+/// How long the process waits at its exit for the queued lines to be written.
 const EXIT_TIME: Duration = Duration::from_millis(800);
 /// The writer is behind if it has not emptied the queue for this time.
 const BEHIND_AFTER: Duration = Duration::from_millis(100);
@@ -27,11 +29,12 @@ pub(super) struct Queue {
 
 struct State {
     lines: Vec<u8>,
-    /// The lines that did not fit since the writer last took the others.
+    /// The number of lines that were dropped, because the queue was full, since the writer thread last emptied the
+    /// queue.
     dropped: u64,
-    /// Since when there is something to write; `None` if all is written.
+    /// The time since which there have been lines to write without a pause; `None` if all lines are written.
     busy_since: Option<Instant>,
-    /// The writer waits without a timeout.
+    /// Whether the writer thread waits without a timeout, so that the next line must wake it.
     is_asleep: bool,
 }
 
@@ -66,7 +69,8 @@ impl Queue {
         self.wait(self.lock(), EXIT_TIME);
     }
 
-    /// Waits until all is written or the writer is behind. A stuck log therefore delays its callers only once.
+    /// Waits until all lines are written, or until the writer thread is behind ([`BEHIND_AFTER`]). If standard error
+    /// blocks, only the first callers therefore wait.
     pub(super) fn wait_unless_behind(&self) {
         let state = self.lock();
         if let Some(since) = state.busy_since {
@@ -109,14 +113,14 @@ impl Queue {
     }
 }
 
-/// Waits while a pipe is full, also if a parent process has made it non-blocking.
+/// A writer that waits while its pipe is full, even if a parent process has made the pipe non-blocking.
 struct Blocking<W>(W);
 
 impl<W: Write> Write for Blocking<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
             match self.0.write(bytes) {
-                // The standard library cannot wait for such a pipe.
+                // Sleep and retry, because the standard library cannot wait until a non-blocking pipe has space.
                 Err(error) if error.kind() == ErrorKind::WouldBlock => std::thread::sleep(GATHER_TIME),
                 written => return written,
             }

@@ -58,7 +58,7 @@ fn server_with_a_rude_user() {
         client.send_text(&format!(r#"["1","1","{topic}","{event}",{{}}]"#));
         client.recv_text();
     }
-    // These have no ref, so the server sends nothing until it closes the connection.
+    // These pushes have no ref, so the server sends nothing until it closes the connection.
     (0..1_100).for_each(|_| client.send_text(r#"["1",null,"room:1","flood",{}]"#));
     client.recv_close();
     for text in ["malformed".to_owned(), "x".repeat(2_000)] {
@@ -71,7 +71,7 @@ fn server_with_a_rude_user() {
     ask(running.local_addr(), "GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: h\r\n\r\n");
 }
 
-/// A part of each line, and whether the server knows the socket id by then.
+/// A part of each expected log line, and whether the server knows the socket id when it writes that line.
 const LINES: [(&str, bool); 12] = [
     ("CONNECTED", true),
     ("longpoll", true),

@@ -1,4 +1,4 @@
-//! A worker that is stuck is reported while it is, with the callback's name.
+//! Tests that the log reports a stuck worker, with the name of the callback, while the worker is still stuck.
 
 use std::sync::Mutex;
 
@@ -23,7 +23,7 @@ impl Socket for Guest {
     }
 }
 
-/// Takes the lock in `join`; in the topic `later`, after an `await`.
+/// A channel whose `join` blocks on `LOCK`. For the topic `later`, it does so after an `await`.
 struct Locking;
 
 impl Channel for Locking {

@@ -51,7 +51,7 @@ impl Channel for Writer {
         Ok(Self.into())
     }
 
-    /// Waits until the last connection has gone, which is the worst case.
+    /// Writes only after the last connection has closed, which is the worst case for a drain.
     async fn handle_in(&mut self, RawEvent { event, .. }: RawEvent, cx: &mut Context<Self>) -> Outcome {
         if event == "hang" {
             std::future::pending::<()>().await;
@@ -108,7 +108,7 @@ impl Channel for Quiet {
 pub(super) enum Setup {
     Alone,
     InAxum,
-    /// Alone, with this limit for open files.
+    /// The same as `Alone`, with this limit for open files.
     Files(u64),
 }
 
@@ -126,7 +126,8 @@ async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(4);
     let polling = LongPollOptions::new().with_window(SHORT * 2 / 3);
     let endpoint = Endpoint::new(config.with_secret_key_base("a secret of more than twenty bytes"))
-        // These clients send no further heartbeats, and a busy machine can take a minute to connect a thousand of them.
+        // No idle timeout: the test's clients send no further heartbeats, and a busy machine can take a minute to
+        // connect a thousand of them.
         .socket_with::<User>("/socket", MountOptions::new().with_timeout(None))
         .socket_with::<User>("/short", MountOptions::new().with_timeout(Some(SHORT)).with_longpoll(polling))
         .with_tracker("room:*", Leaves);
@@ -161,7 +162,8 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Call this first in a test. In the new process, it serves and does not return.
+    /// Starts the application in a new process, which runs the current test again. Call this first in a test: in the
+    /// new process, this function runs the server and does not return.
     pub(super) fn start(setup: Setup) -> Self {
         if std::env::var_os(IS_SERVER).is_some() {
             serve(setup).expect("the application runs");

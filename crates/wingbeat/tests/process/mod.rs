@@ -12,7 +12,7 @@ use wingbeat_testkit::{Peer, ask_to_end, dial, eventually};
 const SOCKET: &str = "/socket/websocket?vsn=2.0.0";
 const HEARTBEAT: &str = r#"[null,"beat","phoenix","heartbeat",{}]"#;
 
-/// A client in a room of its own, whose `events` have reached the server.
+/// A client that has joined a topic of its own, and whose `events` have reached the server.
 fn pushing(server: &Server, room: usize, events: &[&str]) -> Peer {
     let mut client = Peer::open(server.address, SOCKET).rude();
     for event in ["phx_join"].iter().chain(events) {
@@ -49,7 +49,7 @@ fn all_work_finishes_at_sigterm(setup: Setup) {
     }
     assert!(std::io::read_to_string(saving).expect("a response").starts_with("HTTP/1.1 200"));
     assert_eq!(count(&log, "wrote after the request"), 1);
-    // The server measures its turns on the real clock, so a busy machine is enough for the warnings about them.
+    // Ignore warnings about slow turns: the server measures them on the real clock, so a busy machine can cause them.
     let mut lines = log.iter().filter(|line| !(line.contains(" worker=") && line.contains(" spent=")));
     assert_eq!(lines.find(|line| line.contains("WARN") || line.contains("ERROR")), None);
 }
@@ -163,7 +163,7 @@ fn a_server_without_descriptors_refuses_clients_and_answers_its_routes() {
         assert!(get(address, "/ready").starts_with("HTTP/1.1 200"));
     }
     assert!(get(address, "/short/longpoll?vsn=2.0.0").starts_with("HTTP/1.1 503"));
-    // Connections that send nothing cannot keep the reserve.
+    // Connections that send nothing cannot keep the file descriptors that the server has reserved for HTTP requests.
     let silent: Vec<_> = (0..60).map(|_| TcpStream::connect(address).expect("it listens")).collect();
     assert!(get(address, "/ready").starts_with("HTTP/1.1 200"));
     for mut silent in silent {

@@ -18,7 +18,7 @@ impl ClientSerializer for V1Json {
         Err(DecodeError::Kind("binary"))
     }
 
-    /// Includes `join_ref`: Phoenix reads it, although it never sends one.
+    /// Also writes `join_ref`: a Phoenix server reads it in version 1, although it never sends one.
     fn write(&self, message: &Message<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError> {
         let PayloadRef::Json(payload) = message.payload else { return Err(EncodeError::Binary) };
         output.extend_from_slice(b"{\"topic\":");

@@ -1,5 +1,5 @@
-//! Version 2, messages with binary payloads, from the client's side (protocol.md, "Binary frames"). A push from a
-//! client has one more name than a push from the server, although both begin with 0.
+//! Version 2, messages with binary payloads, from the client's side (protocol.md, "Binary frames"). A push begins with
+//! the byte 0 in both directions, but only the push of a client has a ref.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;

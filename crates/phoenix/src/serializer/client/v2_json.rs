@@ -48,8 +48,8 @@ impl ClientSerializer for V2Json {
     }
 }
 
-/// A faster way for what Phoenix and Wingbeat usually send: no spaces, and no escapes before the payload, which is not
-/// checked. `None` if `text` differs; it may still be a valid message.
+/// A faster decoder for the frames that Phoenix and Wingbeat usually send: no spaces, and no escapes before the
+/// payload. The payload is not checked. `None` if `text` has another form; it may still be a valid message.
 fn read_plain(text: &str) -> Option<Incoming<'_>> {
     let (join_ref, rest) = v2_json::plain_item(text.strip_prefix('[')?)?;
     let (message_ref, rest) = v2_json::plain_item(rest)?;
@@ -68,8 +68,8 @@ fn read_plain(text: &str) -> Option<Incoming<'_>> {
     })
 }
 
-/// Reads `{"response":…,"status":"…"}`, as both servers write it. Returns status and response. The response must be
-/// exactly one value: otherwise the last `"status"` belongs to an inner object.
+/// Reads `{"response":…,"status":"…"}`, as Phoenix and Wingbeat write it. Returns status and response. The response
+/// must be exactly one value: otherwise the last `"status"` belongs to an inner object.
 fn plain_reply(payload: &str) -> Option<(&str, &str)> {
     let rest = payload.strip_prefix("{\"response\":")?.strip_suffix("\"}")?;
     let (before, status) = rest.split_at(rest.rfind('"')? + 1);
