@@ -12,7 +12,7 @@ export function reconnectDelay(tries) {
 
 /**
  * @type {readonly number[]} the milliseconds that npm `phoenix` waits before the first, second, ... attempt to reconnect;
- *   the last one repeats. They are not the default, because they let a crowd return at once.
+ *   the last one repeats. They are not the default, because many clients would reconnect at the same moment.
  */
 export const RECONNECT_DELAYS = [10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000];
 

@@ -1,6 +1,6 @@
 // Converts bytes to text and back. React Native has no TextDecoder, and jsdom has no TextEncoder either.
 
-/** One letter for each byte. @param {Uint8Array} bytes */
+/** Converts bytes to a string with one character for each byte. @param {Uint8Array} bytes */
 const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
 
 /** @param {string} letters */

@@ -10,7 +10,7 @@ export class Callbacks {
   /**
    * @param {string} event
    * @param {Callback} callback
-   * @returns {number} the ref with which to remove it
+   * @returns {number} the ref with which to remove the callback
    */
   add(event, callback) {
     const ref = ++this._refs;
@@ -30,7 +30,7 @@ export class Callbacks {
 
   /**
    * Calls the callbacks of one event, in the order in which they were added. An error in one does not stop the others.
-   * A callback that is added meanwhile waits for the next event.
+   * A callback that is added during this call first runs for the next event.
    * @param {string} event
    * @param {...any} args
    */

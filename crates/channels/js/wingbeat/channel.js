@@ -22,10 +22,10 @@ import { Timer } from "./timer.js";
  * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
  * @property {any} [ask] the payload and the answer of each question from the server:
  *   `{confirm: {payload: {text: string}, ok: boolean}}`
- * @property {any} [meta] the metas of its presences
+ * @property {any} [meta] the metas of the topic's presences
  */
 
-/** @typedef {[topics: string, messages: Topic]} Route as the server generates it for each of its channels */
+/** @typedef {[topics: string, messages: Topic]} Route the server generates this type for each of its channels */
 
 /**
  * The topics that a socket can join. `0 extends 1 & R` is true only for `any`, which is a socket without routes.
@@ -45,7 +45,8 @@ import { Timer } from "./timer.js";
 /** @typedef {{history?: true | History}} ChannelOptions */
 
 /**
- * The arguments of `socket.channel` after the topic. A route whose payload `P` has required fields needs one.
+ * The arguments of `socket.channel` after the topic. `params` is required if the join's payload `P` has required
+ * fields.
  * @template R, P
  * @typedef {0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions]
  *   : {} extends P ? [params?: Given<P>, options?: ChannelOptions]
@@ -79,13 +80,14 @@ import { Timer } from "./timer.js";
  */
 
 /**
- * The payloads of all events of a topic. If the topic declares one of the server's own, its declaration counts.
+ * The payloads of all events of a topic. If the topic declares an event that the server itself sends, the topic's
+ * declaration is used.
  * @template {Topic} T
  * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
  */
 
 /**
- * The questions of a topic. A topic that declares none may get any.
+ * The questions of a topic. If the topic declares no questions, every question is allowed.
  * @template {Topic} T
  * @typedef {unknown extends T["ask"] ? any : T["ask"]} Questions
  */
@@ -102,28 +104,28 @@ export class Channel {
   /** @type {State} */
   state = "closed";
   /**
-   * What the next join requests from the topic's history, if anything: `{last, at, self}`. The last two have the latest
-   * values from the server.
+   * What the next join requests from the topic's history, if anything: `{last, at, self}`. `at` and `self` have the
+   * latest values from the server.
    * @type {History | true | undefined}
    */
   history;
-  /** Identifies the channel. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
+  /** Identifies the channel. Comparing channels would fail if one is wrapped in a Proxy, as Vue does. @internal */
   _id = Symbol();
   /** @internal */ _callbacks = new Callbacks();
   /** @type {Map<string, ((payload: any) => unknown) | undefined>} the handlers of questions, by event @internal */
   _answers = new Map();
   /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
   _pending = new Map();
-  /** @type {Push[]} pushes that wait until the channel has joined, and a leave behind them @internal */
+  /** @type {Push[]} pushes that wait until the channel has joined, possibly followed by a leave @internal */
   _buffer = [];
   /**
-   * Whether a push has found no space in the connection's buffer. The server's channel must not get later pushes without
-   * that one, so they are refused until the channel joins again.
+   * Whether a push was refused because the connection's buffer was full. Later pushes may depend on the refused one, so
+   * they are refused too, until the channel joins again.
    * @internal
    */
   _isFull = false;
   /** @internal */ _joinedOnce = false;
-  /** Counts the joins, to recognize params that come late for an earlier one. @internal */
+  /** Counts the joins, so that asynchronous params that resolve late for an earlier join can be ignored. @internal */
   _joins = 0;
   /** @internal */ _joinPush;
   /** @internal */ _rejoinTimer;
@@ -182,15 +184,15 @@ export class Channel {
     const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
     if (known || waits) this._buffer.push(leave);
     else leave.settle("ok", {});
-    // A server handles the messages of a topic in order, so they need not wait for the reply to the join.
+    // A server handles the messages of a topic in order, so buffered pushes need not wait for the reply to the join.
     if (known) this._flush();
     return leave;
   }
 
   /**
-   * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered, until its
-   * timeout at most. An event that has timed out is not sent any more; for one that is sent, the timeout starts again.
-   * If the buffer is full, the push gets "error" at once, with the reason `buffer_full`.
+   * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered. If it
+   * times out in the buffer, it is never sent. When a buffered event is sent, its timeout starts again. If the buffer
+   * is full, the push gets "error" at once, with the reason `buffer_full`.
    * @template {keyof T["push"] & string} E
    * @param {E} event
    * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply
@@ -296,7 +298,7 @@ export class Channel {
       if (payload && !changed) throw new Error("onMessage must return the payload");
       payload = changed;
     };
-    // An error in `onMessage` must not keep a channel joined that has ended.
+    // Catch errors of `onMessage` for these two events. Otherwise a channel that has ended would stay joined.
     if (event === "phx_error" || event === "phx_close") callSafely(transform);
     else transform();
     if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
@@ -304,7 +306,7 @@ export class Channel {
     if (event === "phx_close") this._close();
     if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
     this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
-    // The reply to a leave cannot reach a closed channel, and the leave has had its effect.
+    // Report a pending leave as successful: the channel has ended, and a closed channel gets no reply.
     if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
   }
 
@@ -349,13 +351,17 @@ export class Channel {
 
   /**
    * @internal
-   * @param {{source: string, reason: string}} reason why the connection was lost, or a push
+   * @param {{source: string, reason: string}} reason why the connection was lost, or why a push was refused
    */
   handleDown(reason) {
     if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
   }
 
-  /** A push has ended. After the last one from before a refused push, the channel joins again. @internal */
+  /**
+   * Called when a push has got its reply, failed or timed out. If a push was refused because the buffer was full, the
+   * channel joins again once all earlier pushes have ended.
+   * @internal
+   */
   handleReply() {
     if (this._isFull && this.canPush() && !this._pushes().length) {
       this._cancelJoin();
@@ -365,7 +371,11 @@ export class Channel {
     this.socket._disconnect();
   }
 
-  /** Whether pushes may depend on a running join, which a server drops when the connection ends. @internal */
+  /**
+   * Whether pushes of the application may still wait for a running join. A disconnect would lose these pushes, because
+   * the server drops a running join when the connection ends.
+   * @internal
+   */
   isWaiting() {
     return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
   }
@@ -398,7 +408,8 @@ export class Channel {
   }
 
   /**
-   * Stores the position in the reply to a heartbeat, which is only that of the topics with history.
+   * Stores the position from the reply to a heartbeat. That position applies only to topics with a history, so a
+   * channel whose topic has none (`at` is "none") ignores it.
    * @internal
    * @param {History} place
    */
@@ -431,7 +442,7 @@ export class Channel {
 
   /** Sends the buffered pushes. @internal */
   _flush() {
-    // The callback of a push that fails may send or end the later ones.
+    // Skip pushes that are already sent or ended: the callback of a push that fails may send or end later pushes.
     for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
   }
 
@@ -445,13 +456,13 @@ export class Channel {
     const join_ref = this.joinRef();
     const handler = this._answers.get(event);
     const send = (/** @type {string} */ status, /** @type {unknown} */ response) => {
-      // The question has ended with its join.
+      // Drop the answer if the join to which the question belongs has ended.
       if (!this.canPush() || join_ref !== this.joinRef()) return;
       socket.push({ join_ref, ref: socket.makeRef(), topic, event: "phx_answer", payload: { id, status, response } }, this);
     };
     const fail = (/** @type {any} */ error) => send("error", { reason: String(error?.message ?? error) });
     if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
-    // Code for npm `phoenix` listens to the event, and pushes the answer itself.
+    // Send no error if `phx_ask` has a listener: code that was written for npm `phoenix` pushes the answer itself.
     else if (!this._callbacks.of("phx_ask").length) fail("no handler");
     return !!handler;
   }
@@ -480,7 +491,8 @@ export class Channel {
       this.params,
       (payload) => {
         if (!isCurrent()) return;
-        // The params have come so late that this join would replace that of a newer channel.
+        // If a newer channel has joined the topic while this leaving channel waited for its params, send no join.
+        // It would replace the join of the newer channel.
         const isRival = (/** @type {Channel} */ other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
         if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
         this._joinPush.payload = this.history ? { ...sendable(payload), phx_history: { .../** @type {History} */ (this.history) } } : payload ?? {};
@@ -505,12 +517,12 @@ export class Channel {
 
   /** @internal */
   _handleJoinTimeout() {
-    // The server may still accept the join that has timed out.
+    // Send a leave, because the server may still accept the join that has timed out.
     this._cancelJoin();
     this._retryLater();
   }
 
-  /** Ends the server's channel for the join that was sent, and ignores the end of that join. @internal */
+  /** Sends a leave for the join that was sent, and forgets its ref, so that its `phx_close` is ignored. @internal */
   _cancelJoin() {
     if (this.socket.isConnected() && this.joinRef() !== null) {
       const leave = new Push(this, "phx_leave", {}, this.timeout);
@@ -523,7 +535,7 @@ export class Channel {
   /**
    * Joins again after a delay. Without a connection, joins as soon as there is one.
    * @internal
-   * @param {unknown} [retryAfterMs] from the server
+   * @param {unknown} [retryAfterMs] the delay that the server has asked for
    * @returns {void}
    */
   _retryLater(retryAfterMs) {
@@ -535,14 +547,14 @@ export class Channel {
   /** @internal */
   _handleError() {
     this._joinPush.cancel();
-    // Ignore the end of a join that has no reply.
+    // Forget the ref of a join that has no reply yet, so that later messages for that join are ignored.
     if (this.isJoining()) this._joinPush.ref = null;
     this._retryLater();
   }
 
   // Closing.
 
-  /** Whether the channel is closed for good. It is also closed before its first join. @internal */
+  /** Whether the channel is closed for good. The state is also "closed" before the first join. @internal */
   _hasEnded() {
     return this._joinedOnce && this.isClosed();
   }

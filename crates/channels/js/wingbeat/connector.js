@@ -22,17 +22,17 @@ const ignore = () => {};
 
 export class Connector {
   /** @internal */ _socket;
-  /** Whether the socket has to be connected. @internal */
+  /** Whether the application wants the socket to be connected. @internal */
   _wanted = false;
-  /** Changes with each attempt to connect and each disconnect, to recognize what belongs to an earlier one. @internal */
+  /** Changes with each attempt to connect and each disconnect, to detect results of an earlier attempt. @internal */
   _attempt = 0;
   /** Whether the current attempt waits for its params. */
   needsParams = false;
-  /** Whether the channels know that the current attempt or its connection has ended. @internal */
+  /** Whether the channels have been notified that the current attempt or its connection has ended. @internal */
   _isDown = false;
-  /** @type {Params | undefined} those of the latest connection */
+  /** @type {Params | undefined} the params of the latest connection */
   params;
-  /** For the params, for the connection to open, or for it to close. @internal */
+  /** The timeout for the current wait: for the params, for the connection to open, or for it to close. @internal */
   _deadline = new Deadline();
   /** @type {(() => void) | undefined} @internal */
   _unwatch;
@@ -41,7 +41,7 @@ export class Connector {
   /** The transport that the application has chosen. The socket's `transport` is the current one. @internal */
   _transport;
   /** @internal */ _fallback;
-  /** Until the next attempt. @internal */
+  /** The timer for the next attempt to connect. @internal */
   _timer;
 
   /**
@@ -59,14 +59,15 @@ export class Connector {
   /** Connects, and stays connected until `stop`. */
   start() {
     const { endPoint } = this._socket;
-    // A server that renders the page gets here. No attempt could succeed, and their timers would keep it running.
+    // A path without a page occurs in server-side rendering. Do not try to connect: no attempt could succeed, and the
+    // timers for retries would keep the process running.
     if (endPoint.startsWith("/") && !globalThis.location) {
       this._socket._report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
       return;
     }
     this._wanted = true;
-    // Disconnect when the user leaves the page, and reconnect when it is visible again. A wait that the server has asked
-    // for outlasts both.
+    // Disconnect when the user leaves the page, and reconnect when it is visible again. If the server has asked the
+    // client to wait before it reconnects, neither event ends that wait.
     this._unwatch?.();
     this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible());
     this._connect();
@@ -87,7 +88,7 @@ export class Connector {
   replaceTransport(transport) {
     this._transport = this._socket.transport = transport;
     this._fallback.reset();
-    // Joins that have not been sent wait for the new connection.
+    // Report no error to channels whose join has not been sent: they wait for the new connection.
     this._isDown = true;
     this._hangUp();
     this._connect();
@@ -105,7 +106,7 @@ export class Connector {
     return this._socket.reconnectWhenHidden || !isHidden();
   }
 
-  /** The page is visible or online again. Its connection may have died meanwhile. @internal */
+  /** Called when the page is visible or online again. The connection may have died meanwhile. @internal */
   _handleVisible() {
     this._socket._heartbeat.probe();
     if (this._isVisible() && !this._timer.isWaiting()) this._connect();
@@ -175,7 +176,7 @@ export class Connector {
   _await(awaited) {
     const ms = this._socket.connectTimeoutMs;
     this._deadline.start(ms, () => {
-      // Mocks of transports are often open from the start, without an event.
+      // Check the state again, because a mock transport is often open from the start and sends no `open` event.
       if (!this._socket.isConnected()) this._fail(new Error(`waited ${ms} ms (connectTimeoutMs) for ${awaited}`));
     });
   }
@@ -211,8 +212,8 @@ export class Connector {
 
   /**
    * @internal
-   * @param {Closed} closed some transports give no event
-   * @param {string} [reason] for the channels
+   * @param {Closed} closed the close event; some transports pass none
+   * @param {string} [reason] the reason in the error that the channels get
    */
   _handleClose(closed, reason = "connection_closed") {
     const attempt = this._attempt;
@@ -223,7 +224,7 @@ export class Connector {
     if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
     // Update everything before the callbacks run, because they may connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-    // A refusal for some time does not show that the network blocks WebSockets.
+    // Do not fall back to long polling if the server has asked for a later retry: the WebSocket has reached it.
     const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
     this._down(reason);
@@ -232,8 +233,8 @@ export class Connector {
   }
 
   /**
-   * Tells the channels that they have no connection. Several events can report one loss. Only the first concerns
-   * channels whose join waits for a connection, because the callbacks may have joined more.
+   * Notifies the channels that the connection is lost. Several events can report the same loss. A channel whose join
+   * has not been sent is notified only at the first event, because callbacks may have joined new channels since then.
    * @internal
    * @param {string} reason
    */
@@ -267,11 +268,11 @@ export class Connector {
     this._deadline.cancel();
     if (!conn) return;
     const hasOpened = conn.readyState !== CONNECTING;
-    // Closing a WebSocket that is not open yet causes an error event.
+    // Ignore errors from now on, because closing a WebSocket that is not open yet causes an error event.
     conn.onerror = ignore;
-    // Some transports report the close before `close` returns.
+    // Start the timeout before calling `close`, because some transports report the close before `close` returns.
     this._awaitClose(conn.bufferedAmount ?? 0);
-    // With a second argument, browsers read an undefined code as 0, which is invalid.
+    // Without a code, pass no arguments: if a reason follows, browsers read an undefined code as 0, which is invalid.
     if (code) conn.close(code, reason ?? "");
     else conn.close();
     if (hasOpened && attempt === this._attempt) this._down("connection_closed");
@@ -293,7 +294,7 @@ export class Connector {
   /**
    * Ends the connection at once, if there is one, and treats it as lost.
    * @param {string} [closeReason] of the close frame
-   * @param {string} [reason] for the channels
+   * @param {string} [reason] the reason in the error that the channels get
    */
   abandon(closeReason = "", reason) {
     const conn = this._detach();
@@ -305,7 +306,7 @@ export class Connector {
   /** Stops listening to the connection, and returns it. @internal */
   _detach() {
     const { conn } = this._socket;
-    // Do not set these to null: outside of browsers, an error event without a handler is thrown.
+    // Do not set the handlers to null: outside of browsers, an error event without a handler is thrown.
     if (conn) conn.onopen = conn.onerror = conn.onmessage = conn.onclose = ignore;
     this._socket.conn = null;
     return conn;

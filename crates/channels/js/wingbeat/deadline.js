@@ -1,18 +1,19 @@
 // A time limit for something that the server must send.
 
-/** The longest time, in milliseconds, that a late timer gives to messages that have arrived meanwhile. */
+/** The longest extra time, in milliseconds, that a late timer waits so that received messages are handled first. */
 const MAX_GRACE_MS = 1000;
 
 /**
- * After a pause (a stopped process, a frozen tab, a suspended computer), timers run before the messages that have
- * arrived in time. So a timer that is late waits once more, for as long as it was late.
+ * A timeout that tolerates pauses: a stopped process, a frozen tab, a suspended computer. After a pause, timers run
+ * before the handlers of messages that have arrived in time. So a late timer waits once more, for as long as it was
+ * late, but at most one second.
  */
 export class Deadline {
   /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
   _timer;
 
   /**
-   * Replaces the previous limit.
+   * Calls `expire` after `ms` milliseconds. Replaces the previous timeout.
    * @param {number} ms
    * @param {() => void} expire
    * @param {() => boolean} [expectsMessage] false if no message could prevent `expire`; then a late timer does not wait

@@ -1,5 +1,6 @@
-// Switches to long polling if WebSockets are blocked. The first transport has a time limit to open, and the same again
-// for the first message from the server. The result is kept in the session storage for the next page.
+// Switches to long polling if WebSockets are blocked. The first transport, which the application has chosen, has a time
+// limit to open, and the same again for the first message from the server. The result is kept in the session storage
+// for the next page.
 
 import { Deadline } from "./deadline.js";
 import { LongPoll } from "./longpoll.js";
@@ -66,7 +67,7 @@ export class Fallback {
     }
   }
 
-  /** A message has come. */
+  /** Called for each received message, which shows that the transport works. */
   handleFrame() {
     if (!this._onTrial) return;
     this._proven = true;
@@ -81,8 +82,8 @@ export class Fallback {
   handleClose() {
     const now = this._onTrial;
     this.cancel();
-    // If long polling fails, too, the transport is not the problem. And a transport that has worked once may work
-    // again.
+    // Go back to the first transport if long polling has never opened, because then blocked WebSockets are not the
+    // problem. Also go back if the first transport has worked once, because it may work again.
     if (this._active && !this._opened) this._memory("removeItem");
     this._active = now || (this._active && this._opened && !this._proven);
     return now;
@@ -100,7 +101,8 @@ export class Fallback {
   }
 
   /**
-   * The storage may be full, or not available to this page. Then nothing is stored.
+   * Reads or changes the entry in the session storage that says that long polling is needed. Ignores errors, because
+   * the storage may be full, or not available to this page.
    * @internal
    * @param {"getItem" | "setItem" | "removeItem"} act
    * @param {...string} value

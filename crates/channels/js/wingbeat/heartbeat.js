@@ -1,8 +1,9 @@
-// Checks that the server is still there: sends a heartbeat at an interval, and expects a sign of life before a
-// timeout: any message, or that the server reads output that had to wait.
+// Checks that the server is still there. The client sends a heartbeat at an interval, and expects a sign of life before
+// a timeout. Any message counts as such a sign, and so does progress in sending output that was buffered.
 //
-// After a hint that the connection may be dead, it sends a probe: an extra heartbeat with a short timeout. A probe must
-// not end a connection that is only slow, so it waits longer after much output, and after an earlier probe has failed.
+// When a push times out, or the page is visible or online again, the client sends a probe: an extra heartbeat with a
+// short timeout. A probe must not end a connection that is only slow, so it waits longer after much output, and after
+// an earlier probe has failed.
 
 import { Deadline } from "./deadline.js";
 
@@ -10,25 +11,25 @@ import { Deadline } from "./deadline.js";
 
 /** The shortest time that a probe waits for a message, in milliseconds. */
 const MIN_PROBE_MS = 3000;
-/** The system hides how much output has arrived, so a probe allows for a link of 2,000 bytes per second. */
+/** The slowest link that a probe allows for. A page cannot see how much of its output has reached the server. */
 const BYTES_PER_MS = 2;
 
 export class Heartbeat {
   /** @internal */ _socket;
   /** @internal */ _handleTimeout;
-  /** Until the next heartbeat, or until its reply is overdue. @internal */
+  /** The timer for the next heartbeat, or for the timeout of its reply. @internal */
   _deadline = new Deadline();
-  /** @type {string | undefined} of the heartbeat that waits for its reply @internal */
+  /** @type {string | undefined} the ref of the heartbeat that waits for its reply @internal */
   _ref;
-  /** Whether a message has come since that heartbeat. @internal */
+  /** Whether any message has arrived since the latest heartbeat was sent. @internal */
   _hasHeard = false;
-  /** How many bytes were ever added to `bufferedAmount`, to tell how many have left it. @internal */
+  /** How many bytes were ever added to `bufferedAmount`, to compute how many of them have been sent. @internal */
   _queued = 0;
   /** When the latest message came, by `Date.now`. @internal */
   _heardAt = 0;
   /** Until this time, the server may be silent because the link is slow. @internal */
   _busyAt = 0;
-  /** @type {Deadline | undefined} of the running probe @internal */
+  /** @type {Deadline | undefined} the timeout of the running probe @internal */
   _probe;
   /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref @internal */
   _pings = new Map();
@@ -48,7 +49,7 @@ export class Heartbeat {
     this._deadline.start(this._socket.heartbeatIntervalMs, () => this._beat(), () => false);
   }
 
-  /** Also drops the callbacks of pings without a reply. */
+  /** Stops the heartbeats and the probe, and drops the callbacks of pings without a reply. */
   stop() {
     this._ref = undefined;
     this._deadline.cancel();
@@ -56,20 +57,23 @@ export class Heartbeat {
     this.handleFrame();
   }
 
-  /** Tests the connection, unless a test is running. */
+  /** Sends an extra heartbeat with a short timeout to test the connection, unless such a probe is running. */
   probe() {
     if (this._probe || !this._socket.isConnected()) return;
     const ms = this._probeMs() + Math.max(this._busyAt - Date.now(), this._waiting() / BYTES_PER_MS);
     this._probe = new Deadline();
     this._probe.start(ms, () => {
-      // The connection may have been slow and not dead. Then the next one needs the time that heartbeats allow.
+      // The connection may only have been slow. So let probes of the next connection wait as long as heartbeats do.
       this._wait(Infinity);
       this._handleTimeout();
     });
     this._send(this._socket.makeRef());
   }
 
-  /** A push has timed out. Many pushes get no reply by design, so a server that was just heard is not tested. */
+  /**
+   * Called when a push has timed out. Probes the connection, unless a message has arrived recently: many pushes get no
+   * reply by design.
+   */
   handleTimeout() {
     if (Date.now() - this._heardAt >= this._probeMs()) this.probe();
   }
@@ -94,7 +98,7 @@ export class Heartbeat {
     this._wait((/** @type {any} */ (frame).length ?? /** @type {any} */ (frame).byteLength ?? 0) / BYTES_PER_MS);
   }
 
-  /** A message has come. */
+  /** Called for each received message. Records it as a sign of life, and ends a running probe. */
   handleFrame() {
     this._hasHeard = true;
     this._heardAt = Date.now();
@@ -113,21 +117,23 @@ export class Heartbeat {
   }
 
   /**
-   * On a slow link, the heartbeat or its reply waits behind other messages. Then the next heartbeat is sent without the
-   * reply, because the server closes a connection on which it receives nothing.
+   * Sends a heartbeat and starts its timeout. On a slow link, the heartbeat or its reply waits behind other messages.
+   * If there was another sign of life by the timeout, the next heartbeat is sent without waiting for the reply, because
+   * the server closes a connection on which it receives nothing.
    * @internal
    */
   _beat() {
     this._hasHeard = false;
     this._ref = this._socket.makeRef();
     const sent = () => this._queued - this._waiting();
-    // Output that did not have to wait proves nothing: the system accepts it also for a dead server.
+    // Only progress of output that is already buffered is a sign of life. The operating system accepts other output
+    // even if the server is dead.
     const before = this._waiting() ? sent() : Infinity;
     this._deadline.start(this._socket.heartbeatTimeoutMs, () => (this._hasHeard || sent() > before ? this._beat() : this._handleTimeout()));
     this._send(this._ref);
   }
 
-  /** An application that has raised the timeout of heartbeats expects a slow network. @internal */
+  /** The base timeout of a probe. A long timeout of heartbeats suggests a slow network, so it raises this. @internal */
   _probeMs() {
     return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
   }

@@ -1,6 +1,6 @@
-// Refuses values whose content JSON or a query would lose without an error.
+// Refuses values, such as a Map, whose content would be lost silently if they were encoded as JSON or as a URL query.
 
-/** Classes without enumerable properties. JSON has `{}` for their objects. */
+/** Classes without enumerable properties. `JSON.stringify` writes their objects as `{}`. */
 const OPAQUE = /^((Shared)?ArrayBuffer|DataView|Blob|File|FormData|URLSearchParams|Headers|ReadableStream|RegExp|Map|Set|Promise)$/;
 
 /**
@@ -10,11 +10,15 @@ const OPAQUE = /^((Shared)?ArrayBuffer|DataView|Blob|File|FormData|URLSearchPara
  */
 export const classOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
 
-/** Not `instanceof`: zone.js and polyfills replace `Promise`, and libraries have their own. @param {any} value */
+/**
+ * Whether a value is a promise. `instanceof` would fail: zone.js and polyfills replace `Promise`, and libraries have
+ * their own classes.
+ * @param {any} value
+ */
 export const isThenable = (value) => typeof value?.then === "function";
 
 /**
- * Returns the value, or throws if its content would be lost.
+ * Returns the value, or throws if JSON or a URL query would lose its content.
  * @template T
  * @param {T} value
  */

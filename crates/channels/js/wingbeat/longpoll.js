@@ -10,23 +10,32 @@ import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
 /** A server accepts this many lines in one request, and ignores the rest. */
 const MAX_BATCH_LINES = 100;
-/** A body of this many characters crosses a slow link in time. One message may be longer. */
+/** The length of a POST body, in characters, that even a slow link sends in time. A single message may be longer. */
 const SAFE_BATCH_LENGTH = 128 * 1024;
-/** Each request costs a round trip, so on a fast link a body grows to what takes this long, up to eight safe ones. */
+/**
+ * How long one POST should take. Each request costs a round trip, so on a fast link the body grows until it takes this
+ * long, up to eight times `SAFE_BATCH_LENGTH`.
+ */
 const BATCH_MS = 5000;
 /** The largest body that servers accept by default, in bytes. A larger message is still sent: the limit may be higher. */
 const USUAL_BODY_LIMIT = 8_000_000;
-/** In bytes. If the page is closed, browsers finish a request only if it has at most 64 KiB, including its head. */
+/**
+ * The limit on a body that is sent with `keepalive`, in bytes. If the page is closed, browsers finish a request only if
+ * it has at most 64 KiB, including its head.
+ */
 const MAX_KEPT_ALIVE = 60_000;
-/** A page cannot see how much of a body has arrived, so it allows for three bytes at 2,000 bytes per second. */
+/**
+ * The upload time that a POST gets for each character: three bytes at 2,000 bytes per second. It is an estimate,
+ * because a page cannot see how much of a body has reached the server.
+ */
 const MS_PER_CHARACTER = 1.5;
 /** Wingbeat servers wait this long for a whole body. */
 const MAX_UPLOAD_MS = 300_000;
 /** Milliseconds before each retry of a poll, if the server can send lost messages again. */
 const RETRY_DELAYS = [100, 500, 2000];
-/** How many messages have been received. The prefix keeps it apart from the application's own params. */
+/** The query param with the number of messages received. Its prefix avoids a clash with the application's params. */
 const CURSOR = "_wingbeat_cursor";
-/** Tells the server to mark binary messages. The first version of this client expected plain base64 instead. */
+/** The query param that asks the server to mark binary messages. This client's first version expected plain base64. */
 const BINARY = "_wingbeat_binary";
 
 /** @typedef {{text: string, alone: boolean}} Line one frame, and whether it needs a separate request */
@@ -82,13 +91,13 @@ export class LongPoll {
   _repeats = false;
   /** The number of POSTs so far. @internal */
   _posts = 0;
-  /** @type {Line[]} not yet sent @internal */
+  /** @type {Line[]} the frames that are not sent yet @internal */
   _lines = [];
   /** @type {Promise<void> | null} done when all lines are sent @internal */
   _flushing = null;
-  /** @type {AbortController | undefined} of the current poll @internal */
+  /** @type {AbortController | undefined} aborts the current poll @internal */
   _waiting;
-  /** @type {AbortController | undefined} of the current POST @internal */
+  /** @type {AbortController | undefined} aborts the current POST @internal */
   _posting;
 
   /**
@@ -107,7 +116,7 @@ export class LongPoll {
   }
 
   /**
-   * Sends a message. All messages of one turn of the event loop are sent in one request.
+   * Sends a message. All messages from one task of the event loop are sent in one request.
    * @param {string | ArrayBuffer | ArrayBufferView} frame
    */
   send(frame) {
@@ -148,7 +157,8 @@ export class LongPoll {
 
   /** @param {Answer} answer to a poll @internal */
   _handleAnswer({ status, token, messages, cursor, binary }) {
-    // A server that does not know the session passes its token to `connect`, so that 403 says nothing about the login.
+    // With a session, 403 also means that the session is gone, not that the login is wrong: a server that does not know
+    // the session passes the session's token to `connect`, which may refuse it.
     if ((status === 410 || status === 403) && this._token !== null) return this._fail(410, 3410, "session_gone");
     if (status === 403) return this._fail(status, 1008, "forbidden");
     if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
@@ -160,7 +170,7 @@ export class LongPoll {
       this._cursor = cursor;
       this._repeats = cursor !== undefined;
     }
-    // Deliver each message in a separate turn of the event loop, as a WebSocket does.
+    // Deliver each message in a separate task of the event loop, as a WebSocket does.
     for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
   }
 
@@ -241,7 +251,8 @@ export class LongPoll {
       const handleProgress = (/** @type {any} */ retryAfter) => {
         wait();
         this._retryAfterMs = retryAfter * 1000;
-        // A POST may succeed on a new connection while the poll waits on a dead one.
+        // Only a poll counts as a sign of life: a POST may succeed on a new TCP connection while the poll waits on a
+        // dead one.
         if (waits && this.readyState <= OPEN) this.onprogress?.();
       };
       return (await request(this._addressOf(waits), init, handleProgress)) ?? NO_ANSWER;
@@ -260,7 +271,7 @@ export class LongPoll {
   _addressOf(isPoll) {
     // The request that opens a session has only the application's params.
     if (this._token === null) return this._address;
-    // The session's token replaces one of the application.
+    // The session's token replaces the application's own param `token`, if there is one.
     const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
     // With the cursor, the server sends only new messages.
     const cursor = isPoll && this._cursor !== undefined ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
@@ -277,11 +288,11 @@ export class LongPoll {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
     this._waiting?.abort();
-    // The application hears that its pushes have failed, so send no more of them.
+    // Drop the unsent messages, because the application is about to get an error for its connection.
     this._lines = [];
     this._posting?.abort();
     callSafely(() => this.onerror?.(status));
-    // The reason has the form in which a server refuses a WebSocket.
+    // Put the retry time into the reason, in the same form as a server that refuses a WebSocket with a Close.
     this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);
   }
 

@@ -5,7 +5,7 @@
 export const isHidden = () => globalThis.document?.visibilityState === "hidden";
 
 /**
- * Calls back when the page is left or seen, until the returned function is called.
+ * Calls back when the user leaves the page or sees it, until the returned function is called.
  * @param {() => void} leave called when the user leaves the page; the browser may keep it in memory for the back button
  * @param {() => void} see called when the page becomes visible, for the first time or again, and when the network is back
  */
@@ -15,7 +15,7 @@ export function watchPage(leave, see) {
   const options = { signal: watch.signal };
   const look = () => isHidden() || see();
   document.addEventListener("visibilitychange", look, options);
-  // After a page was frozen, this may be the only event: https://issues.chromium.org/issues/547062449
+  // After a page was frozen, `resume` may be the only event: https://issues.chromium.org/issues/547062449
   document.addEventListener("resume", look, options);
   window.addEventListener("pagehide", leave, options);
   window.addEventListener("pageshow", see, options);

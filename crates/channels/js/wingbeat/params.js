@@ -24,7 +24,7 @@ export function callable(params) {
       if (key in object) return object[key];
       // Without `toJSON`, `JSON.stringify` skips a function.
       if (key === "toJSON") return read;
-      // Compilers turn `params?.()` into `params.call(..)`.
+      // Keep the methods of a function, because compilers turn `params?.()` into `params.call(..)`.
       return key === "call" || key === "apply" || key === "bind" ? read[key] : undefined;
     },
     set: (_, key, value) => Reflect.set(object, key, value),
@@ -40,7 +40,7 @@ export function callable(params) {
 }
 
 /**
- * Passes the value to `then`: synchronously, unless it is a promise.
+ * Passes `given`, or its result if it is a function, to `then`: synchronously, unless that value is a promise.
  * @template T
  * @param {Given<T>} given
  * @param {(value: T) => void} then

@@ -18,13 +18,13 @@ import { callSafely } from "./callbacks.js";
  */
 
 /**
- * `joined` has only the new metas.
+ * The callback for a key that has got new metas. `before` is its earlier entry, and `joined` has only the new metas.
  * @template {Topic} [T=any]
  * @typedef {(key: string, before: Entry<T> | undefined, joined: Entry<T>) => void} OnJoin
  */
 
 /**
- * `gone` has only the removed metas.
+ * The callback for a key that has lost metas. `left` has the remaining metas, and `gone` only the removed ones.
  * @template {Topic} [T=any]
  * @typedef {(key: string, left: Entry<T>, gone: Entry<T>) => void} OnLeave
  */
@@ -58,7 +58,8 @@ function metasBeyond({ metas }, others) {
 }
 
 /**
- * Callbacks get the same objects that `state` has. A changed entry is replaced, never modified.
+ * Keeps the presence list of a channel's topic up to date. Callbacks get the same objects that `state` has. A changed
+ * entry is replaced, never modified.
  * @template {Topic} [T=any]
  */
 export class Presence {
@@ -76,7 +77,7 @@ export class Presence {
   _onSync = ignore;
 
   /**
-   * Create this before the channel joins.
+   * Create the `Presence` before the channel joins, so that it gets the first state.
    * @param {Channel<T>} channel
    * @param {{events?: {state: string, diff: string}}} [options] other names of the two events
    */
@@ -186,7 +187,8 @@ export class Presence {
 
   /** @param {Diff} diff @internal */
   _handleDiff(diff) {
-    // A diff before the reply to the join was for an earlier channel, which has missed the diffs behind it.
+    // Ignore a diff that arrives before the reply to the join. It was meant for an earlier channel of the topic, and
+    // the diffs that followed it may be missing.
     if (this.channel.isJoining?.()) return;
     if (this.inPendingSyncState()) {
       if (this._early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this._early.shift();

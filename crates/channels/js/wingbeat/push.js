@@ -21,7 +21,7 @@ export class Push {
   ref = null;
   /** @type {Answer | null} the reply; null until it comes */
   received = null;
-  /** Identifies the push. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
+  /** Identifies the push. Comparing pushes would fail if one is wrapped in a Proxy, as Vue does. @internal */
   _id = Symbol();
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
@@ -83,10 +83,10 @@ export class Push {
     const ref = (this.ref = socket.makeRef());
     channel.expect(ref, this);
     try {
-      // For a join, both refs are the same.
+      // For a join, `join_ref` equals `ref`.
       const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
       const isHeldBack = channel._isFull && !event.startsWith("phx_");
-      // An application may have wrapped `socket.push` in a function that returns nothing.
+      // Only `false` means a full buffer: an application may wrap `socket.push` in a function that returns nothing.
       if (!isHeldBack && socket.push(message, channel) !== false) return;
       channel._isFull = true;
       this.fail("buffer_full");
@@ -127,7 +127,8 @@ export class Push {
     this.timeout = timeout;
     this.received = null;
     this.ref = null;
-    // A push that is still buffered must not be sent after its time. A join may wait for a connection that has opened.
+    // A late timer gives no extra time to a buffered push, which must not be sent after its timeout. A join gets the
+    // extra time even before it is sent, because its connection may have opened during the pause.
     const expectsMessage = () => this.ref !== null || this.event === "phx_join";
     const expire = () => {
       if (this.ref) this.channel.socket._heartbeat.handleTimeout();

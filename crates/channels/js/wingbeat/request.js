@@ -17,7 +17,7 @@
  * @returns {Promise<any>} the JSON of the response
  */
 export async function request(address, init, handleProgress) {
-  // The `fetch` of React Native has no streams, so it hides the progress.
+  // The `fetch` of React Native has no streams, so it reports no progress. Use XMLHttpRequest there.
   if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
   const response = await fetch(address, init);
   const progress = () => handleProgress(response.headers?.get("Retry-After"));
@@ -38,7 +38,7 @@ export async function request(address, init, handleProgress) {
  * @param {string} address
  * @param {Init} init
  * @param {(retryAfter?: string | null) => void} handleProgress
- * @returns {Promise<string>} the body of the response, which is no JSON if the request has failed
+ * @returns {Promise<string>} the body of the response, which is not JSON if the request has failed
  */
 function byXhr(address, { method, headers, body, signal }, handleProgress) {
   return new Promise((resolve) => {

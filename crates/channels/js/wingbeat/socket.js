@@ -27,12 +27,12 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @typedef {object} SocketOptions
  * @property {Transport} [transport] default: the browser's WebSocket; without one, `LongPoll`
  * @property {number} [longPollFallbackMs] switches to long polling if the transport fails, or takes longer than this
- *   many milliseconds to open, or again for the first message; default: never
- * @property {Store} [sessionStorage] stores that long polling is needed; default: that of the page
+ *   many milliseconds to open, or as long again for the first message; default: never
+ * @property {Store} [sessionStorage] stores that long polling is needed; default: the page's session storage
  * @property {number} [longpollerTimeout] how many milliseconds the server may be silent during a long-poll request;
  *   default 20,000
- * @property {import("./params.js").Given<Params>} [params] for `connect` on the server; a function is called for each
- *   connection, and to renew one that expires
+ * @property {import("./params.js").Given<Params>} [params] the params for `connect` on the server; a function is called
+ *   for each connection, and to renew the credentials of a connection that is about to expire
  * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long
  *   polling; a function is called as for `params`
  * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
@@ -40,29 +40,30 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  *   connection to open; then it fails and is repeated; default 20,000
  * @property {number} [heartbeatIntervalMs] default 30,000
  * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat, unless it reads output
- *   that waited before the heartbeat; default: the interval. After a hint that the connection may be dead, the client
- *   waits a tenth of this time, at least 3 s
- * @property {(tries: number) => number} [reconnectAfterMs] `tries` starts again at 1 after a connection that lasted
- *   5 s; default: random up to 500 ms, then doubling up to 8 s
+ *   that waited before the heartbeat; default: the interval. When a push times out, or the page is visible or online
+ *   again, the client sends an extra heartbeat, and waits a tenth of this time, at least 3 s
+ * @property {(tries: number) => number} [reconnectAfterMs] the delay before a reconnect; `tries` starts again at 1
+ *   after a connection that lasted 5 s; default: random up to 500 ms, then doubling up to 8 s
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
  *   send; default true
  * @property {boolean} [reconnectWhenHidden] whether to reconnect while the page is hidden; default false: it reconnects
  *   when the page is visible again
- * @property {(tries: number) => number} [rejoinAfterMs] `tries` starts again at 1 after a join that lasted 5 s, and with
- *   each connection; default: `REJOIN_DELAYS` with jitter
+ * @property {(tries: number) => number} [rejoinAfterMs] the delay before a rejoin; `tries` starts again at 1 after a
+ *   join that lasted 5 s, and with each connection; default: `REJOIN_DELAYS` with jitter
  * @property {number} [maxBufferedPushes] how many pushes each channel buffers while it is not joined; default 100
  * @property {number} [maxBufferedMessages] how many messages `socket.push` buffers while not connected; default 100
  * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB;
  *   the channel of a refused push refuses later ones until the earlier ones have ended, and then joins again
  * @property {string} [vsn] the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
  * @property {BinaryType} [binaryType] default "arraybuffer"
- * @property {Encode} [encode] replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
- * @property {Decode} [decode] the same for received frames
- * @property {(kind: string, message: string, data?: any) => void} [logger] gets no credentials
+ * @property {Encode} [encode] replaces the serializer's `encode`; ignored if the transport is `LongPoll`, as in
+ *   phoenix.js
+ * @property {Decode} [decode] replaces the serializer's `decode`; also ignored if the transport is `LongPoll`
+ * @property {(kind: string, message: string, data?: any) => void} [logger] gets the client's log, without credentials
  * @property {boolean} [debug] whether to log to the console if there is no logger
  */
 
-/** @typedef {any} CallbackRef for `off`: a number, which code for the types of phoenix.js may declare as a string */
+/** @typedef {any} CallbackRef the number that `off` takes; code written for phoenix.js may declare it as a string */
 
 const STATES = /** @type {const} */ (["connecting", "open", "closing", "closed"]);
 
@@ -121,8 +122,9 @@ export class Socket {
   }
 
   /**
-   * Connects and stays connected until `disconnect`. With a path but no page, as on a server, it only calls `onError`.
-   * @param {import("./params.js").Given<Params>} [params] replace those of the options
+   * Connects and stays connected until `disconnect`. If the endpoint is a path and there is no page, as in server-side
+   * rendering, this only calls the callbacks of `onError`.
+   * @param {import("./params.js").Given<Params>} [params] replace the params of the options
    */
   connect(params) {
     this._disconnect(true);
@@ -175,13 +177,14 @@ export class Socket {
   push(message, _channel) {
     const { conn } = this;
     const isOpen = conn?.readyState === OPEN;
-    // Only pushes have a limit. Without a join, a leave or a renewal, client and server would disagree.
+    // `maxBufferedBytes` applies only to the application's pushes. If a join, a leave or a `reauth` were refused,
+    // client and server would disagree about their state.
     const hasRoom = isOpen
       ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || message.event.startsWith("phx_")
       : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
-      // `encode` may be asynchronous.
+      // Check the connection again, because `encode` may be asynchronous.
       this.encode(message, (frame) => conn.readyState === OPEN && this._heartbeat.send(conn, frame));
     } else if (hasRoom) this._buffer.push(message);
     return hasRoom;
@@ -256,7 +259,7 @@ export class Socket {
     return String(++this._ref);
   }
 
-  /** The transport that long poll falls back to. */
+  /** The transport for long polling, to which the socket falls back. */
   getLongPollTransport() {
     return LongPoll;
   }
@@ -332,7 +335,7 @@ export class Socket {
     this._heartbeat.handleFrame();
     try {
       this.decode(data, (message) => {
-        // `decode` may be asynchronous.
+        // Check that the connection is still the current one, because `decode` may be asynchronous.
         if (conn === this.conn) this._handleMessage(message);
       });
     } catch (error) {

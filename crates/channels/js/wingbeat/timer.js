@@ -3,7 +3,7 @@
 /** A connection or a join that lasted this many milliseconds was healthy. */
 const MIN_HEALTHY_MS = 5000;
 
-/** The longest time that a server can ask for, in milliseconds. A wrong value must not keep clients away for days. */
+/** The longest retry delay that a server can ask for, in milliseconds. A wrong value must not stop retries for days. */
 const MAX_RETRY_AFTER_MS = 3_600_000;
 
 export class Timer {
@@ -12,7 +12,7 @@ export class Timer {
   /** @internal */ _tries = 0;
   /** When the latest retry succeeded, by `Date.now`. @internal */
   _succeededAt = Infinity;
-  /** When the time that the server has asked for ends, by `Date.now`. @internal */
+  /** The end of the retry delay that the server has asked for, by `Date.now`. @internal */
   _retryAt = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
   _deadline;
@@ -38,14 +38,14 @@ export class Timer {
     this._retryAt = 0;
   }
 
-  /** Whether the time that the server has asked for is still running. @internal */
+  /** Whether the retry delay that the server has asked for is still running. @internal */
   isWaiting() {
     return Date.now() < this._retryAt;
   }
 
   /**
-   * The retry has succeeded. The count starts again only if that lasts: otherwise the client would flood a server that
-   * accepts it and then closes the connection.
+   * Called when a retry has succeeded. The number of retries is reset only if the success lasts `MIN_HEALTHY_MS`.
+   * Otherwise the client would flood a server that accepts it and then closes the connection.
    * @internal
    */
   handleSuccess() {

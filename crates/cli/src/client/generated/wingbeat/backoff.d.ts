@@ -1,6 +1,6 @@
 /**
  * @type {readonly number[]} the milliseconds that npm `phoenix` waits before the first, second, ... attempt to reconnect;
- *   the last one repeats. They are not the default, because they let a crowd return at once.
+ *   the last one repeats. They are not the default, because many clients would reconnect at the same moment.
  */
 export declare const RECONNECT_DELAYS: readonly number[];
 /** @type {readonly number[]} milliseconds before the first, second, ... attempt to rejoin a channel; the last repeats */

@@ -23,7 +23,7 @@ export type Topic = {
      */
     ask?: any;
     /**
-     * the metas of its presences
+     * the metas of the topic's presences
      */
     meta?: any;
 };
@@ -85,9 +85,9 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
  * @property {any} [ask] the payload and the answer of each question from the server:
  *   `{confirm: {payload: {text: string}, ok: boolean}}`
- * @property {any} [meta] the metas of its presences
+ * @property {any} [meta] the metas of the topic's presences
  */
-/** @typedef {[topics: string, messages: Topic]} Route as the server generates it for each of its channels */
+/** @typedef {[topics: string, messages: Topic]} Route the server generates this type for each of its channels */
 /**
  * The topics that a socket can join. `0 extends 1 & R` is true only for `any`, which is a socket without routes.
  * @template {Route[]} R
@@ -103,7 +103,8 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  */
 /** @typedef {{history?: true | History}} ChannelOptions */
 /**
- * The arguments of `socket.channel` after the topic. A route whose payload `P` has required fields needs one.
+ * The arguments of `socket.channel` after the topic. `params` is required if the join's payload `P` has required
+ * fields.
  * @template R, P
  * @typedef {0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions]
  *   : {} extends P ? [params?: Given<P>, options?: ChannelOptions]
@@ -133,12 +134,13 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * }} OwnEvents
  */
 /**
- * The payloads of all events of a topic. If the topic declares one of the server's own, its declaration counts.
+ * The payloads of all events of a topic. If the topic declares an event that the server itself sends, the topic's
+ * declaration is used.
  * @template {Topic} T
  * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
  */
 /**
- * The questions of a topic. A topic that declares none may get any.
+ * The questions of a topic. If the topic declares no questions, every question is allowed.
  * @template {Topic} T
  * @typedef {unknown extends T["ask"] ? any : T["ask"]} Questions
  */
@@ -159,8 +161,8 @@ export declare class Channel<T extends Topic = any> {
     /** @type {State} */
     state: State;
     /**
-     * What the next join requests from the topic's history, if anything: `{last, at, self}`. The last two have the latest
-     * values from the server.
+     * What the next join requests from the topic's history, if anything: `{last, at, self}`. `at` and `self` have the
+     * latest values from the server.
      * @type {History | true | undefined}
      */
     history: History | true | undefined;
@@ -185,9 +187,9 @@ export declare class Channel<T extends Topic = any> {
      */
     leave(timeout?: number): Push<any>;
     /**
-     * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered, until its
-     * timeout at most. An event that has timed out is not sent any more; for one that is sent, the timeout starts again.
-     * If the buffer is full, the push gets "error" at once, with the reason `buffer_full`.
+     * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered. If it
+     * times out in the buffer, it is never sent. When a buffered event is sent, its timeout starts again. If the buffer
+     * is full, the push gets "error" at once, with the reason `buffer_full`.
      * @template {keyof T["push"] & string} E
      * @param {E} event
      * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply

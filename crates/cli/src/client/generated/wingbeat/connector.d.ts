@@ -4,7 +4,7 @@ import type { Transport } from "./transport.js";
 export declare class Connector {
     /** Whether the current attempt waits for its params. */
     needsParams: boolean;
-    /** @type {Params | undefined} those of the latest connection */
+    /** @type {Params | undefined} the params of the latest connection */
     params: Params | undefined;
     /**
      * @param {Socket} socket
@@ -32,7 +32,7 @@ export declare class Connector {
     /**
      * Ends the connection at once, if there is one, and treats it as lost.
      * @param {string} [closeReason] of the close frame
-     * @param {string} [reason] for the channels
+     * @param {string} [reason] the reason in the error that the channels get
      */
     abandon(closeReason?: string, reason?: string): void;
 }

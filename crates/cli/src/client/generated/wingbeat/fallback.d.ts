@@ -18,7 +18,7 @@ export declare class Fallback {
     choose(first: Transport): Transport;
     /** The connection is open. Only a message from the server shows that it works, so a ping asks for one. */
     handleOpen(): void;
-    /** A message has come. */
+    /** Called for each received message, which shows that the transport works. */
     handleFrame(): void;
     /**
      * The connection has closed.

@@ -7,11 +7,14 @@ export declare class Heartbeat {
     constructor(socket: Socket, handleTimeout: () => void);
     /** Sends a heartbeat after one interval, and again one interval after each reply. */
     start(): void;
-    /** Also drops the callbacks of pings without a reply. */
+    /** Stops the heartbeats and the probe, and drops the callbacks of pings without a reply. */
     stop(): void;
-    /** Tests the connection, unless a test is running. */
+    /** Sends an extra heartbeat with a short timeout to test the connection, unless such a probe is running. */
     probe(): void;
-    /** A push has timed out. Many pushes get no reply by design, so a server that was just heard is not tested. */
+    /**
+     * Called when a push has timed out. Probes the connection, unless a message has arrived recently: many pushes get no
+     * reply by design.
+     */
     handleTimeout(): void;
     /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
     ping(callback: (rttMs: number) => void): void;
@@ -21,7 +24,7 @@ export declare class Heartbeat {
      * @param {import("./transport.js").Frame} frame
      */
     send(conn: import("./transport.js").Connection, frame: import("./transport.js").Frame): void;
-    /** A message has come. */
+    /** Called for each received message. Records it as a sign of life, and ends a running probe. */
     handleFrame(): void;
     /**
      * @param {string | null} ref of any received message

@@ -4,10 +4,14 @@
  * @param {unknown} value
  */
 export declare const classOf: (value: unknown) => string;
-/** Not `instanceof`: zone.js and polyfills replace `Promise`, and libraries have their own. @param {any} value */
+/**
+ * Whether a value is a promise. `instanceof` would fail: zone.js and polyfills replace `Promise`, and libraries have
+ * their own classes.
+ * @param {any} value
+ */
 export declare const isThenable: (value: any) => boolean;
 /**
- * Returns the value, or throws if its content would be lost.
+ * Returns the value, or throws if JSON or a URL query would lose its content.
  * @template T
  * @param {T} value
  */

@@ -10,8 +10,8 @@ export declare function filtered(event: string, payload: unknown): any;
  */
 export declare function publicAddress(address: string): string;
 /**
- * The kind of an error, or the status of a long-poll request. An event refers to the URL of its connection, and the
- * message of an error may quote it.
+ * The kind of an error, or the status of a long-poll request. The log must not get the error itself: an error event
+ * or an error's message may contain the URL of the connection, with its credentials.
  * @param {any} cause
  */
 export declare function kindOf(cause: any): any;

@@ -56,7 +56,7 @@ export declare class LongPoll {
      */
     constructor(address: string, protocols?: string[]);
     /**
-     * Sends a message. All messages of one turn of the event loop are sent in one request.
+     * Sends a message. All messages from one task of the event loop are sent in one request.
      * @param {string | ArrayBuffer | ArrayBufferView} frame
      */
     send(frame: string | ArrayBuffer | ArrayBufferView): void;

@@ -1,7 +1,7 @@
 /** Whether the page is hidden. */
 export declare const isHidden: () => boolean;
 /**
- * Calls back when the page is left or seen, until the returned function is called.
+ * Calls back when the user leaves the page or sees it, until the returned function is called.
  * @param {() => void} leave called when the user leaves the page; the browser may keep it in memory for the back button
  * @param {() => void} see called when the page becomes visible, for the first time or again, and when the network is back
  */

@@ -14,7 +14,7 @@ export type Given<T> = T | (() => T | PromiseLike<T>);
  */
 export declare function callable(params: any): any;
 /**
- * Passes the value to `then`: synchronously, unless it is a promise.
+ * Passes `given`, or its result if it is a function, to `then`: synchronously, unless that value is a promise.
  * @template T
  * @param {Given<T>} given
  * @param {(value: T) => void} then

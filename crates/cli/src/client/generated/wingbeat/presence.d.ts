@@ -17,7 +17,8 @@ export type Diff = {
     leaves: Presences;
 };
 /**
- * Callbacks get the same objects that `state` has. A changed entry is replaced, never modified.
+ * Keeps the presence list of a channel's topic up to date. Callbacks get the same objects that `state` has. A changed
+ * entry is replaced, never modified.
  * @template {Topic} [T=any]
  */
 export declare class Presence<T extends Topic = any> {
@@ -28,7 +29,7 @@ export declare class Presence<T extends Topic = any> {
     /** @type {string | null} the ref of the join to which the latest state belongs */
     joinRef: string | null;
     /**
-     * Create this before the channel joins.
+     * Create the `Presence` before the channel joins, so that it gets the first state.
      * @param {Channel<T>} channel
      * @param {{events?: {state: string, diff: string}}} [options] other names of the two events
      */

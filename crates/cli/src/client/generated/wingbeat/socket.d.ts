@@ -17,11 +17,11 @@ export type SocketOptions = {
     transport?: Transport;
     /**
      * switches to long polling if the transport fails, or takes longer than this
-     * many milliseconds to open, or again for the first message; default: never
+     * many milliseconds to open, or as long again for the first message; default: never
      */
     longPollFallbackMs?: number;
     /**
-     * stores that long polling is needed; default: that of the page
+     * stores that long polling is needed; default: the page's session storage
      */
     sessionStorage?: Store;
     /**
@@ -30,8 +30,8 @@ export type SocketOptions = {
      */
     longpollerTimeout?: number;
     /**
-     * for `connect` on the server; a function is called for each
-     * connection, and to renew one that expires
+     * the params for `connect` on the server; a function is called
+     * for each connection, and to renew the credentials of a connection that is about to expire
      */
     params?: import("./params.js").Given<Params>;
     /**
@@ -54,13 +54,13 @@ export type SocketOptions = {
     heartbeatIntervalMs?: number;
     /**
      * how long the server may be silent after a heartbeat, unless it reads output
-     * that waited before the heartbeat; default: the interval. After a hint that the connection may be dead, the client
-     * waits a tenth of this time, at least 3 s
+     * that waited before the heartbeat; default: the interval. When a push times out, or the page is visible or online
+     * again, the client sends an extra heartbeat, and waits a tenth of this time, at least 3 s
      */
     heartbeatTimeoutMs?: number;
     /**
-     * `tries` starts again at 1 after a connection that lasted
-     * 5 s; default: random up to 500 ms, then doubling up to 8 s
+     * the delay before a reconnect; `tries` starts again at 1
+     * after a connection that lasted 5 s; default: random up to 500 ms, then doubling up to 8 s
      */
     reconnectAfterMs?: (tries: number) => number;
     /**
@@ -74,8 +74,8 @@ export type SocketOptions = {
      */
     reconnectWhenHidden?: boolean;
     /**
-     * `tries` starts again at 1 after a join that lasted 5 s, and with
-     * each connection; default: `REJOIN_DELAYS` with jitter
+     * the delay before a rejoin; `tries` starts again at 1 after a
+     * join that lasted 5 s, and with each connection; default: `REJOIN_DELAYS` with jitter
      */
     rejoinAfterMs?: (tries: number) => number;
     /**
@@ -100,15 +100,16 @@ export type SocketOptions = {
      */
     binaryType?: BinaryType;
     /**
-     * replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
+     * replaces the serializer's `encode`; ignored if the transport is `LongPoll`, as in
+     * phoenix.js
      */
     encode?: Encode;
     /**
-     * the same for received frames
+     * replaces the serializer's `decode`; also ignored if the transport is `LongPoll`
      */
     decode?: Decode;
     /**
-     * gets no credentials
+     * gets the client's log, without credentials
      */
     logger?: (kind: string, message: string, data?: any) => void;
     /**
@@ -153,8 +154,9 @@ export declare class Socket<R extends Route[] = any> {
      */
     constructor(endPoint: string, options?: SocketOptions);
     /**
-     * Connects and stays connected until `disconnect`. With a path but no page, as on a server, it only calls `onError`.
-     * @param {import("./params.js").Given<Params>} [params] replace those of the options
+     * Connects and stays connected until `disconnect`. If the endpoint is a path and there is no page, as in server-side
+     * rendering, this only calls the callbacks of `onError`.
+     * @param {import("./params.js").Given<Params>} [params] replace the params of the options
      */
     connect(params?: import("./params.js").Given<Params>): void;
     /**
@@ -219,7 +221,7 @@ export declare class Socket<R extends Route[] = any> {
     protocol(): string;
     /** Creates a unique ref for a message. */
     makeRef(): string;
-    /** The transport that long poll falls back to. */
+    /** The transport for long polling, to which the socket falls back. */
     getLongPollTransport(): typeof LongPoll;
     /** Uses another transport from now on, and reconnects. @param {Transport} transport */
     replaceTransport(transport: Transport): void;
