@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use cargo_metadata::MetadataCommand;
 
-/// Module, package and file.
+/// The source files to include: the name of each module in `kernels.rs`, its package, and its path in that package.
 const KERNELS: [(&str, &str, &str); 3] = [
     ("tokio_websockets", "tokio-websockets", "src/mask.rs"),
     ("tungstenite", "tungstenite", "src/protocol/frame/mask.rs"),

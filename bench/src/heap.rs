@@ -1,5 +1,5 @@
-//! An allocator that counts live bytes, and allocations by size on selected threads. Counting must not allocate,
-//! because it would call itself.
+//! An allocator that counts the live bytes of the process. On selected threads, it also counts allocations by size. The
+//! counting code must not allocate, because that would call the allocator recursively.
 //!
 //! To use it, declare `#[global_allocator] static ALLOCATOR: CountingAllocator = CountingAllocator;`.
 

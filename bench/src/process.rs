@@ -15,7 +15,8 @@ use socket2::SockRef;
 pub struct Usage {
     /// CPU time.
     pub ran: Duration,
-    /// Time in which they were ready to run, but other programs used the core. Zero if the kernel does not report it.
+    /// The time in which the threads were ready to run, but other programs used the core. Zero if the kernel does not
+    /// report it.
     pub waited: Duration,
 }
 
@@ -129,7 +130,8 @@ mod tests {
     #[test]
     fn a_process_can_be_read() {
         let own = std::process::id();
-        // `Usage` leaves out the threads of ended tests. `cpu_time` counts them, in two fields of 10 ms steps.
+        // `Usage` leaves out the threads of tests that have ended, and `cpu_time` includes them. But `cpu_time` adds
+        // two fields that are each rounded down to 10 ms, so it can be up to 20 ms lower.
         while Usage::of(own).expect("a process knows its usage").ran < Duration::from_millis(50) {}
         assert!(cpu_time(own).expect("and its CPU time") >= Duration::from_millis(30));
         assert!(resident_bytes(own).expect("it has memory") > 100_000);

@@ -19,8 +19,8 @@ use wingbeat_testkit::{PATIENCE, eventually};
 
 use crate::stillness::{Clock, heap_bytes};
 
-/// The measured connections. Together with the first one they are a power of two, so slabs and maps, which double their
-/// size, have no unused places beyond the usual ones.
+/// The number of measured connections. With the one that is opened before, the total is a power of two. Slabs and maps
+/// double their size when they grow, so they then have only their usual share of unused entries.
 const CONNECTIONS: usize = 2047;
 /// The largest heap memory per idle connection with one joined channel. Resident memory must stay below 1 KiB; it also
 /// includes the waste of the allocator and the last pages of slabs and maps.
@@ -109,7 +109,8 @@ impl Server {
         allocations()
     }
 
-    /// Waits until all connections are closed: their later allocations would count for the next measurement.
+    /// Closes the connections, and waits until the server has closed them, too. Otherwise the allocations for closing
+    /// would count for the next measurement.
     fn end(self, streams: Vec<TcpStream>) {
         drop(streams);
         eventually("all connections are closed", || self.running.connections() == 0);
@@ -136,7 +137,7 @@ fn shared(_: usize) -> String {
 
 fn idle_bytes(topic: fn(usize) -> String, is_pushed: bool) -> isize {
     let server = Server::start();
-    // The first connection allocates what a worker needs only once.
+    // Opens one connection before the measurement, so that the worker's one-time allocations are not counted.
     let first = server.join(1, |_| topic(CONNECTIONS));
     let before = heap_bytes(&server.clock);
     let mut streams = server.join(CONNECTIONS, topic);
@@ -208,6 +209,6 @@ fn channels_take_no_more_than_they_should() {
     let (few, many) = (allocations_per_broadcast(40), allocations_per_broadcast(160));
     println!("{few} pieces for each broadcast to 40, {many} to 160");
     assert!((1..=MAX_ALLOCATIONS_PER_BROADCAST).contains(&few), "{few} pieces for each broadcast");
-    // If each member needed an allocation, 120 more members would need 120.
+    // If a broadcast needed an allocation for each member, the 120 additional members would add 120 allocations.
     assert!(many <= few + 1, "a member more asks for something: {few} to 40, {many} to 160");
 }

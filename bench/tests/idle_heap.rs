@@ -18,14 +18,15 @@ use wingbeat_transport::{Config, Context, Handler, Message, Running, Server, Soc
 
 use crate::stillness::{Clock, heap_bytes};
 
-/// The measured connections. Together with the first one they are a power of two, so the slab, which doubles its size,
-/// has no unused places.
+/// The number of measured connections. With the one that is opened before, the total is a power of two. The slab
+/// doubles its size when it grows, so it then has no unused entries.
 const CONNECTIONS: usize = 2047;
 /// The largest heap memory per idle connection after one message: its entry in the slab, and entries in timers and
 /// other lists. The entry in the slab has at most 256 bytes, which a test of the transport crate checks. Resident
 /// memory must stay below 300 bytes; it also includes the waste of the allocator and the slab's last page.
 const MAX_BYTES_EACH: isize = 272;
-/// The same if axum has accepted the connections. The queues between its threads and the worker keep their largest size.
+/// The largest heap memory per idle connection that axum has accepted. It is higher because the queues between axum's
+/// threads and the worker keep the largest size that they have had.
 const MAX_BYTES_MOUNTED: isize = 1024;
 /// The most memory that a closed connection may leave: its timer entries, until they expire.
 const MAX_BYTES_LEFT: isize = 16;
@@ -82,7 +83,7 @@ fn an_idle_connection_is_small_and_leaves_nothing_behind() {
     let running = echo_server().start(not_found()).expect("the server starts");
     let (target, clock) = (Target { address: running.local_addr(), pid: None }, Clock::pause(running.workers()));
 
-    // The first connection allocates what a worker needs only once.
+    // Opens one connection before the measurement, so that the worker's one-time allocations are not counted.
     let first = target.open("/", 1).expect("a connection opens");
     let before = heap_bytes(&clock);
     take_largest();
@@ -119,7 +120,8 @@ fn a_connection_from_axum_is_small_before_its_first_message() {
     let before = heap_bytes(&clock);
     let streams = target.open("/", CONNECTIONS).expect("connections open");
     let ours = (streams.capacity() * size_of::<TcpStream>()) as isize;
-    // A client has its response before axum has passed the connection on and freed its buffers.
+    // Repeats the reading, because a client gets its response before axum has passed the connection on and freed its
+    // buffers.
     let each = eventually("the connections are small", || {
         Some((heap_bytes(&clock) - before - ours) / CONNECTIONS as isize).filter(|each| *each <= MAX_BYTES_MOUNTED)
     });
@@ -142,7 +144,8 @@ fn a_websocket_alone_on_http2_adds_little_to_the_buffers_of_h2() {
         heap_bytes(&clock);
         Ok(by_size().into_iter().zip(0..).map(|(count, size)| count * size).sum::<isize>())
     };
-    // The slab does not grow between these numbers.
+    // The worker's slab of connections does not grow between 140 and 240 connections, so its growth cannot distort the
+    // result.
     let load = IdleLoad { path: "/".into(), from: 140, to: 240, is_echoed: true, lane: Lane::Http2(1) };
     let target = Target { address: running.local_addr(), pid: None };
     let (before, after) = load.watch(&target, worker_bytes).expect("connections open");
@@ -171,7 +174,7 @@ fn an_idle_client_holds_a_compressor_only_with_context_takeover() {
             assert_eq!(socket.recv().await, Some(OwnedMessage::Text(text.clone())));
             socket
         };
-        // The first client allocates what a thread needs only once.
+        // Opens one client before the measurement, so that the thread's one-time allocations are not counted.
         let _first = runtime.block_on(open());
         let before = heap_bytes(&clock);
         let _sockets: Vec<_> = (0..CLIENTS).map(|_| runtime.block_on(open())).collect();

@@ -66,8 +66,8 @@ fn a_rate_is_kept_and_latency_counts_from_the_intended_time_in_real_time() {
     let pace = Pace { window: 1, duration: Duration::from_secs(3), rate: Some(1000.0) };
     let load = EchoLoad { path: "/".into(), size: 20, payload: Payload::Binary, connections: 10, pace };
     let report = load.run(&target).expect("the load runs");
-    // Without the rate limit there would be a hundred times as many messages. A stall of the machine can shift some
-    // into or out of the measurement.
+    // The bounds are wide, because a stall of the machine can shift messages into or out of the measurement. Without
+    // the fixed rate, there would be a hundred times as many messages.
     assert!((300.0..2000.0).contains(&report.rate), "{report}");
     assert!(report.latency.expect("window 1").p50 > 1.0, "{report}");
 }
@@ -80,7 +80,7 @@ fn what_is_published_reaches_the_subscribers_of_all_threads() {
             for (size, window) in [(64, 1), (64, 16), (16_384, 16), (300_000, 4)] {
                 let (subscribe_path, publish_path) = ("/sub".into(), "/pub".into());
                 let (subscribers, payload, duration) = (20, Payload::Binary, DURATION);
-                // Only the floor answers connections on this path.
+                // Only the floor echoes a message that a subscriber sends on `/sub`.
                 let sends_first = program == SERVERS[0];
                 let load = FanoutLoad {
                     subscribe_path,
@@ -169,13 +169,15 @@ fn who_does_not_read_costs_what_is_allowed_and_misses_what_is_counted() {
 fn floods_are_answered_and_leave_memory_as_it_is() {
     for (flood, path, most) in [
         (Flood::Pings, "/", 4 << 20),
-        // A connection that stops reading keeps the rest of its last read, up to 512 KiB, and the Pongs of one write, up to
-        // 320 KiB. Where it stops is chance. The worker has a buffer of each size, too.
+        // If the server stops reading from a connection, it keeps the rest of its last read, up to 512 KiB, and the
+        // Pongs of one write, up to 320 KiB. The actual sizes vary by chance. The limit allows both maximums for each
+        // of the 10 connections, and once more for the worker's own buffers.
         (Flood::UnreadPings, "/", (10 + 1) * ((512 + 320) << 10)),
         (Flood::EmptyMessages, "/", 4 << 20),
         (Flood::TinyFragments, "/", 4 << 20),
         (Flood::EmptyFragments, "/", 4 << 20),
-        // The largest message needs a buffer that grows by doubling. The complete bomb would need 32 MiB.
+        // The server inflates up to the size limit of a message, in a buffer that grows by doubling. Inflating the
+        // complete bomb would need 32 MiB.
         (Flood::Bombs(32 << 20), "/deflate", 20 << 20),
     ] {
         let (_server, target) = start(SERVERS[1], 1);
@@ -188,7 +190,8 @@ fn floods_are_answered_and_leave_memory_as_it_is() {
 #[test]
 fn small_topics_get_every_broadcast_and_command() {
     let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(3)).expect("the app starts");
-    // Without a process: threads of other tests would end while the load reads their figures.
+    // The target has no process id, so the load reads no CPU times or wake-ups. The app runs in the test process, where
+    // threads of other tests would end while the load reads their figures.
     let target = Target { address: app.local_addr(), pid: None };
     for kind in [TopicKind::Plain, TopicKind::History, TopicKind::Presence] {
         let mut members = Members::join(&target, kind, 20).unwrap_or_else(|error| panic!("{kind:?}: {error}"));

@@ -52,7 +52,7 @@ impl Channel for Room {
         Ok(Self.into())
     }
 
-    /// The event's name is the key of the presence.
+    /// Uses the name of the pushed event as the key of the presence to track.
     async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
         match event.event.as_str() {
             "untrack" => cx.untrack_all(),
@@ -86,7 +86,7 @@ fn a_presence_takes_no_more_than_it_should() {
     let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("the server starts");
     let (address, clock) = (running.local_addr(), Clock::pause(running.workers()));
-    // Presence keeps its changes until it has published them.
+    // Presence keeps its changes in memory until it has published them, so the heap is read only after that.
     let settled_heap_bytes = || {
         clock.advance(2 * PresenceOptions::new().window);
         heap_bytes(&clock)

@@ -22,9 +22,9 @@ fn options() -> ConnectOptions {
     let mut options = ConnectOptions::default().with_limits(LIMITS).with_deflate(DEFLATE).with_keep_alive(None);
     let socket: &mut WebSocketOptions = &mut options.socket;
     (socket.handshake_timeout, socket.write_timeout) = (TIMEOUT, TIMEOUT);
-    // The suite tests two clients at the same time.
+    // The two echo clients are tested at the same time, so one's handshake must not wait for the other's.
     options.dial.takes_turns = false;
-    // A suite on this machine makes its own certificate.
+    // Accepts any certificate, because the test suite on this machine creates its own.
     options.with_tls(TlsOptions::system().danger_accept_any_certificate())
 }
 
@@ -37,7 +37,7 @@ pub async fn echo(url: &str) -> Result<Option<OwnedMessage>, Reason> {
     let mut socket = connected.map_err(|error| Reason::Failed(error.into()))?;
     let mut last = None;
     while let Some(message) = socket.recv().await {
-        // This fails only after a Close.
+        // `feed_with` fails only after a Close, when no echo is needed.
         let _ = socket.feed_with(message.as_message(), Compression::Always);
         last = Some(message);
     }

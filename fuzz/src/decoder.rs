@@ -24,7 +24,7 @@ pub fn decoder(data: &[u8]) {
         let pieces: Vec<&[u8]> = pieces;
         assert_eq!(side().feed(pieces), whole);
     }
-    // Without a shared pool the result must be the same. It is only slower.
+    // A connection without the shared pool for compression must give the same result. It is only slower.
     if deflate.is_some() {
         let mut alone = side();
         let mut output = Vec::new();

@@ -1,5 +1,6 @@
-//! Compares the decoder with that of tungstenite for the same stream. Only the differences in `compare` are allowed.
-//! Each has a reason there and is as narrow as possible, because the fuzzer no longer finds a bug that it covers.
+//! Compares our decoder with that of tungstenite for the same stream. Only the differences in `compare` are allowed.
+//! Each of these exceptions has its reason there, and is as narrow as possible, because the fuzzer cannot find a bug
+//! that an exception covers.
 
 use std::io::{self, Read, Write};
 
@@ -37,7 +38,7 @@ pub fn differential(data: &[u8]) {
 #[derive(Debug)]
 struct Other {
     received: Vec<Received<'static>>,
-    /// Why it stopped; `None` if it needs more input or has closed the connection.
+    /// The error at which tungstenite stopped; `None` if it needs more input or has closed the connection.
     error: Option<tungstenite::Error>,
 }
 
@@ -52,7 +53,8 @@ fn compare(ours: &Outcome, theirs: &Other) -> Result<(), &'static str> {
         // decoder reports such a length as too long.
         ([], [_, ..], Some(ProtocolError::LengthNotMinimal(_))) => Ok(()),
         ([], [theirs, ..], Some(ProtocolError::ControlTooLong)) if is_control(theirs) => Ok(()),
-        // tungstenite replaces a close code that must not be sent by its own Close.
+        // If a Close has a code that must not be sent, tungstenite reports a Close with a code of its own instead of an
+        // error.
         ([], [Received::Close(Some(close))], Some(ProtocolError::InvalidCloseCode(_))) if is_its_own(close) => Ok(()),
         // tungstenite does not know 1014, which was registered later (RFC 6455 §11.7).
         ([Received::Close(Some(ours))], [Received::Close(Some(theirs))], None)

@@ -1,4 +1,5 @@
-//! Checks the envelopes of other nodes: each that can be decoded can be encoded, and then decoded again.
+//! Checks the envelopes that wrap messages between nodes: each envelope that can be decoded can be encoded, and then
+//! decoded again.
 
 use crate::pubsub_envelope::{Envelope, EnvelopeError};
 

@@ -1,5 +1,5 @@
-//! Reads the `Last-Event-ID` of a client of server-sent events. Whatever it is, the server writes it back as one plain
-//! line, which it reads as the same id.
+//! Checks the parser of the `Last-Event-ID` header of server-sent events. For any value, the server writes back either
+//! no id, or one line of printable ASCII that it parses as the same id.
 
 use wingbeat_channels::hooks::rewrite_event_id;
 

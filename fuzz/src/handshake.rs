@@ -11,7 +11,8 @@ use wingbeat_websocket::handshake::{
 /// The key of RFC 6455 §1.3.
 const KEY: [u8; 16] = *b"the sample nonce";
 
-/// The input, and the form of its seeds: a byte for the kind of the rest, and the rest.
+/// The input, and the form of its seeds: the first byte selects whether the remaining bytes are a request, a response
+/// or a URI.
 pub fn handshake(data: &[u8]) {
     let Some((kind, bytes)) = data.split_first() else { return };
     match kind % 3 {
@@ -32,7 +33,7 @@ fn request(bytes: &[u8]) {
         Ok(None) | Err(_) => bytes.len(),
     };
     assert!(bytes.len() < limits().max_bytes || !matches!(whole, Ok(None)), "an endless head is not waited for");
-    // The head is complete with its last byte, and not before.
+    // The parser must report the head as incomplete until its last byte has arrived.
     for at in 0..end {
         match (parse_head(&bytes[..at], limits()), &whole) {
             (Ok(None), _) | (Err(_), Err(_)) => {}
@@ -107,7 +108,7 @@ fn response(bytes: &[u8]) {
     }
     let Ok(Some((Answer::Accepted(accepted), _))) = whole else { return };
     assert!(accepted.subprotocol.as_deref().is_none_or(|chosen| ["chat", "superchat"].contains(&chosen)));
-    // The same response, with another status, also opens an extended CONNECT.
+    // With the status 200, the same response must also be accepted as the answer to an extended CONNECT.
     let connect = ClientConnect::new(&uri, options, true).expect("good options");
     let mut response = accepted.response;
     *response.status_mut() = http::StatusCode::OK;

@@ -16,7 +16,7 @@ pub fn incoming(data: &[u8]) {
     compare(&V2Json, &V2Json, text);
 }
 
-/// Checks that the status and the payload are there or give an error.
+/// Checks that only a reply has a status, and that checking the payload either succeeds or gives an error with a text.
 fn check_parts(incoming: &Incoming<'_>) {
     assert_eq!(incoming.status.is_some(), incoming.event == "phx_reply");
     match incoming.payload.check() {
@@ -58,8 +58,8 @@ fn compare(client: &dyn ClientSerializer, server: &dyn Serializer, text: &str) {
     }
 }
 
-/// Whether both keys occur only once. With duplicate keys the two parsers may choose different values, but no server
-/// writes such replies.
+/// Whether the keys `response` and `status` each occur only once. With duplicate keys, the parsers of client and server
+/// may choose different values, but no server writes such replies.
 fn has_unique_keys(reply: &str) -> bool {
     ["response", "status"].iter().all(|key| reply.matches(key).count() == 1) && !reply.contains('\\')
 }

@@ -1,4 +1,5 @@
-//! Checks the decompression of messages: the result is that of another crate, and stays within the limit.
+//! Checks the decompression of messages: the result is the same as that of `miniz_oxide`, and stays within the size
+//! limit.
 
 use miniz_oxide::deflate::core::{CompressorOxide, TDEFLFlush, compress_to_output, create_comp_flags_from_zip_params};
 use miniz_oxide::inflate::TINFLStatus;
@@ -33,12 +34,14 @@ pub fn inflater(data: &[u8]) {
         let length = if length < 128 { usize::from(length) } else { usize::from(length - 127) * 32 };
         let (message, behind) = behind.split_at(length.min(behind.len()));
         rest = behind;
-        // The other crate supports only the largest window. For a smaller one, its window must be cleared.
+        // `miniz_oxide` compresses only with the largest window. If a smaller window is negotiated, the compressor is
+        // reset, so that it refers to no earlier message.
         if !params.has_client_takeover() || params.client_window_bits() < 15 {
             compressor.reset();
         }
         let compressed = if flags & 2 == 0 { message.to_vec() } else { deflate(&mut compressor, message) };
-        // The server refuses compressed data above the limit for a message before it decompresses it.
+        // The server refuses compressed data that already exceeds the size limit of a message, without decompressing
+        // it. There is then nothing to compare.
         if compressed.len() > max_bytes {
             return;
         }
@@ -95,13 +98,13 @@ fn check(outcome: Outcome, kind: u8, has_ping: bool, max_bytes: usize, expected:
             assert!(expected.is_none(), "it would have fitted");
             None
         }
-        // The other crate is less strict with Huffman tables, so it may accept messages that ours refuses.
+        // `miniz_oxide` is less strict with Huffman tables, so it may accept messages that our decompressor refuses.
         (None, Some(ProtocolError::InvalidDeflate)) => None,
         (message, error) => panic!("{message:?}, {error:?}"),
     }
 }
 
-/// Decompresses with the other crate. Returns `None` if the result is too large, or if the data is invalid.
+/// Decompresses with `miniz_oxide`. Returns `None` if the result is too large, or if the data is invalid.
 fn inflate(history: &[u8], message: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
     // Our decompressor accepts empty data as an empty message.
     if message.is_empty() {
@@ -119,8 +122,8 @@ fn inflate(history: &[u8], message: &[u8], max_bytes: usize) -> Option<Vec<u8>> 
     (inflated.len() <= max_bytes).then(|| inflated.to_vec())
 }
 
-/// Returns the end of the output, and whether the input ended with a final block. After a final block in the middle,
-/// another stream follows (RFC 7692 §7.2.3.5).
+/// Inflates `input` into `buffer`, from `start` on. Returns the end of the output, and whether the input ended with a
+/// final block. After a final block in the middle, another stream follows (RFC 7692 §7.2.3.5).
 fn run(buffer: &mut [u8], start: usize, mut input: &[u8]) -> Option<(usize, bool)> {
     use inflate_flags::{TINFL_FLAG_HAS_MORE_INPUT, TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF};
     let flags = TINFL_FLAG_HAS_MORE_INPUT | TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
@@ -142,7 +145,7 @@ fn compressor() -> CompressorOxide {
     CompressorOxide::new(create_comp_flags_from_zip_params(6, -15, 0))
 }
 
-/// Compresses with the other crate, and removes the tail (RFC 7692 §7.2.1).
+/// Compresses with `miniz_oxide`, and removes the last four bytes of the flush (RFC 7692 §7.2.1).
 fn deflate(compressor: &mut CompressorOxide, message: &[u8]) -> Vec<u8> {
     let mut output = Vec::new();
     compress_to_output(compressor, message, TDEFLFlush::Sync, |bytes| {

@@ -1,8 +1,8 @@
 //! The fuzz targets: one function for each parser of bytes from peers. A function panics if the parser is wrong.
 //!
 //! `cargo xtask fuzz` runs them with libFuzzer. `tests/seeds.rs` runs them on any machine, with the stored inputs in
-//! `seeds`. If a function reads its input in another form, convert its seeds: they still run, but no longer test what
-//! their names say.
+//! `seeds`. If you change how a function reads its input, convert its seeds. Otherwise they still run, but no longer
+//! test what their names say.
 
 mod api;
 mod decoder;
@@ -27,8 +27,8 @@ mod serializer;
 mod stream;
 mod terms;
 
-// Private files of the transport crate without IO, which can use only the dependencies of this crate. Formatting and
-// tests are left to that crate.
+// Private files of the transport crate, included as modules. They do no IO, and may use only the dependencies of the
+// fuzz crate. The transport crate formats and tests them.
 #[rustfmt::skip]
 #[allow(dead_code, unreachable_pub)]
 #[path = "../../crates/transport/src/mount/forwarded.rs"]
@@ -42,7 +42,8 @@ mod network;
 #[path = "../../crates/transport/src/mount/proxy_protocol.rs"]
 mod proxy_protocol;
 
-// The same for the envelopes between nodes, the requests of the HTTP API, and the terms in tokens of the channels crate.
+// Private files of the channels crate: the requests of the HTTP API, the envelopes between nodes, and the Erlang terms
+// in tokens.
 #[rustfmt::skip]
 #[allow(dead_code, unreachable_pub)]
 #[path = "../../crates/channels/src/api/request.rs"]
@@ -56,7 +57,8 @@ mod pubsub_envelope;
 #[path = "../../crates/channels/src/etf/mod.rs"]
 mod etf;
 
-// The same for the packets of Phoenix nodes, and for the packets of envelopes that the engine crate sends.
+// Private files of the Redis adapter and the engine crate: the packets of Phoenix nodes, and the packets of envelopes
+// that our nodes send.
 #[rustfmt::skip]
 #[allow(dead_code, unused_imports, unreachable_pub)]
 #[path = "../../crates/redis/src/phoenix/format/mod.rs"]
@@ -70,12 +72,12 @@ mod tracker_message;
 #[path = "../../crates/engine/src/packet.rs"]
 mod engine_packet;
 
-// The same for PostgreSQL's connection strings.
+// A private file of the PostgreSQL adapter: the parser of connection strings.
 #[rustfmt::skip]
 #[path = "../../crates/postgres/src/dial/syntax.rs"]
 mod connection_string;
 
-// The same for the claims and rules of the standalone server.
+// Private files of the standalone server: the claims of tokens, and the access rules.
 #[rustfmt::skip]
 #[allow(dead_code)]
 #[path = "../../crates/standalone/src/claims.rs"]

@@ -1,5 +1,6 @@
-//! Gives a new node the notes of other nodes in the shared log, among them checkpoints of a history. Whatever they say,
-//! the node keeps its limits, and can read each message that it has taken.
+//! Checks the parser of notes: the messages that nodes write into the shared log for each other, such as checkpoints of
+//! a history. Whatever the notes contain, a new node keeps its limits, and can read each message that it has stored
+//! from them.
 
 use wingbeat_channels::hooks::read_notes;
 

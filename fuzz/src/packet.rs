@@ -1,11 +1,12 @@
-//! Checks the packets of other nodes: the envelopes in each can be packed again, whatever the broker's limit is, and
-//! come out in the same order.
+//! Checks the packets of other nodes, each of which bundles several envelopes. The envelopes of a packet can be packed
+//! again with any size limit of the broker, and are then unpacked in the same order.
 
 use bytes::Bytes;
 
 use crate::engine_packet::{Outgoing, pack, unpack};
 
-/// Limits for a packet: of a broker that takes no second envelope, of one with small messages, and none.
+/// The size limits for a packet: one so low that each envelope gets its own packet, one of a broker for small messages,
+/// and no limit.
 const LIMITS: [usize; 3] = [0, 64, usize::MAX];
 
 /// The input: a packet.

@@ -1,4 +1,5 @@
-//! Checks the reader of PEM files: what it finds is strict PEM, which it reads again unchanged.
+//! Checks the parser of PEM files. Its result is strictly formatted PEM, and parsing that result again does not change
+//! it.
 
 use wingbeat_base::pem::{certificates, private_key};
 

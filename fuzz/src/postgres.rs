@@ -1,4 +1,5 @@
-//! Checks the reader of PostgreSQL's connection strings: what it finds, it finds again in both forms.
+//! Checks the parser of PostgreSQL's connection strings. The parsed settings are written as a URL and as keywords, and
+//! both forms must parse to the same settings again.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -7,7 +8,8 @@ use crate::connection_string::split;
 /// The input: a connection string.
 pub fn postgres(data: &[u8]) {
     let Ok(pairs) = split(&String::from_utf8_lossy(data)) else { return };
-    // Only in a URL, `host=a:1` is a host and a port.
+    // Skips a host with a colon, because the two forms read it differently: only in a URL is `host=a:1` a host and a
+    // port.
     if pairs.iter().any(|(name, value)| name == "host" && value.contains(':')) {
         return;
     }

@@ -13,7 +13,8 @@ use crate::proxy_protocol::{ProxyHeader, parse};
 const PROXY: &str = "10.0.0.1:5000";
 const CLIENT: &str = "192.0.2.7";
 
-/// The input, and the form of its seeds: a byte for the kind of the rest, and the rest.
+/// The input, and the form of its seeds: the first byte selects whether the remaining bytes are a PROXY header, an
+/// `X-Forwarded-For` field or a `Forwarded` field.
 pub fn proxies(data: &[u8]) {
     let Some((kind, bytes)) = data.split_first() else { return };
     match kind % 3 {
@@ -23,7 +24,8 @@ pub fn proxies(data: &[u8]) {
     }
 }
 
-/// Checks that the header is complete with its last byte, and does not include the bytes after it.
+/// Checks that the parser accepts a PROXY header exactly when its last byte has arrived, and consumes no bytes after
+/// it.
 fn header(bytes: &[u8]) {
     let whole = parse(bytes);
     if let Ok(Some(ProxyHeader { bytes: used, .. })) = whole {

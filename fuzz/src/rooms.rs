@@ -1,5 +1,6 @@
-//! Sends the messages of another node to an endpoint with rooms. The endpoint owns one room, and has a member of a room on
-//! that other node. Whatever comes, its client gets only valid messages, and it goes on to serve other nodes.
+//! Sends the messages of another node to an endpoint with rooms. The endpoint owns one room, and its client is also a
+//! member of a room on that other node. Whatever the other node sends, the client gets only valid messages, and the
+//! endpoint goes on serving other nodes.
 
 use std::future::ready;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
@@ -15,10 +16,11 @@ use wingbeat_channels::{Adapter, Config, ConnectInfo, Endpoint, Outcome, Params,
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_rooms::{Member, Room, RoomChannel, RoomContext, RoomError, RoomOptions, WithRoom};
 
-/// Longer inputs would outlast the client's idle timeout.
+/// The most steps that are taken from one input. More steps could outlast the client's idle timeout.
 const MAX_STEPS: usize = 16;
 
-/// Each input starts an endpoint, so this must be fast.
+/// The configuration of the endpoint, with the smallest read buffer. Each input starts a new endpoint, so the start
+/// must be fast.
 static CONFIG: LazyLock<Config> = LazyLock::new(|| {
     let mut config = Config::new();
     config.transport.read_buffer_bytes = 0;
@@ -48,7 +50,8 @@ pub fn rooms(data: &[u8]) {
             }
             pass(1).await;
         }
-        // This reads all that the client has got, and panics at an invalid message.
+        // Waiting for the reply to a heartbeat reads all messages that the client has received, and panics at an
+        // invalid one.
         socket.heartbeat().await;
         others.check_is_served(pass(1)).await;
     });
@@ -64,11 +67,12 @@ fn split<'a>(mut rest: &'a [u8], separator: &[u8]) -> Vec<&'a [u8]> {
     parts
 }
 
-/// The other nodes, as the endpoint's adapter.
+/// The endpoint's adapter, which plays the role of all other nodes.
 #[derive(Default)]
 struct Others {
     inbound: OnceLock<Inbound>,
-    /// The first line of each message that the endpoint has sent to one node.
+    /// The head of each message that the endpoint has sent to a single node. The head is the message's first line, in
+    /// JSON.
     heads: Mutex<Vec<Value>>,
 }
 
@@ -79,7 +83,7 @@ impl Others {
         inbound.deliver(&envelope.expect("any bytes fit")).expect("the envelope is valid");
     }
 
-    /// The newest head that has something at `pointer`.
+    /// Returns the newest message head that has a value at the JSON pointer `pointer`.
     fn last_with(&self, pointer: &str) -> Option<Value> {
         self.heads.lock().expect("no panic").iter().rfind(|head| head.pointer(pointer).is_some()).cloned()
     }
@@ -94,9 +98,10 @@ impl Others {
             .fold(message.to_vec(), |message, (name, value)| split(&message, name).join(value.to_string().as_bytes()))
     }
 
-    /// Calls a room from a third node. That fails if a task of the endpoint has panicked.
+    /// Calls a room from a third node, and checks the answer. The call fails if a task of the endpoint has panicked.
     async fn check_is_served(&self, work: impl Future<Output = ()>) {
-        // The fuzzer learns numbers that the code compares, so this one differs in each run.
+        // The session id of the third node differs in each run. The fuzzer learns the numbers that the code compares,
+        // so it would find a constant id and use it in its inputs.
         let id = self.last_with("/message/join").and_then(|join| join["to"][0][0].as_u64()).expect("a session") + 1;
         self.send("third", json!({ "to": [[id, 0]], "message": "open" }).to_string().as_bytes());
         let topic = format!("room:here{id}");
@@ -137,7 +142,8 @@ impl Adapter for Others {
     }
 }
 
-/// Gives the endpoint the topics that begin with `room:here`.
+/// A broker for leases. It makes the endpoint the owner of the rooms whose topics begin with `room:here`, and the other
+/// node the owner of all others.
 struct Broker;
 
 impl Leases for Broker {
@@ -167,7 +173,7 @@ impl Leases for Broker {
     }
 }
 
-/// Sends each call to its members.
+/// A room that broadcasts each call to its members.
 struct Echo;
 
 impl Room for Echo {

@@ -6,7 +6,8 @@ use wingbeat_websocket::{CloseCode, CloseFrame, Limits, MessageKind, Received, R
 
 use crate::stream::{self, CLIENT, Side};
 
-/// Larger than the compression window, a length field of two bytes, and a single read.
+/// The size of a long message. It exceeds the compression window, the largest length that fits into two bytes, and a
+/// single read.
 const LONG_BYTES: usize = 70_000;
 
 /// Sizes around each change of the header's length.

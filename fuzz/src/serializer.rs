@@ -29,7 +29,8 @@ pub fn serializer(data: &[u8]) {
     }
 }
 
-/// An event that is read without the check of its payload is the one that the usual way gives.
+/// Checks the fast path that decodes an event without first checking its payload. If it succeeds, the normal path must
+/// give the same event.
 fn check_shortcut(serializer: &dyn Serializer, text: &str) -> Option<()> {
     let unchecked = serializer.decode_unchecked(text)?;
     let event = Value::from_unchecked_event(unchecked.event.as_str()?, unchecked.payload)?;
@@ -88,7 +89,8 @@ fn check(serializer: &dyn Serializer, from_server: FromServer, message: &Message
             if topic.as_str().is_some() {
                 assert_eq!(again.topic.as_str(), topic.as_str());
             }
-            // Binary frames have the ref as text, and MessagePack has its value.
+            // Only text frames are compared, because binary frames do not keep the ref as JSON: V2 writes it as plain
+            // text, and MessagePack as a value of its own format.
             if !is_binary {
                 assert_eq!(again.message_ref.as_json(), message_ref.as_json());
                 assert_eq!(again.event.as_str(), Some("phx_reply"));

@@ -1,4 +1,4 @@
-//! Checks the terms in tokens: each that can be decoded can be encoded, and then decoded again.
+//! Checks the Erlang terms in tokens: each term that can be decoded can be encoded, and then decoded again.
 
 use serde::de::IgnoredAny;
 

@@ -31,7 +31,8 @@ fn seeds_as_they_are() {
 fn damaged_seeds() {
     each_seed(|name, target, seed| {
         eprintln!("{name}");
-        // Truncates the seed at, and changes, every byte of a short seed, and about twenty bytes of a long one.
+        // At each position, runs the seed truncated there, and with a bit of that byte flipped. A short seed is damaged
+        // at every byte, a long one at about twenty.
         for at in (0..seed.len()).step_by(1 + seed.len() / 20) {
             target(&seed[..at]);
             for bit in [0x01, 0x20, 0x80] {

@@ -20,7 +20,7 @@ impl Folder {
 
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let path = parent.join(format!("wingbeat-{name}-{}-{number}", std::process::id()));
-        // A test that was killed may have left a folder, and had the same process id.
+        // Removes the folder that a killed test with the same process id may have left.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).expect("a folder");
         Self(path)

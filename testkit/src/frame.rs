@@ -34,7 +34,7 @@ pub fn masked(first: u8, payload: &[u8]) -> Vec<u8> {
     frame.extend(KEY);
     let start = frame.len();
     frame.extend_from_slice(payload);
-    // Byte by byte, a megabyte takes too long without optimisation.
+    // Masks 16 bytes at a time. Byte by byte, a megabyte takes too long in a build without optimisation.
     let (words, rest) = frame[start..].as_chunks_mut();
     let key = u128::from_ne_bytes(std::array::from_fn(|index| KEY[index % 4]));
     for word in words {

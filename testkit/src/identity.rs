@@ -33,7 +33,7 @@ impl Identity {
         Self { certificate: own.cert.pem(), key: own.signing_key.serialize_pem() }
     }
 
-    /// Creates a certificate for `localhost` that is valid from one New Year's Day to another.
+    /// Creates a certificate for `localhost` that is valid from 1 January of `years.start` to 1 January of `years.end`.
     pub fn valid(years: Range<i32>) -> Self {
         let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a name");
         [params.not_before, params.not_after] = [years.start, years.end].map(|year| rcgen::date_time_ymd(year, 1, 1));

@@ -1,5 +1,6 @@
 //! A WebSocket client that can follow the protocol or break it. It decodes with `wingbeat-websocket`, as the server
-//! does, so a mistake in that crate could hide itself: tests of the format use `masked` and `Peer::frame`, which do not.
+//! does, so a mistake in that crate could go unnoticed. Tests of the frame format therefore use `masked` and
+//! `Peer::frame`, which do not use that crate.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};

@@ -94,7 +94,8 @@ impl Lines {
         self.read_until(text, |lines| lines.contains(text))
     }
 
-    /// Reads lines until `is_enough` accepts all of them together, and returns them. `what` describes what it looks for.
+    /// Reads lines until `is_enough` accepts the text read so far, and returns that text. `what` describes the expected
+    /// output, for the panic message.
     #[track_caller]
     pub fn read_until(&mut self, what: &str, is_enough: impl Fn(&str) -> bool) -> String {
         let (deadline, mut lines) = (Instant::now() + PATIENCE, String::new());

@@ -75,7 +75,7 @@ impl Drop for FaultyProxy {
     }
 }
 
-/// A number from 1 to `most`, a power of two. All orders of magnitude are equally likely.
+/// A random number from 1 to `most`, which must be a power of two. All orders of magnitude are equally likely.
 pub fn random_size(random: &mut Rng, most: usize) -> usize {
     let bits = random.u32(..=most.ilog2());
     random.usize((1_usize << bits).div_ceil(2)..=1 << bits)
@@ -117,17 +117,19 @@ async fn serve(mut client: TcpStream, server: SocketAddr, fault: Fault, cuts: &A
 
 async fn jitter(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, mut random: Rng) -> io::Result<()> {
     let mut bytes = Vec::with_capacity(MAX_JOINED_BYTES);
-    // A reset ends the other side, too.
+    // A read error, such as a reset, ends this loop as the end of the stream does. The other connection is then shut
+    // down, too.
     while let Ok(1..) = from.read_buf(&mut bytes).await {
         while bytes.len() < MAX_JOINED_BYTES && random.bool() {
             pause(&mut random).await;
-            // The next read finds the end of the stream, too.
+            // The result can be ignored: if the stream has ended, the next read in the outer loop finds that, too.
             let _ = from.try_read_buf(&mut bytes);
         }
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             let piece = random_size(&mut random, MAX_JOINED_BYTES).min(rest.len());
-            // Cuts shortly before the end matter most: only a few bytes follow, and then nothing.
+            // Every fourth split is counted from the end of the bytes. Such splits test the most, because only a few
+            // bytes follow, and then nothing.
             let piece = if random.u8(..4) == 0 { (rest.len() - piece).max(1) } else { piece };
             to.write_all(&rest[..piece]).await?;
             rest = &rest[piece..];

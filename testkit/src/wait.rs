@@ -1,20 +1,20 @@
-//! Waits that end with an event or a state, never with a time.
+//! Functions that wait for an event or a state, instead of sleeping for a fixed time.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
 
-/// The timeout for everything that must happen. Only a hang takes so long. It is shorter than the server's idle
-/// timeout, which would end many hangs and so hide them.
+/// The timeout for everything that a test expects to happen. Only a hang takes so long. This timeout is shorter than
+/// the server's idle timeout, which would end many hangs and so hide them.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The result of one look at a state: `true` or `Some` ends the wait.
+/// The result of one check of a state: `true` or `Some` ends the wait.
 pub trait Finding {
     /// The value that the wait returns.
     type Found;
 
-    /// `None` if the wait goes on.
+    /// Returns the awaited value, or `None` if the wait must go on.
     fn found(self) -> Option<Self::Found>;
 }
 
@@ -39,7 +39,8 @@ impl<T> Finding for Option<T> {
 pub fn eventually<F: Finding>(what: &str, mut look: impl FnMut() -> F) -> F::Found {
     let begun = Instant::now();
     loop {
-        // The last look begins after the deadline, in case this process was stopped for all that time.
+        // The wait fails only after a check that began after the deadline, because this process may have been stopped
+        // for all the time before.
         let is_last = begun.elapsed() > PATIENCE;
         if let Some(found) = look().found() {
             return found;
@@ -49,7 +50,7 @@ pub fn eventually<F: Finding>(what: &str, mut look: impl FnMut() -> F) -> F::Fou
     }
 }
 
-/// Like [`eventually`], in a runtime. It looks less often, because a look is usually a request to a broker.
+/// Like [`eventually`], for async code. It checks less often, because a check is usually a request to a broker.
 pub async fn eventually_async<F: Finding>(what: &str, mut look: impl AsyncFnMut() -> F) -> F::Found {
     let found = async {
         loop {
@@ -69,8 +70,8 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
     runtime.block_on(async { timeout(PATIENCE, future).await }).expect("it hangs")
 }
 
-/// Keeps a paused clock still until the result is dropped. Otherwise it jumps to the next timer whenever the runtime is
-/// idle, even if the kernel is about to deliver something to a TCP socket.
+/// Keeps tokio's paused clock from advancing until the returned value is dropped. Otherwise the clock jumps to the next
+/// timer whenever the runtime is idle, even if the kernel is about to deliver something to a TCP socket.
 pub fn hold_clock() -> mpsc::Sender<()> {
     let (hold, held) = mpsc::channel();
     // tokio does not advance the clock while a blocking task runs.

@@ -45,10 +45,12 @@ const SHORT_SECTIONS: &[&str] = &["1.*", "2.*", "3.*", "4.*", "5.*", "6.*", "7.*
 const DEFLATE_SECTIONS: &[&str] =
     &["12.1", "12.2", "12.3", "12.4", "12.5", "13.1", "13.2", "13.3", "13.4", "13.5", "13.6", "13.7"];
 
-/// The cases with messages of up to 16 KiB in each of these sections. The short set has them for the first section.
+/// The numbers of the cases with messages of up to 16 KiB, within each section about compression. The short set runs
+/// all of them only in the first of these sections.
 const SMALL_MESSAGES: &[u8] = &[1, 2, 3, 4, 5, 6, 7, 11, 12];
 
-/// The cases of the short set in the other sections: 16 bytes, 1 KiB, and 8 KiB in fragments.
+/// The cases that the short set runs in each section about compression but the first: 16 bytes, 1 KiB, and 8 KiB in
+/// fragments.
 const FEW_MESSAGES: &[u8] = &[1, 4, 11];
 
 fn core_cases() -> impl Iterator<Item = String> {
@@ -75,7 +77,8 @@ pub(crate) fn core(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(tally)
 }
 
-/// Runs the rest of the short set. These cases have a minute or more each, so a delay cannot fail them.
+/// Runs the cases of the short set that use compression. Each has a timeout of a minute or more, so a busy machine does
+/// not fail them.
 pub(crate) fn deflate(workspace: &Workspace) -> Result<Tally, Failure> {
     Selection { cases: deflate_cases().collect(), ..Selection::default() }.run(workspace)
 }
@@ -91,7 +94,8 @@ impl Selection {
         core_cases().chain(deflate_cases()).collect()
     }
 
-    /// The server role, for the server at `url`. Compressed messages have up to 1 KiB.
+    /// Selects the cases for the server at `url`: the short set without compression, and the cases with compressed
+    /// messages of up to 1 KiB.
     fn of_server(url: String) -> Self {
         let deflate =
             DEFLATE_SECTIONS.iter().flat_map(|section| (1..=4).map(move |message| format!("{section}.{message}")));
@@ -99,7 +103,7 @@ impl Selection {
         Self { url: Some(url), cases, ..Self::default() }
     }
 
-    /// The server role, for the server at `url`: all cases without compression, also those with large messages.
+    /// Selects all cases without compression, also those with large messages, for the server at `url`.
     pub(crate) fn without_compression(url: String) -> Self {
         let cases = SHORT_SECTIONS.iter().chain(&["9.*"]).map(ToString::to_string).collect();
         Self { url: Some(url), cases, ..Self::default() }
@@ -112,7 +116,8 @@ impl Selection {
         }
     }
 
-    /// Runs both roles at the same time, because most of a case is waiting. A failure of one does not stop the other.
+    /// Tests Wingbeat as server and as client at the same time, because a case spends most of its time waiting. A
+    /// failure in one role does not stop the other.
     pub(crate) fn run(&self, workspace: &Workspace) -> Result<Tally, Failure> {
         let outcomes = thread::scope(|scope| {
             let client = scope.spawn(|| self.has(Role::Client).then(|| self.client(workspace)));
@@ -152,8 +157,9 @@ impl Selection {
 
     fn client(&self, workspace: &Workspace) -> Result<(bool, String), Failure> {
         let client = self.build(workspace, "autobahn-client")?;
-        // The suite does not report its port, so it gets one that we hold. While an accepted connection is open, Linux
-        // gives its port to nobody who asks for a free one. The suite can still listen there, with `SO_REUSEADDR`.
+        // Autobahn does not report which port it listens on, so this code reserves a port for it. While an accepted
+        // connection is open, Linux does not give that connection's port to a program that asks for a free one.
+        // Autobahn can still listen there, with `SO_REUSEADDR`.
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let _held = (TcpStream::connect(address)?, listener.accept()?);

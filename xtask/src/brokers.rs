@@ -39,7 +39,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(tally)
 }
 
-/// Downloads a server into the folder, and makes it available as the program.
+/// A function that downloads a server into the folder at the first path, and installs its program at the second path.
 type Install = fn(&Workspace, &Path, &Path) -> Result<(), Failure>;
 
 /// Installs the servers that are missing in the folder's `bin`, and returns a `PATH` in which the tests find them first.
@@ -59,8 +59,8 @@ fn install(workspace: &Workspace, folder: &Path, servers: &[(&str, Install)]) ->
     path.map_err(|error| Failure(error.to_string()))
 }
 
-/// Takes NATS from Debian unstable, on the system's mirror. It is a single program, so it also runs on older releases.
-/// apt gets lists of its own, and changes nothing in the system.
+/// Downloads NATS from Debian unstable, on the system's mirror. NATS is a single program, so it also runs on older
+/// Debian releases. apt uses separate package lists for this download, and changes nothing in the system.
 fn nats(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Failure> {
     let mirrors = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
     let mirrors = workspace.run(workspace.command("apt-get").args(mirrors))?;
@@ -87,7 +87,7 @@ fn nats(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Fail
     Ok(fs::remove_dir_all(&folder)?)
 }
 
-/// Takes Valkey from conda-forge: that of Debian unstable needs a newer C library.
+/// Installs Valkey from conda-forge, because the package of Debian unstable needs a newer C library.
 fn valkey(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Failure> {
     let programs = conda(workspace, "valkey-server", &folder.join("valkey"))?;
     link(workspace, &programs.join("valkey-server"), program)
@@ -104,7 +104,7 @@ fn postgres_13(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(
 /// Takes PostgreSQL from conda-forge, with the tools that must have the server's version.
 fn conda_postgres(workspace: &Workspace, package: &str, folder: &Path, program: &Path) -> Result<(), Failure> {
     let programs = conda(workspace, package, &folder.join("postgresql"))?;
-    // The server is last, because its link shows that the installation is complete.
+    // `postgres` is linked last, because the existence of its link marks the installation as complete.
     let names =
         ["initdb", "pg_basebackup", "pg_ctl", "pg_dump", "pg_restore", "pg_rewind", "pgbench", "psql", "postgres"];
     names.iter().try_for_each(|name| link(workspace, &programs.join(name), &program.with_file_name(name)))

@@ -109,7 +109,7 @@ fn comments(source: &str, markers: &[&str]) -> Vec<(usize, String)> {
     comments
 }
 
-/// The ids behind each `row` or `rows`.
+/// The ids that follow each word `row` or `rows` in a comment.
 fn cited_rows(comment: &str) -> impl Iterator<Item = &str> {
     let mut is_list = false;
     comment.split_whitespace().filter_map(move |word| {
@@ -129,7 +129,7 @@ fn is_row(word: &str) -> bool {
     number.len() < word.len() && !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// The headings behind each `protocol.md`; several are separated by commas or `and`.
+/// The quoted headings that follow each `protocol.md` in a comment. Several headings are separated by commas or `and`.
 fn cited_sections(comment: &str) -> impl Iterator<Item = &str> {
     comment.split(SECTION).skip(1).flat_map(|behind| {
         let mut sections = Vec::new();

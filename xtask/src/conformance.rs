@@ -138,7 +138,7 @@ pub(crate) fn transcripts(workspace: &Workspace, url: Option<&str>, names: &[Str
 
 /// A command that runs the tests in a folder of `conformance`. Further arguments select files.
 pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
-    // After a failure, the timers of clients could keep Node.js running.
+    // Some suites force Node.js to exit, because the timers of clients could keep it running after a failure.
     let options: &[&str] = match suite {
         "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
@@ -197,7 +197,7 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
 /// brokers, and leaves out that repetition.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     let (app, binary) = (workspace.build(REFERENCE_APP)?, workspace.build("wingbeat")?);
-    // The checker looks for this program beside the reference app.
+    // The checker of promises looks for this program in the folder of the reference app.
     workspace.build("driven-client")?;
     let command = |suite: &str| {
         let mut node = node_test(workspace, suite);
@@ -219,7 +219,8 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     together(outcomes)
 }
 
-/// Tests `wingbeat serve` with the options of the standalone server. `--all` runs the crowd on every broker.
+/// Tests `wingbeat serve` with the options of the standalone server. `--all` runs the webhook's tests with many users
+/// on every broker.
 pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "standalone");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?)
@@ -264,7 +265,8 @@ pub(crate) fn together(outcomes: impl IntoIterator<Item = (bool, String)>) -> Re
     if succeeded { Ok(Tally::of(&output)) } else { Err(Failure(output)) }
 }
 
-/// Crosses our clients, in Rust and in Chromium, with a raw handler, a channel, and a room on another node.
+/// Tests each of our clients, in Rust and in Chromium, with a raw handler, a channel, and a room on another node. All
+/// use their default options.
 pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "defaults");
     node.env("WINGBEAT_DEFAULTS", workspace.build("defaults")?).envs(install::browser_for_pages());

@@ -47,7 +47,8 @@ pub(crate) fn update(workspace: &Workspace) -> Result<(), Failure> {
 
 fn count(workspace: &Workspace) -> Result<Vec<Count>, Failure> {
     let program = workspace.build_published("wingbeat-bench-guard", "wingbeat-bench-guard")?;
-    // The program has time limits, so it must not wait behind other steps.
+    // The counted program has timeouts, so it runs at normal priority. At a low priority, other steps could delay it
+    // too long.
     let quiet = workspace.quiet().with_low_priority(false);
     let operations = quiet.run(&mut workspace.command(&program))?;
     let one = |line: &str| {

@@ -34,7 +34,7 @@ pub(crate) const fn program(name: &'static str) -> Tool {
 }
 
 impl Tool {
-    /// The tools that install this one.
+    /// The tools that are needed to install this tool.
     fn installers(self) -> &'static [Self] {
         match self {
             Self::Npm(_) => const { &[Self::System { package: "nodejs", file: "node" }, program("npm")] },
@@ -44,7 +44,8 @@ impl Tool {
     }
 
     fn is_installed(self, workspace: &Workspace) -> bool {
-        // The installation writes `done` last. While it is newer than the `sources`, the packages are up to date.
+        // An installation writes the file `done` last. The packages are up to date while that file is newer than all
+        // `sources`.
         let is_current = |folder: &str, done: &str, sources: &[&str]| {
             let changed = |file: &str| workspace.root.join(folder).join(file).metadata().ok()?.modified().ok();
             sources.iter().all(|source| changed(done) > changed(source))
@@ -87,7 +88,7 @@ impl fmt::Display for Tool {
 pub(crate) struct Missing(Vec<Tool>);
 
 impl Missing {
-    /// The missing ones among `tools` and their installers, each once.
+    /// Collects those of `tools`, and of the tools needed to install them, that are not installed. Each is listed once.
     pub(crate) fn among(workspace: &Workspace, tools: impl IntoIterator<Item = Tool>) -> Self {
         let mut wanted = Vec::new();
         for tool in tools.into_iter().flat_map(|tool| tool.installers().iter().copied().chain([tool])) {
@@ -103,7 +104,8 @@ impl Missing {
         self.0.is_empty()
     }
 
-    /// Says what [`Self::install`] will do. If that needs a password, `sudo` asks for it now, before other output.
+    /// Prints what [`Self::install`] will do. If the installation needs a password, `sudo` asks for it now, before
+    /// other output.
     pub(crate) fn announce(&self) {
         let (system, local): (Vec<Tool>, _) = self.0.iter().partition(|tool| tool.system_package().is_some());
         let (has_system, has_local) = (!system.is_empty(), !local.is_empty());
@@ -115,7 +117,7 @@ impl Missing {
             println!("will install in this checkout, with npm and pip: {}", Self(local));
         }
         if has_system && !is_root() && find("apt-get").is_some() {
-            // If this fails, so does the installation, which then names its command.
+            // The result is ignored: if `sudo` fails here, the installation fails too, and its error names the command.
             let _ = Command::new("sudo").arg("true").status();
         }
     }
@@ -172,7 +174,8 @@ fn system_packages(workspace: &Workspace, mut packages: Vec<&str>) -> Result<(),
             packages.iter_mut().filter(|name| **name == HEADLESS_SHELL).for_each(|name| *name = "chromium");
         }
         let install = |packages: &[&str]| apt(&["install", "-y", "--no-install-recommends"], packages);
-        // One package that is not available makes apt-get install none.
+        // If one package is not available, apt-get installs none. After a failure, each package is therefore tried
+        // alone, and only those that fail stay in the list.
         install(&packages).inspect_err(|_| packages.retain(|package| install(&[package]).is_err()))
     });
     installed.map(drop).map_err(|Failure(output)| {
@@ -180,7 +183,8 @@ fn system_packages(workspace: &Workspace, mut packages: Vec<&str>) -> Result<(),
     })
 }
 
-/// The variable that names the browser for tests of pages. Tests of the network and of tabs need the whole Chromium.
+/// The variable `CHROMIUM` and the path of the browser, for tests of pages. This may be the headless shell; tests of
+/// the network and of tabs need the whole Chromium instead.
 pub(crate) fn browser_for_pages() -> Option<(&'static str, PathBuf)> {
     let named = env::var_os("CHROMIUM").map(PathBuf::from);
     Some(("CHROMIUM", named.or_else(|| find(HEADLESS_SHELL)).or_else(|| find("chromium"))?))

@@ -1,6 +1,6 @@
-//! Compiles programs with typical mistakes, and compares the compiler's errors with those beside them: each must name
-//! the cause. The programs are test targets of `wingbeat-channels` that no other build selects, so they share its
-//! compiled dependencies.
+//! Compiles programs with typical mistakes, and compares the compiler's errors with the `.stderr` file beside each
+//! program. Each error must name the cause. The programs are test targets of `wingbeat-channels` that no other build
+//! selects, so they share its compiled dependencies.
 
 use std::fs;
 
@@ -13,10 +13,11 @@ use crate::workspace::{Failure, Workspace};
 const FOLDER: &str = "crates/channels/tests/mistakes";
 const PROGRAMS: [&str; 2] = ["declared", "waiting"];
 
-/// Other versions of the compiler have other messages.
+/// The compiler whose messages the `.stderr` files contain. Other versions have other messages, so the check is skipped
+/// with them.
 const RUSTC: &str = "rustc 1.95.";
 
-/// Each program counts as one test.
+/// Compiles each program, and compares its errors with the expected ones. Each program counts as one test.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     if !workspace.run(workspace.command("rustc").arg("--version"))?.starts_with(RUSTC) {
         return Ok(Tally::skip("the compiler's messages", &format!("the expected ones are those of {RUSTC}x")));

@@ -9,7 +9,7 @@ use crate::release::{self, RELEASES};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// Only a release with this crate had nodes.
+/// The manifest of the first adapter crate. A release without this file had no support for several nodes.
 const FIRST_ADAPTER: &str = "crates/nats/Cargo.toml";
 
 /// Runs the tests for each release that had nodes.

@@ -16,7 +16,8 @@ use crate::workspace::{Failure, Workspace};
 
 const PACKAGE: &str = "[package]\nname = \"old-programs\"\nedition = \"2024\"\n\n[workspace]\n";
 
-/// Each example and each page counts as one test. Warnings are allowed.
+/// Compiles the examples and pages of all releases. Each example and each page counts as one test. Warnings are
+/// allowed.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.target.join("old-programs");
     if folder.exists() {
@@ -71,8 +72,8 @@ fn unpack(workspace: &Workspace, release: &str, folder: &Path) -> Result<Vec<Pat
     Ok([examples, pages].concat())
 }
 
-/// The lines that make a program its own crate `my_app`, with the items of `library`. A dependency would not do, because
-/// each release has another crate of this name.
+/// The lines that let a program refer to itself as the crate `my_app`, and give it the items of `library`. A dependency
+/// would not work, because each release has a different crate of this name.
 fn app(library: &Path) -> String {
     format!("\nextern crate self as my_app;\n#[path = {library:?}]\nmod app;\npub use app::*;\n")
 }

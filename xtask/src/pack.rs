@@ -14,6 +14,6 @@ pub(crate) fn run(workspace: &Workspace) -> Result<PathBuf, Failure> {
     workspace.run(workspace.command(workspace.build("wingbeat")?).args(["client", "--out"]).arg(&package))?;
     let pack = ["pack", "--silent", "--pack-destination", ".."];
     workspace.run(workspace.command("npm").args(pack).current_dir(&package))?;
-    // All packages of the project have the version of this program.
+    // All packages of the project have the same version, so xtask can use its own.
     Ok(package.with_file_name(format!("wingbeat-{}.tgz", env!("CARGO_PKG_VERSION"))))
 }

@@ -194,7 +194,8 @@ impl<'w> ProjectsFolder<'w> {
             fs::remove_dir_all(packages.join(&folder))?;
         }
         fs::create_dir_all(&packages)?;
-        // All files in a package have the same time, so cargo would not notice changes.
+        // `--touch` gives the files the current time. In a package, all files have the same fixed time, so cargo would
+        // not notice changes.
         let unpack = ["--extract", "--gzip", "--touch", "--file"];
         let archive = self.workspace.target.join(format!("package/{folder}.crate"));
         self.run(&packages, self.workspace.command("tar").args(unpack).arg(archive))?;
@@ -204,7 +205,7 @@ impl<'w> ProjectsFolder<'w> {
 
 impl Drop for ProjectsFolder<'_> {
     fn drop(&mut self) {
-        // If this fails, the system cleans its folder for temporary files.
+        // An error is ignored, because the system cleans its folder for temporary files anyway.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

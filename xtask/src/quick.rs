@@ -149,7 +149,8 @@ impl Tests<'_> {
         targets.map(option).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Without nextest, only `--package` can select the tests of a package.
+    /// Adds the options that select the changed packages' tests for `cargo test`. Without nextest, only `--package` can
+    /// select them.
     fn select<'c>(&self, test: &'c mut Command) -> &'c mut Command {
         test.args(["--tests", "--all-features", "--locked"]);
         test.args(self.packages.iter().flat_map(|package| ["--package", package.name.as_str()]))

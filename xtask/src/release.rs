@@ -18,7 +18,8 @@ const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-featu
 
 /// Builds the documentation in `target/doc`, and fails at a warning.
 pub(crate) fn build_documentation(workspace: &Workspace) -> Result<(), Failure> {
-    // With an example, cargo selects the features of the tests, and reuses the crates that clippy has checked.
+    // The example is added so that cargo selects the features of the tests, and reuses the crates that clippy has
+    // checked.
     workspace.run_linted(workspace.cargo(DOC).args(["--example", "echo"]).env("RUSTDOCFLAGS", "-D warnings")).map(drop)
 }
 
@@ -46,7 +47,8 @@ pub(crate) fn packages(workspace: &Workspace) -> Result<Tally, Failure> {
         package.args(["--package", published.name.as_str()]);
     }
     if workspace.is_thorough {
-        // In the usual folder, this build would replace the program that other steps are testing.
+        // This build gets its own target folder. In the usual one, it would replace the program that other steps are
+        // testing.
         package.arg("--all-features").env("CARGO_TARGET_DIR", workspace.target.join("packaged"));
     } else {
         package.arg("--no-verify");

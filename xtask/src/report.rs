@@ -93,7 +93,7 @@ impl Report {
         findings.verdicts.push((name, verdict));
     }
 
-    /// Says that a step does not run, and why.
+    /// Prints that a step is skipped, and why.
     pub(crate) fn skip(&self, name: &'static str, reason: &str) {
         println!("{name:<12} {:<18} {reason}", Verdict::Skipped.word());
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).verdicts.push((name, Verdict::Skipped));
@@ -130,7 +130,8 @@ fn while_running(is_done: &Receiver<()>, interval: Duration, tell: impl Fn()) {
     }
 }
 
-/// The tests that an output of a failed step reports. There is at least one failure, even if the output counts none.
+/// Counts the tests in the output of a failed step. The result has at least one failure, even if the output reports
+/// none.
 fn failed(output: &str) -> Tally {
     let tally = Tally::of(output);
     if tally.failed == 0 { Tally { failed: 1, ..tally } } else { tally }

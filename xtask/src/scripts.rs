@@ -38,7 +38,7 @@ fn files(workspace: &Workspace, patterns: &[&str]) -> Result<Vec<PathBuf>, Failu
     Ok(files.filter_map(|path| Some(path.strip_prefix(&workspace.root).ok()?.to_owned())).collect())
 }
 
-/// What a tool prints if it fails.
+/// Runs a linter, and returns its output if it fails.
 fn faults(workspace: &Workspace, tool: &mut Command) -> Result<Option<String>, Failure> {
     let (succeeded, output) = workspace.try_run(tool)?;
     Ok((!succeeded).then_some(output))
@@ -53,7 +53,8 @@ fn types(workspace: &Workspace, scripts: &[PathBuf]) -> Result<Option<String>, F
     if names.is_empty() {
         return Ok(None);
     }
-    // The compiler takes either files or a configuration, so the files have to be in one.
+    // `tsc` takes either a list of files or a configuration, but not both. So the files are written into a generated
+    // configuration.
     let paths: Vec<PathBuf> = names.iter().map(|name| workspace.root.join(name)).collect();
     let base = workspace.root.join("xtask/lints/tsconfig.json");
     let project = workspace.target.join("lints/tsconfig.json");
@@ -64,8 +65,8 @@ fn types(workspace: &Workspace, scripts: &[PathBuf]) -> Result<Option<String>, F
     Ok(type_errors(&output, &names))
 }
 
-/// Returns the errors in the files with these `names`, and those of the compiler itself. Without the filter, the
-/// compiler also reports errors in the older files that they import.
+/// Returns the errors in the files with these `names`, and the errors that concern no file. The compiler also reports
+/// errors in the older files that the named files import; these are left out.
 fn type_errors(output: &str, names: &[String]) -> Option<String> {
     let mut is_fault = false;
     let faults: Vec<&str> = output

@@ -122,12 +122,14 @@ fn build(workspace: &Workspace, libraries: &[Library]) -> Result<(), Failure> {
     let cargo = |arguments: &[&str]| {
         let mut cargo = workspace.cargo(arguments);
         cargo.args(libraries.iter().flat_map(|library| ["--package", &library.package]));
-        // The JSON is an unstable feature of rustdoc. In the usual folder, allowing it would rebuild some dependencies.
+        // rustdoc's JSON is unstable, so it needs `RUSTC_BOOTSTRAP`. That variable would rebuild some dependencies in
+        // the usual target folder, so this build has its own.
         cargo.env("CARGO_TARGET_DIR", &target).env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", RUSTDOC_FLAGS);
         cargo
     };
-    // Cargo gives a crate the same files in each release, and compares only their times. It would take the build of a
-    // release for that of the checkout, and no comparison could fail.
+    // Cleans the libraries if the last build was of other sources. Cargo gives a crate the same output files in each
+    // release, and compares only modification times. It would otherwise reuse a release's build for the checkout, and
+    // no comparison could fail.
     let (stamp, root) = (target.join("last-root"), workspace.root.as_os_str().as_encoded_bytes());
     if !fs::read(&stamp).is_ok_and(|last| last == root) {
         workspace.run(&mut cargo(&["clean", "--locked"]))?;

@@ -11,7 +11,7 @@ use crate::specs::{Declined, SPECS, Spec, Waiting};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// A row of a specification.
+/// One requirement of a specification: a line of its file in `conformance/rows`.
 struct Row<'t> {
     id: &'t str,
     level: &'t str,

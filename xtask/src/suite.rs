@@ -8,13 +8,14 @@ use crate::steps::{Kind, STEPS, Step};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// Lanes that run in parallel. Each lane names steps that run one after the other. The next stage waits for all lanes.
+/// A stage of a test run: several lanes that run in parallel. A lane is a list of steps that run one after the other.
+/// The next stage waits for all lanes.
 type Stage = &'static [&'static [&'static str]];
 
 /// Every run begins with this stage. Later steps use the programs of its build.
 const PREPARATION: Stage = &[&["build"], &["install"]];
 
-/// The steps that tell a newcomer that the product works.
+/// The steps of `cargo xtask test` without options. They show a newcomer that the product works.
 const PRODUCT: &[Stage] =
     &[&[&["test"], &["doctest", "npm-phoenix"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
 
@@ -29,9 +30,10 @@ const REST: &[Stage] = &[
         &["erlang", "client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
-    // These keep the cores busy, and their clients have their default timeouts.
+    // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
+    // timeouts, which could expire under additional load.
     &[&["defaults", "standalone"]],
-    // These compile and then measure time, or are slow in an emulator, so each has the machine to itself.
+    // These steps compile and then measure time, or are slow in an emulator, so each has the machine to itself.
     &[&["old-nodes", "brokers", "wine", "windows", "qemu", "miri"]],
 ];
 
@@ -81,7 +83,8 @@ pub(crate) fn install(report: &Report, workspace: &Workspace, missing: &Missing)
     report.step(step.name, step.about, workspace, |workspace| missing.install(workspace).map(|()| Tally::PASSED));
 }
 
-/// Runs a step, or says why it cannot run. A missing tool has already failed the step `install`.
+/// Runs a step, or prints why it is skipped. A step that lacks a tool is only skipped, because the step `install` has
+/// already reported the failure.
 pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static Step) {
     let missing = Missing::among(workspace, step.tools());
     if step.is_long && !workspace.is_thorough {
@@ -91,7 +94,8 @@ pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static St
     } else if !missing.is_empty() && !step.skips_tests && report.verdict("install") == Some(Verdict::Failed) {
         report.skip(step.name, &format!("it needs {missing}"));
     } else {
-        // At a low priority, the first command would hardly get on while other programs keep the machine busy.
+        // Only the computing steps of `--rest` get a low priority. The steps of plain `cargo xtask test` keep the
+        // normal one, because they would hardly progress while other programs keep the machine busy.
         let gives_way = step.kind == Kind::Computes && REST.iter().copied().flat_map(names).any(|it| it == step.name);
         report.step(step.name, step.about, &workspace.with_low_priority(gives_way), step.run);
     }

@@ -20,7 +20,7 @@ impl Tally {
         Self { passed: count, failed: 0, skipped: 0 }
     }
 
-    /// Says that a check does not run, and why. It counts as one skipped test.
+    /// Prints that a check does not run, and why. The result counts as one skipped test.
     pub(crate) fn skip(what: &str, reason: &str) -> Self {
         println!("{:<12} skipped {what}: {reason}", "");
         Self { skipped: 1, ..Self::default() }
@@ -41,7 +41,8 @@ impl Tally {
                 ["Summary", ..] | ["test", "result:", ..] | [_, "passed", _, "failed", ..] => {
                     tally.passed += number_before("passed", &words);
                     tally.failed += number_before("failed", &words) + number_before("timed", &words);
-                    // nextest also calls the tests of other steps skipped.
+                    // nextest's number of skipped tests is ignored, because it includes the tests that belong to other
+                    // steps.
                     tally.skipped += if nextest { 0 } else { number_before("skipped", &words) };
                 }
                 _ => {}

@@ -9,13 +9,16 @@ use crate::workspace::{Failure, Workspace};
 
 const SELECTION: [&str; 3] = ["--workspace", "--all-features", "--locked"];
 
-/// Prints a line for each test, which shows the progress, and the output of failed tests at the end.
+/// The arguments for nextest. It prints a line for each test, which shows the progress, and the output of failed tests
+/// at the end.
 const NEXTEST: [&str; 6] = ["nextest", "run", "--status-level", "pass", "--failure-output", "final"];
 
-/// The schedules of each simulation without `--all`. The simulations have 10,000, which take minutes.
+/// The number of random schedules that each simulation runs without `--all`. The simulations' own default is 10,000,
+/// which takes minutes.
 const SCHEDULES: u32 = 2_000;
 
-/// The tests that run at once on each core. Most of them wait for sockets, brokers or timers.
+/// The number of tests that run at once on each core. It is more than one, because most tests wait for sockets, brokers
+/// or timers.
 const TESTS_PER_CORE: usize = 3;
 
 /// Tests that run together, in one step.

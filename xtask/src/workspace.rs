@@ -20,7 +20,7 @@ pub(crate) struct Workspace {
     pub(crate) target: PathBuf,
     /// Whether to print the output of commands while they run.
     pub(crate) is_verbose: bool,
-    /// Whether commands leave the cores to those of other steps.
+    /// Whether commands run at a low priority, so that the commands of other steps get the cores first.
     is_low_priority: bool,
     /// Whether builds keep the files that make the next build faster, and line numbers for backtraces.
     pub(crate) is_incremental: bool,
@@ -122,7 +122,8 @@ impl Workspace {
             command.env_remove(name);
         }
         command.env_remove("CARGO_MANIFEST_DIR");
-        // Both cost time and most of the disk space, and the tests run without backtraces.
+        // Turns off incremental files and debug information. Both cost time and most of the disk space, and the tests
+        // run without backtraces.
         if !self.is_incremental {
             for (name, value) in [("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "false")] {
                 command.env(name, std::env::var_os(name).unwrap_or(value.into()));
@@ -131,12 +132,12 @@ impl Workspace {
         command
     }
 
-    /// A command of the cargo that started this program.
+    /// A command that runs the same cargo that has started this program.
     pub(crate) fn cargo<I: IntoIterator<Item: AsRef<OsStr>>>(&self, arguments: I) -> Command {
         self.other_cargo(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), arguments)
     }
 
-    /// The same for a `program` that starts the cargo of another toolchain.
+    /// A command that runs the cargo of another toolchain. `program` is that cargo, or a program that starts it.
     pub(crate) fn other_cargo<I: IntoIterator<Item: AsRef<OsStr>>>(
         &self,
         program: impl AsRef<OsStr>,
@@ -175,7 +176,8 @@ impl Workspace {
     /// It also builds an example, so that cargo selects the features of the tests and reuses what was compiled with
     /// them.
     pub(crate) fn build(&self, binary: &str) -> Result<PathBuf, Failure> {
-        // Otherwise cargo would wait for other builds, only to find that nothing must be built.
+        // Skips cargo if everything is already built. Cargo would wait for other builds, only to find that it has
+        // nothing to do.
         if !self.is_built() {
             let as_tests = ["build", "--quiet", "--workspace", "--all-features", "--example", "echo", "--bin", binary];
             self.run(&mut self.cargo(as_tests))?;
@@ -231,8 +233,8 @@ impl Workspace {
         let (reader, writer) = io::pipe()?;
         command.stdin(std::process::Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let child = command.spawn().map_err(|error| Failure(format!("{}: {error}", command_line(command))));
-        // The command keeps the write end of the pipe open until it gets another output. Without this, reading would
-        // never end.
+        // `command` keeps the write end of the pipe open until its outputs are replaced. Without this line, reading
+        // from the pipe would never end.
         command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
         let mut child = child?;
         let output = self.read(reader)?;

@@ -11,18 +11,18 @@ use crate::pipe::Pipe;
 
 const SIZES: [usize; 4] = [20, 64, 1024, 65_536];
 
-/// Runs one pass, and returns the number of messages in it.
+/// Runs one pass, which is a fixed batch of messages for one crate, and returns the number of messages in the batch.
 pub type Pass = Box<dyn FnMut() -> Result<usize>>;
 
 /// One row of the table: an operation with one kind and size of message.
 pub struct Cell {
     /// The operation, the kind of message and its size.
     pub name: String,
-    /// The crates and their passes, ours first.
+    /// The name of each compared crate, and the function that runs its pass. Our crate is the first.
     pub contestants: Vec<(&'static str, Pass)>,
 }
 
-/// All cells in order.
+/// All cells of the benchmark, in the order of the table.
 pub fn all() -> Vec<Cell> {
     let texts = [Payload::Ascii, Payload::Nonascii];
     let kinds = [Payload::Binary, Payload::Ascii, Payload::Nonascii];
@@ -51,7 +51,8 @@ fn bytes(size: usize) -> String {
     if size < 1024 { format!("{size} B") } else { format!("{} KiB", size >> 10) }
 }
 
-/// How often a pass repeats its operation: for about 16 KiB, so that calling the pass costs little in comparison.
+/// How often one pass repeats its operation: until about 16 KiB are processed, so that the call of the pass adds little
+/// to the measured time.
 fn repetitions(size: usize) -> usize {
     (16 << 10) / size.min(16 << 10)
 }

@@ -1,5 +1,6 @@
-//! Measures all crates alternately (A B A B ..), so that noise from other programs affects all alike. Results are
-//! medians of the ratios within each round, to the first crate of the cell: this must be ours.
+//! Measures all crates alternately (A B A B ..), so that noise from other programs affects all alike. In each round, a
+//! crate's time is divided by that of the cell's first crate, which must be ours. The result is the median of these
+//! ratios.
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +59,7 @@ impl Comparison {
         for round in 0..=self.rounds {
             for ((_, pass), turns) in contestants.iter_mut().zip(&mut turns) {
                 let nanos = self.measure_pass(pass)?;
-                // The first round warms up.
+                // The first round is a warm-up, so its times are not recorded.
                 if round > 0 {
                     turns.push(nanos);
                 }
@@ -73,7 +74,7 @@ impl Comparison {
         Ok(contestants.iter().zip(&turns).map(figure).collect())
     }
 
-    /// Nanoseconds per message.
+    /// Repeats `pass` for the duration of one measurement, and returns the nanoseconds per message.
     fn measure_pass(&self, pass: &mut Pass) -> Result<f64> {
         let begun = Instant::now();
         let mut messages = 0;

@@ -3,7 +3,8 @@
 
 use flate2::{Compress, Compression, FlushCompress};
 
-/// The size of the frames in one pass, like the input of one receive. A longer frame is a pass of its own.
+/// The total size of the frames that one pass of a measurement reads, like the input of one read from a TCP socket. If
+/// a frame is longer, the pass has only that frame.
 const PASS_BYTES: usize = 16 << 10;
 
 /// The kind of payload.
@@ -84,7 +85,7 @@ fn noise(size: usize) -> Vec<u8> {
     (0..size).map(|_| next()).collect()
 }
 
-/// The frames of one pass.
+/// The frames that a crate reads in one pass of a measurement, and the answers that it must send.
 #[derive(Clone, Debug)]
 pub struct Frames {
     /// The frames of the client, each with its own masking key.
@@ -96,7 +97,7 @@ pub struct Frames {
 }
 
 impl Frames {
-    /// Frames of messages of `size` bytes.
+    /// Creates the frames for one pass. Each frame is a message of `size` bytes.
     pub fn new(payload: Payload, size: usize) -> Self {
         let message = payload.bytes(size);
         let count = (PASS_BYTES / (size + 8)).max(1);

@@ -17,7 +17,7 @@ macro_rules! _internal_doc {
 
 include!(concat!(env!("OUT_DIR"), "/kernels.rs"));
 
-/// Masks in place.
+/// A function that masks or unmasks a payload in place, with the given masking key.
 pub type Mask = fn(&mut [u8], [u8; 4]);
 /// Whether the bytes are valid UTF-8.
 pub type Check = fn(&[u8]) -> bool;

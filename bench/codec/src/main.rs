@@ -14,7 +14,7 @@ mod kernels;
 mod peers;
 mod pipe;
 
-// Private modules of our crate.
+// Private modules of `wingbeat-websocket`. They are included as source files, so that they can be measured directly.
 #[allow(dead_code, unreachable_pub)]
 #[path = "../../../crates/websocket/src/mask.rs"]
 mod mask;

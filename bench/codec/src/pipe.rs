@@ -38,7 +38,8 @@ impl Pipe {
         Self { frames: frames.sent.clone(), at: 0, sink: Vec::with_capacity(SINK_BYTES), check: None }
     }
 
-    /// The same, but also compares the output with the expected echo. The counter has the number of correct bytes.
+    /// Like `new`, but the pipe also compares the output with the expected echo. The returned counter has the number of
+    /// bytes that were compared.
     pub fn checked(frames: &Frames) -> (Self, Arc<AtomicUsize>) {
         let checked = Arc::new(AtomicUsize::new(0));
         let check = Check { expected: frames.echoed.clone(), checked: Arc::clone(&checked) };
@@ -52,7 +53,8 @@ impl Pipe {
         (Self { frames: Vec::new(), at: 0, sink: Vec::with_capacity(SINK_BYTES), check: Some(check) }, written)
     }
 
-    /// The next bytes: at most `most`, and not beyond the end of the pass.
+    /// Returns the next bytes of input: at most `most`, and none beyond the last frame. After the last frame, the input
+    /// begins again.
     fn next(&mut self, most: usize) -> &[u8] {
         let begin = self.at;
         let end = self.frames.len().min(begin.saturating_add(most));
@@ -60,7 +62,7 @@ impl Pipe {
         &self.frames[begin..end]
     }
 
-    /// Copies the next bytes into `buffer`, up to the end of the pass.
+    /// Copies the next bytes of input into `buffer`, up to the end of the last frame. Returns their number.
     pub fn fill(&mut self, buffer: &mut [u8]) -> usize {
         let next = self.next(buffer.len());
         buffer[..next.len()].copy_from_slice(next);

@@ -123,7 +123,8 @@ impl Client {
     }
 }
 
-/// Sends pushes and receives their replies. The counted function is the server's multiplexer, not this one.
+/// Sends pushes and receives their replies. callgrind counts the instructions of the server's multiplexer, which
+/// handles the pushes, and not those of this function.
 pub(crate) fn push_and_reply(count: usize) -> io::Result<usize> {
     let server = Server::start()?;
     let mut client = server.join()?;
@@ -150,7 +151,8 @@ pub(crate) fn broadcast(members: usize, count: usize) -> io::Result<usize> {
             measured(|| {
                 payloads.into_iter().try_for_each(|payload| {
                     handle.broadcast(TOPIC, "shout", payload).map_err(Error::other)?;
-                    // Sending a message, even to nobody, first carries out the broadcasts that wait.
+                    // Before a worker sends a message, even to nobody, it delivers the queued broadcasts. This call
+                    // therefore includes the delivery in the count.
                     turn.send_many([], &nothing);
                     Ok(())
                 })

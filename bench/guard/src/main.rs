@@ -39,8 +39,8 @@ impl Work {
     /// The pattern of the counted function, for callgrind.
     fn counted(self) -> &'static str {
         match self {
-            // The server runs on another thread than `measured`. This is the function of the channels crate that
-            // handles a message. If it gets another name there, callgrind counts nothing.
+            // The server handles pushes on another thread than `measured`, so this pattern names the function of the
+            // channels crate that handles a message. If that function is renamed, callgrind counts nothing.
             Self::Reply => "*Multiplexer*Handler*handle_message",
             _ => "*measured*",
         }

@@ -129,7 +129,7 @@ impl Handler for Publisher {
         let others = workers.ids().filter(|&worker: &WorkerId| worker != own);
         for worker in others {
             let message = message.clone();
-            // This fails only if that worker is overloaded or has ended. Its subscribers then miss the message.
+            // `run` fails only if the other worker is overloaded or has ended. Its subscribers then miss the message.
             let _ = workers.run(worker, move |turn| deliver(turn, &message));
         }
     }
@@ -168,7 +168,8 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         .with_check_origin(CheckOrigin::Any);
     let slow =
         options.clone().with_max_output(SLOW_LIMIT_BYTES, max_output_messages).with_when_full(WhenFull::DropOldest);
-    // With the limits of a public server, which the test with decompression bombs checks.
+    // The path with compression keeps the default limits, as a public server would. The test with decompression bombs
+    // checks these limits.
     let deflating = options.clone().with_limits(Limits::DEFAULT).with_deflate(DeflateConfig::default());
     let mut server = Server::new(config);
     #[cfg(feature = "inspector")]

@@ -125,7 +125,7 @@ fn print_heap(name: &str, server: CountedServer, lane: Lane) -> Result<(), Box<d
     let (from, to) = COUNTS;
     let load = IdleLoad { path: "/".into(), from, to, is_echoed: true, lane };
     let (before, after) = load.watch(&target, || {
-        // The end of the opening handshakes may still free memory.
+        // The server may still be freeing the memory of the opening handshakes, so wait before reading the counters.
         std::thread::sleep(Duration::from_millis(300));
         Ok(by_size())
     })?;

@@ -11,7 +11,8 @@ use wingbeat::prelude::*;
 use wingbeat::transport::{DeflateConfig, Listener, TlsConfig};
 use wingbeat_bench::load::overload::LARGE_BYTES;
 
-/// The reply to a join names it, because the first line of the output has only the plain address.
+/// The address of the TLS listener. Clients get it in the reply to a join, because the program prints only the address
+/// without TLS.
 static TLS_ADDRESS: OnceLock<SocketAddr> = OnceLock::new();
 
 /// Serves the channel that `bench overload` loads.

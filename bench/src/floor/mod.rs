@@ -28,7 +28,7 @@ use worker::Worker;
 /// The number of connections that may wait to be accepted.
 const BACKLOG: i32 = 4096;
 
-/// A floor that is bound to its address.
+/// The floor server, bound to its address and ready to run.
 #[derive(Debug)]
 pub struct Floor {
     workers: Vec<Worker>,

@@ -24,9 +24,10 @@ pub struct Notifier {
     connections: Slab<Connection>,
     /// The connection of each user.
     users: Vec<Option<usize>>,
-    /// The last frame. All frames have the same header.
+    /// The buffer for the frame of a notification. All these frames have the same header, so only the payload is
+    /// overwritten.
     frame: Vec<u8>,
-    /// The last response.
+    /// The buffer for the HTTP response, which is reused for each request.
     response: Vec<u8>,
 }
 
@@ -86,7 +87,7 @@ impl Notifier {
         Ok(())
     }
 
-    /// Returns the number of bytes used, as the other handlers do.
+    /// Answers an opening handshake. Returns the number of input bytes used, as `handle_join` and `handle_call` do.
     fn handle_upgrade(&mut self, index: usize, input: &[u8]) -> io::Result<usize> {
         let Some(upgrade) = upgrade::read(input) else { return Ok(0) };
         self.connections[index].role = Role::Subscriber;

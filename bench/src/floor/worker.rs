@@ -94,7 +94,8 @@ impl Worker {
         while outcome.is_ok() && self.connections[index].is_readable && !self.connections[index].has_output() {
             match self.receive(index) {
                 Ok(Next::Receive) => {}
-                // The event reported data and the end of the stream together. Only one more receive returns the end.
+                // If the event has reported data together with the end of the stream, the connection stays readable:
+                // only one more receive returns that end.
                 Ok(Next::Wait) => self.connections[index].is_readable = is_closed,
                 Err(error) => outcome = Err(error),
             }

@@ -1,5 +1,5 @@
-//! Bursts: one connection sends several messages in one write, and the next burst when all receivers have all of them.
-//! Deliveries are counted by their length, which must be the same for all.
+//! Bursts: one connection sends several messages in one write. It sends the next burst when every receiver has got the
+//! whole burst. Deliveries are counted by their length, so all must have the same length.
 
 use std::io::{self, ErrorKind};
 use std::net;
@@ -21,9 +21,9 @@ const MAX_EVENTS: usize = 1024;
 /// The length of a measurement.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RunLength {
-    /// This time, after a warm-up that is not measured.
+    /// The measurement lasts for this duration, after a warm-up that is not measured.
     Time(Duration),
-    /// This number of bursts, without a warm-up.
+    /// The measurement lasts for this number of bursts, without a warm-up.
     Bursts(u64),
 }
 

@@ -19,14 +19,14 @@ use super::windows::{self, Pace};
 
 /// The topic that all members join.
 pub const SHARED_TOPIC: &str = "room:shared";
-/// The same for topics with a history.
+/// The topic that all members join in measurements with a history.
 pub const SHARED_HISTORY_TOPIC: &str = "log:shared";
 /// The reference app answers this event with its payload.
 pub(super) const ECHO: &str = "echo";
 /// The reference app broadcasts this event.
 pub(super) const SHOUT: &str = "shout";
 
-/// The payload of the push before a connection becomes idle, in bytes.
+/// The payload size, in bytes, of the one message that a connection pushes before it becomes idle.
 const PUSHED_BYTES: usize = 64;
 
 /// The path of the reference app's socket.

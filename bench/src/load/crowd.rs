@@ -17,9 +17,9 @@ const TOPIC: &str = "room:crowd";
 const READERS: usize = 10;
 /// The kernel's buffers for each connection. With their default sizes, the crowd would use up the kernel's memory first.
 const BUFFER_BYTES: usize = 16 << 10;
-/// The padding of a broadcast or a push.
+/// The payload size of a broadcast or a push, in bytes.
 const PAYLOAD_BYTES: usize = 1000;
-/// The crowd acts in rounds. After each, the readers get this many broadcasts.
+/// The number of broadcasts that the readers get in each round. Before them, the crowd sends its pushes of that round.
 const BROADCASTS_PER_ROUND: usize = 500;
 const ROUNDS: usize = 32;
 /// How many pushes each client of the crowd tries to send in a round.
@@ -28,7 +28,7 @@ const PUSHES_PER_ROUND: usize = 32;
 /// The activity of the clients that never read.
 #[derive(Clone, Copy, Debug)]
 pub enum Crowd {
-    /// It is in the topic of the readers.
+    /// The clients join the same topic as the readers, so the server sends them every broadcast.
     Listens,
     /// Each client pushes this event to another topic, as fast as the server takes it.
     Pushes(&'static str),

@@ -17,7 +17,7 @@ use super::target::Target;
 use super::windows::{self, Pace};
 use crate::process::{peak_bytes, resident_bytes};
 
-/// Fragments per message. This is below the number that every server must accept.
+/// Fragments per message. This is below the server's default limit of 1,024.
 const FRAGMENTS: usize = 1000;
 /// The payload of frames that are not empty.
 const SMALL_PAYLOAD: [u8; 5] = *b"hello";
@@ -117,7 +117,8 @@ impl FloodLoad {
         })
     }
 
-    /// Sends frames that are answered with one frame each. Also returns the number of frames per message, which is 1.
+    /// Floods with the frame `sent`, which the server answers with the frame `answer`. Returns the report, and the
+    /// number of frames per message, which is 1.
     fn answered(
         &self,
         target: &Target,
@@ -165,7 +166,7 @@ impl FloodLoad {
         Ok(report)
     }
 
-    /// Sends on all connections until the server stops reading, because its answers are not read.
+    /// Sends Pings on all connections and reads no Pongs, until the server stops reading.
     fn unread(&self, target: &Target, mut streams: Vec<TcpStream>) -> io::Result<Report> {
         let batch = client_frame(Opcode::Ping, &SMALL_PAYLOAD).repeat(UNREAD_BATCH);
         let frame_len = batch.len() / UNREAD_BATCH;

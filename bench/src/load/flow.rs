@@ -1,6 +1,6 @@
-//! One connection under load: how much it must still send, and how far it is in the frame that it receives. It never
-//! looks at received bytes: it divides their number by the length of an answer, so all answers must have the same
-//! length.
+//! One connection under load: how many bytes it must still send, and how much of the current frame it has received.
+//! Received bytes are never parsed. Their number is divided by the length of an answer, so all answers must have the
+//! same length.
 
 use std::io::{self, ErrorKind, Read};
 use std::net::TcpStream;
@@ -15,7 +15,8 @@ use super::link::Link;
 /// The approximate size of a buffer with repeated frames. A larger one would push other data out of the CPU cache.
 const REPEATED_BYTES: usize = 512 << 10;
 
-/// A frame repeated in a buffer, so that any part of an endless sequence is one slice.
+/// A buffer with copies of one frame. A write can thus take several frames as one slice, even if it begins in the
+/// middle of a frame.
 #[derive(Debug)]
 pub(super) struct RepeatedFrame {
     bytes: Vec<u8>,
@@ -23,7 +24,7 @@ pub(super) struct RepeatedFrame {
 }
 
 impl RepeatedFrame {
-    /// For writes of up to `window` frames.
+    /// Repeats `frame` often enough for writes of up to `window` frames.
     pub(super) fn new(frame: &[u8], window: usize) -> Self {
         let repeats = window.min(REPEATED_BYTES / frame.len()).max(1) + 1;
         Self { bytes: frame.repeat(repeats), frame_len: frame.len() }
@@ -58,7 +59,7 @@ impl<L: Link> Flow<L> {
         Ok(whole)
     }
 
-    /// Whether no incomplete frame was received.
+    /// Whether the input so far ends exactly at the end of a frame.
     pub(super) fn is_between_frames(&self) -> bool {
         self.partial_bytes == 0
     }
@@ -69,7 +70,7 @@ impl<L: Link> Flow<L> {
         self.flush(frames)
     }
 
-    /// Continues to send.
+    /// Writes the bytes that are due, as far as the kernel accepts them.
     pub(super) fn flush(&mut self, frames: &RepeatedFrame) -> io::Result<()> {
         while self.unsent > 0 {
             let end = frames.bytes.len().min(self.frame_offset + self.unsent);
@@ -92,7 +93,7 @@ impl<L: Link> Flow<L> {
         }
     }
 
-    /// Returns the stream in blocking mode, for another check.
+    /// Returns the stream in blocking mode, so that the caller can check another answer after the measurement.
     pub(super) fn into_stream(self, registry: &Registry) -> io::Result<L> {
         registry.deregister(&mut SourceFd(&self.stream.socket().as_raw_fd()))?;
         self.stream.socket().set_nonblocking(false)?;

@@ -27,7 +27,7 @@ pub struct HistoryIdleLoad {
 }
 
 impl HistoryIdleLoad {
-    /// Measures the server's memory at both counts.
+    /// Measures the server's memory with `from` and with `to` connections.
     pub fn run(&self, target: &Target) -> io::Result<MemorySlope> {
         slope(target, self.from, self.to, |already, count| {
             let mut streams = target.open_from(&self.path, already, count)?;

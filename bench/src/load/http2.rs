@@ -23,7 +23,7 @@ pub(super) struct Multiplexed {
     client: Option<(SendRequest<Bytes>, usize)>,
 }
 
-/// An open WebSocket. Its HTTP/2 connection closes with its last one.
+/// An open WebSocket. An HTTP/2 connection closes when its last WebSocket is dropped.
 pub(super) struct Stream {
     _output: SendStream<Bytes>,
     _input: RecvStream,
@@ -31,13 +31,13 @@ pub(super) struct Stream {
 }
 
 impl Multiplexed {
-    /// With `per_connection` WebSockets on each HTTP/2 connection.
+    /// Creates a client that opens `per_connection` WebSockets on each HTTP/2 connection.
     pub(super) fn new(per_connection: usize) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
         Ok(Self { runtime, per_connection, connections: 0, client: None })
     }
 
-    /// Opens connections one after the other. On each it sends `frame` and expects `answer`.
+    /// Opens `count` WebSockets, one after the other. On each, it sends `frame` and expects `answer`.
     pub(super) fn open(
         &mut self,
         target: &Target,
@@ -54,7 +54,8 @@ impl Multiplexed {
         Ok(streams)
     }
 
-    /// The current connection, or a new one if it is full.
+    /// Returns the current HTTP/2 connection. Opens a new one if the current one already has `per_connection`
+    /// WebSockets.
     fn client(&mut self, target: &Target) -> io::Result<SendRequest<Bytes>> {
         if let Some((client, left @ 1..)) = &mut self.client {
             *left -= 1;
@@ -67,7 +68,7 @@ impl Multiplexed {
             let stream = tokio::net::TcpStream::from_std(stream)?;
             let (client, connection) = Builder::new().handshake(stream).await.map_err(Error::other)?;
             tokio::spawn(async move { drop(connection.await) });
-            // The settings of the server arrive with its first bytes.
+            // Waits for the server's settings, which arrive with its first bytes and allow the extended CONNECT.
             while !client.is_extended_connect_protocol_enabled() {
                 tokio::task::yield_now().await;
             }

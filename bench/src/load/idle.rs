@@ -15,11 +15,11 @@ use super::target::Target;
 use super::tls;
 use crate::process::resident_bytes;
 
-/// The memory must stay the same for this time before it counts.
+/// A reading of the server's memory is accepted once it has not changed for this time.
 const SETTLED: Duration = Duration::from_millis(300);
 /// The longest wait for stable memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The payload of the one echo, in bytes.
+/// The payload size, in bytes, of the one message that each connection has echoed before it becomes idle.
 const ECHO_BYTES: usize = 20;
 
 /// A measurement of idle connections.
@@ -70,14 +70,14 @@ impl fmt::Display for MemorySlope {
 }
 
 impl IdleLoad {
-    /// Opens the connections, and measures the server's memory at both counts.
+    /// Opens the connections, and measures the server's memory with `from` and with `to` of them.
     pub fn run(&self, target: &Target) -> io::Result<MemorySlope> {
         let pid = known_pid(target)?;
         let (from_bytes, to_bytes) = self.watch(target, || settled_bytes(pid))?;
         Ok(MemorySlope::new(self.from, from_bytes, self.to, to_bytes))
     }
 
-    /// Opens the connections, and calls `read` at both counts.
+    /// Opens the connections, and calls `read` when `from` and when `to` of them are open.
     pub fn watch<R>(&self, target: &Target, read: impl FnMut() -> io::Result<R>) -> io::Result<(R, R)> {
         let kind = Payload::Binary;
         let (frame, answer) = (kind.client_frame(ECHO_BYTES), kind.server_frame(ECHO_BYTES));
@@ -115,7 +115,8 @@ fn known_pid(target: &Target) -> io::Result<u32> {
     target.pid.ok_or_else(|| io::Error::other("memory needs the server's process: --pid"))
 }
 
-/// Calls `open` with the number of open connections and the number of new ones, and `read` at both counts.
+/// Calls `read` when `from` and when `to` connections are open. `open` gets the number of connections that are already
+/// open, and the number that it must add.
 fn measure_twice<S, R>(
     from: usize,
     to: usize,
@@ -128,7 +129,7 @@ fn measure_twice<S, R>(
     Ok((first, read()?))
 }
 
-/// Measures the server's memory at both counts.
+/// Measures the server's memory with `from` and with `to` connections, which `open` opens.
 pub(super) fn slope<S>(
     target: &Target,
     from: usize,

@@ -1,4 +1,5 @@
-//! The byte stream under a WebSocket of the generator: TCP here, or [TLS](super::tls).
+//! The byte stream under a WebSocket of the load generator. This file implements it for TCP, and [`tls`](super::tls)
+//! for TLS.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -1,5 +1,5 @@
-//! One member in each of many rooms. The members join again as those of npm `phoenix` do: at once after a reconnect, and
-//! with growing delays after a refusal or `phx_error`.
+//! One member in each of many rooms. The members rejoin as the npm client `phoenix` does: at once after a reconnect,
+//! and with growing delays after a refusal or `phx_error`.
 
 use std::io::{self, Error, ErrorKind, Write as _};
 use std::net::TcpStream;
@@ -17,13 +17,13 @@ const MEMBERS_PER_CLIENT: usize = 100;
 
 const REJOIN_SECONDS: [u64; 4] = [1, 2, 5, 10];
 
-/// How often a client that gets no message looks at its timers.
+/// How often a client that receives no message checks whether a join is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long the rest of a frame may take.
+/// The longest wait for the rest of a frame, once its first byte has arrived.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Running clients, each on a thread. Dropping this ends them.
+/// The running clients, each on its own thread. Dropping this value stops them.
 pub(crate) struct Members {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
@@ -46,7 +46,7 @@ struct Member {
 }
 
 impl Members {
-    /// Joins all `topics` at once on `first`. A client whose connection ends goes to one of `others`.
+    /// Joins all `topics` at once on the server `first`. A client whose connection ends reconnects to one of `others`.
     pub(crate) fn start(topics: &[String], first: &Target, others: &[Target]) -> io::Result<Self> {
         let streams = first.open(SOCKET_PATH, topics.len().div_ceil(MEMBERS_PER_CLIENT))?;
         let (joined, errors, is_over, last_join) = Default::default();
@@ -88,7 +88,7 @@ impl Drop for Members {
 }
 
 impl Shared {
-    /// Keeps the members of one connection joined, until it ends or the measurement is over.
+    /// Keeps the members of one connection joined, until the connection ends or the measurement is over.
     fn follow(&self, mut stream: TcpStream, topics: &[String]) -> io::Result<()> {
         let member = |topic: &String| Member {
             topic: topic.clone(),

@@ -16,7 +16,8 @@ const MAX_FRAME_BYTES: usize = 1 << 20;
 const JOIN_REF: &str = "1";
 const PUSH_REF: &str = "2";
 
-/// The topic of connection number `number`. All topics have the same length, so that all answers do.
+/// The topic of connection number `number`. All these topics have the same length, so that all answers have the same
+/// length, too.
 pub(super) fn own_topic(number: usize) -> String {
     format!("room:{number:06}")
 }
@@ -27,7 +28,7 @@ pub(crate) fn payload(size: usize) -> Value {
     json!({ "m": "x".repeat(size.saturating_sub(frame)) })
 }
 
-/// The topic with history number `number`.
+/// The name of a topic that has a history. Each `number` gives another topic.
 pub(crate) fn history_topic(number: usize) -> String {
     format!("log:{number:06}")
 }
@@ -99,7 +100,7 @@ impl Answer {
         self.expect(message[2] == topic && message[3] == event && message[4] == *payload)
     }
 
-    /// Checks that this is a message of this event.
+    /// Checks that the received message has the event `event`.
     #[cfg(feature = "nodes")]
     pub(crate) fn check_event(&self, event: &str) -> io::Result<()> {
         self.expect(self.message().unwrap_or_default()[3] == event)

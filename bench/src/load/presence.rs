@@ -25,14 +25,14 @@ use crate::process::{Usage, peak_bytes};
 const TOPIC: &str = "presence:lobby";
 /// The longest time without any message.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// After all members are complete, the measurement ends when no message arrived for this time.
+/// Once each member sees all others, the measurement ends when no message has arrived for this time.
 const SILENCE: Duration = Duration::from_millis(500);
 /// The size of the receive buffer.
 const CHUNK_BYTES: usize = 2 << 20;
-/// The topic of the other two clients, and the pause between their broadcasts.
+/// The topic of the two clients that measure the delay of broadcasts, and the pause between their broadcasts.
 const OTHER_TOPIC: &str = "room:other";
 const PAUSE: Duration = Duration::from_millis(10);
-/// Beyond this size of the remembered payloads, all are forgotten.
+/// The size limit of the cache of parsed payloads. Beyond it, the cache is cleared.
 const MAX_KNOWN_BYTES: usize = 64 << 20;
 
 /// A measurement of presences.
@@ -131,11 +131,12 @@ impl PresenceLoad {
     }
 }
 
-/// The first client broadcasts again and again, until the sender of `has_ended` is dropped. The wait of the second client
-/// counts, too: a server may answer the sender at once, and let all other output wait.
+/// Returns the longest time that a broadcast takes to reach both clients. The first client broadcasts repeatedly, until
+/// the sender of `has_ended` is dropped. The second client is needed because a server may answer the broadcasting
+/// client at once, and delay all other output.
 fn longest_wait(mut streams: Vec<TcpStream>, has_ended: &Receiver<()>) -> io::Result<Duration> {
     let shout = phoenix::push_frame(OTHER_TOPIC, "shout", &json!({}));
-    // A long wait is a result, and no error.
+    // The timeout is generous, because a long wait should be reported as a result and not as an error.
     streams.iter().try_for_each(|stream| stream.set_read_timeout(Some(6 * TIMEOUT)))?;
     let mut longest = Duration::ZERO;
     while has_ended.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
@@ -221,20 +222,22 @@ impl Member {
             used += len;
             messages += 1;
         }
-        // A buffer that stayed would take the size of a list for each member.
+        // Keeps the old buffer only while its message is incomplete. Otherwise each member would keep as much memory as
+        // a whole presence list takes.
         self.received = if used == 0 && !received.is_empty() { received } else { input[used..].to_vec() };
         Ok(messages)
     }
 }
 
-/// Each member has another `join_ref`, as clients have after they reconnect.
+/// The frame that joins the topic. Each member has a different `join_ref`, as real clients have after they reconnect.
 fn join_frame(member: usize) -> Vec<u8> {
     let join_ref = (member + 1).to_string();
     let message = json!([join_ref, join_ref, TOPIC, "phx_join", { "user": format!("member-{member:04}") }]);
     client_frame(Opcode::Text, message.to_string().as_bytes())
 }
 
-/// The payloads that were parsed lately, by their length, with the members that they add.
+/// A cache of recently parsed payloads, with the members that each adds to the presence list. The key is the payload's
+/// length.
 #[derive(Default)]
 struct Payloads {
     known: HashMap<usize, (Vec<u8>, Members)>,

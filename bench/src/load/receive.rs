@@ -1,5 +1,5 @@
-//! A server that sends one client as much as the socket accepts, to measure how fast the client receives. Its messages
-//! are encoded before, so that the client is the bottleneck.
+//! A server that sends one client as much as the TCP socket accepts, to measure how fast the client receives. The
+//! messages are encoded in advance, so that the client is the bottleneck.
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -23,7 +23,8 @@ pub struct Report {
     /// The number of cores that the server used. With one thread this must be near 1; otherwise the load generator is
     /// the bottleneck.
     pub utilisation: Option<f64>,
-    /// The number of cores that the server waited for. Above 0.02, other programs disturbed the measurement.
+    /// The time that the server waited for a core, divided by the duration. Above 0.02, other programs disturbed the
+    /// measurement.
     pub waited: Option<f64>,
     /// The latency of messages, if it was measured.
     pub latency: Option<Latency>,
@@ -32,20 +33,20 @@ pub struct Report {
 /// Percentiles in microseconds.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Latency {
-    /// 50 % were faster.
+    /// The median latency: 50 % of the messages were faster.
     pub p50: f64,
-    /// 90 % were faster.
+    /// The 90th percentile: 90 % of the messages were faster.
     pub p90: f64,
-    /// 99 % were faster.
+    /// The 99th percentile: 99 % of the messages were faster.
     pub p99: f64,
-    /// 99.9 % were faster.
+    /// The 99.9th percentile: 99.9 % of the messages were faster.
     pub p999: f64,
-    /// The slowest.
+    /// The latency of the slowest message.
     pub max: f64,
 }
 
 impl From<&Histogram<u64>> for Latency {
-    /// From nanoseconds.
+    /// Takes the percentiles from a histogram of nanoseconds.
     fn from(histogram: &Histogram<u64>) -> Self {
         let micros = |quantile| histogram.value_at_quantile(quantile) as f64 / 1000.0;
         Self { p50: micros(0.5), p90: micros(0.9), p99: micros(0.99), p999: micros(0.999), max: micros(1.0) }
@@ -68,7 +69,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// Measures from its start to its stop.
+/// Measures the messages, the elapsed time and the server's CPU time between `start` and `stop`.
 #[derive(Debug)]
 pub struct Meter {
     pid: Option<u32>,

@@ -15,32 +15,33 @@ use super::phoenix::{Answer, ask, join, push_frame};
 use super::report::{Meter, Report, histogram};
 use super::target::Target;
 
-/// The topic on which the server takes [`Order`]s.
+/// The topic to which the load generator pushes its [`Order`]s for the server.
 pub const CONTROL_TOPIC: &str = "control";
 
-/// The most rooms that one order loads, so that its reply comes before the timeout of the connection.
+/// The most rooms that one command to the server loads. With more, the connection could time out before the reply
+/// arrives.
 const ROOMS_PER_ORDER: usize = 1000;
 const WARM_UP: Duration = Duration::from_secs(1);
 const MAX_EVENTS: usize = 1024;
 
-/// An order for the server. It replies with its [`Counts`].
+/// A command from the load generator to the server. The server replies with its [`Counts`].
 #[derive(Debug, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub enum Order {
-    /// Calls the room of each topic.
+    /// Loads the room of each topic, by calling it.
     Load {
         /// The part of the topics before the colon.
         prefix: String,
         /// The numbers of the topics.
         numbers: std::ops::Range<usize>,
     },
-    /// From now on, rooms broadcast their ticks. Before, that would slow the joins down.
+    /// Makes the rooms broadcast their ticks from now on. They do not at first, because that would slow the joins down.
     BroadcastTicks {},
-    /// Only replies.
+    /// Changes nothing, and only asks for the counts in the reply.
     Count {},
 }
 
-/// The counts of the server.
+/// The numbers of rooms and ticks that the server reports.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Counts {
     /// Rooms in memory.
@@ -49,12 +50,13 @@ pub struct Counts {
     pub ticks: u64,
 }
 
-/// The topic with this number. All topics of a prefix have the same length, so that all their messages do.
+/// The topic with this number. All topics of a prefix have the same length, so that their messages have equal lengths,
+/// too.
 pub fn topic(prefix: &str, number: usize) -> String {
     format!("{prefix}:{number:06}")
 }
 
-/// A connection that gives orders.
+/// The connection on which the load generator sends commands to the server.
 #[derive(Debug)]
 pub struct Control([TcpStream; 1]);
 

@@ -109,7 +109,7 @@ impl SlowLoad {
     }
 }
 
-/// Sends any message, and returns the number in the answer.
+/// Sends a message on a connection to `/dropped`, and returns the number of dropped messages that the server answers.
 fn ask(stream: &mut TcpStream) -> io::Result<u64> {
     stream.write_all(&client_frame(Opcode::Text, b"?"))?;
     let mut answer = [0; 64];

@@ -33,14 +33,15 @@ pub fn idle(target: &Target, from: usize, to: usize) -> io::Result<MemorySlope> 
         oldest.get_or_insert_with(|| streams.remove(0));
         Ok(streams)
     })?;
-    // A stream that has ended takes little memory, so the oldest one must still work.
+    // Checks that the oldest stream still works. Streams that the server has ended take little memory, and would make
+    // the result too low.
     let topic = own_topic(0);
     check(&mut members(target, 1, |_| topic.clone())?[0], oldest.as_mut_slice(), &topic, &payload(0))?;
     Ok(slope)
 }
 
-/// Runs `load` with streams as its members. One more member, a WebSocket, sends the broadcasts. It leaves its own copies
-/// in the kernel's buffer.
+/// Runs `load` with event streams as its members. One more member, a WebSocket, sends the broadcasts. That member does
+/// not read its own copies, which stay in the kernel's buffer.
 pub fn fanout(load: &ChannelFanoutLoad, target: &Target) -> io::Result<Report> {
     let (topic, count, measured) = (load.topic, load.members, payload(load.size));
     let mut streams = open(target, 0..count, |_| topic.to_owned())?;
@@ -50,13 +51,14 @@ pub fn fanout(load: &ChannelFanoutLoad, target: &Target) -> io::Result<Report> {
     let frame = push_frame(topic, SHOUT, &measured);
     let bursts = Bursts { streams, receivers: count, sender: count, frame, window: load.window, delivery_len: 1 };
     let (report, mut streams) = bursts.run(target, RunLength::Time(load.duration))?;
-    // With another payload, this check also fails if a stream has an event that was not counted.
+    // This check uses a different payload than the measurement, so it also fails if a stream still has an event that
+    // was not counted.
     check(&mut sender, &mut streams[..count], topic, &payload(load.size + 1))?;
     Ok(report)
 }
 
-/// Opens `count` streams, and returns how long `stop` takes. Each stream must end in order. As a browser does, the
-/// client keeps its connection open afterwards.
+/// Opens `count` streams, and returns how long `stop` takes. Each stream must end with the last chunk of its response.
+/// As a browser does, the client keeps its connection open afterwards.
 pub fn drain_streams(target: &Target, count: usize, stop: impl FnOnce() -> io::Result<()>) -> io::Result<Duration> {
     drain(open(target, 0..count, own_topic)?, stop, |stream| {
         while stream.line()? != LAST_CHUNK {}
@@ -135,7 +137,7 @@ fn expect(holds: bool, expected: &str, got: &impl std::fmt::Display) -> io::Resu
 /// event.
 struct EventStream {
     reader: BufReader<TcpStream>,
-    /// The last bytes that were discarded.
+    /// The last three bytes that were discarded. They show the end of an event even if it is split between two reads.
     tail: [u8; 3],
 }
 
@@ -167,7 +169,8 @@ impl Link for EventStream {
         self.reader.get_ref()
     }
 
-    /// Counts each event as one byte, because ids and chunks make the real lengths differ.
+    /// Discards the available input, and returns the number of events in it instead of its length. The events cannot be
+    /// counted by length, because ids and chunk headers make their lengths differ.
     fn discard(&mut self, buffer: &mut DiscardBuffer) -> io::Result<usize> {
         let (mut events, tail) = (0, &mut self.tail);
         buffer.drain(self.reader.get_ref(), RecvFlags::empty(), |piece| {

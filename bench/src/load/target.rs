@@ -8,7 +8,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::frame::accept_key;
 
-/// The number of connections that are opened in parallel. It must fit into a short backlog.
+/// The number of connections that are opened in parallel. It is small enough for a server with a short listen backlog.
 pub(super) const BATCH: usize = 64;
 /// The number of connections per source address. There are about 28,000 ephemeral ports.
 const CONNECTIONS_PER_SOURCE: usize = 20_000;
@@ -34,8 +34,8 @@ impl Target {
         self.open_from(path, 0, count)
     }
 
-    /// The same as [`open`](Self::open), while `already` connections are open: after 20,000 connections it uses another
-    /// source address, because the ports of one are limited.
+    /// Like [`open`](Self::open), when `already` other connections are open. After every 20,000 connections, the next
+    /// source address is used, because one address has a limited number of ports.
     pub fn open_from(&self, path: &str, already: usize, count: usize) -> io::Result<Vec<TcpStream>> {
         self.open_with(&self.request(path), count, |index| self.connect(already + index))
     }

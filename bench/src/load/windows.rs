@@ -103,7 +103,8 @@ impl<L: Link> Run<L> {
         self.latency.clear();
         let meter = Meter::start(target.pid, self.echoed)?;
         let (end, before) = (meter.since() + duration, self.echoed);
-        // A stall can be longer than a short measurement, which would then have no result.
+        // Runs until the end, but at least until one answer has arrived. A stall of the server can outlast a short
+        // measurement, which would otherwise have no result.
         while Instant::now() < end || self.echoed == before && Instant::now() < end + TIMEOUT {
             self.poll_once(&mut events, true)?;
         }

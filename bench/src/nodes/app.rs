@@ -25,7 +25,7 @@ impl App {
     pub(super) fn start(app: &Path, broker: BrokerKind, server: &Server, routing: &str) -> io::Result<Self> {
         let url = server.url();
         let mut options = vec![broker.option(), &url, "--cluster", routing];
-        // The app of an earlier version has only the default.
+        // The default routing is not passed as an option, because the app of an earlier version has no `--routing`.
         if routing != ROUTINGS[0].1 {
             options.extend(["--routing", routing]);
         }

@@ -17,7 +17,7 @@ use super::rates::{Failure, Node};
 use super::{BrokerKind, ROUTINGS, Rounds, median, verdict};
 use crate::load::phoenix::push_frame;
 
-/// Broadcasts for each tick of a millisecond.
+/// The number of broadcasts that are sent in each millisecond.
 const BURST: u32 = 20;
 
 /// The number of clients that change their presence in a round, each in a topic of its own.
@@ -83,7 +83,7 @@ impl Cluster {
         Ok(Self { bystander, sender, clients, _tracker: tracker })
     }
 
-    /// Returns the number of broadcasts.
+    /// Broadcasts to `topic` at a fixed rate for `duration`. Returns the number of broadcasts.
     async fn broadcast(&self, topic: &str, duration: Duration) -> Result<f64, Failure> {
         self.sender.handle.ready().await;
         let payload = Payload::json(&json!({ "pad": "x".repeat(100) }))?;
@@ -99,7 +99,8 @@ impl Cluster {
         Ok(sent.into())
     }
 
-    /// Returns the number of changes. The clients do not read the few answers.
+    /// Lets each client change its presence once, and returns the number of changes. The clients do not read the
+    /// server's few answers.
     async fn change_presences(&mut self, round: usize) -> Result<f64, Failure> {
         for (index, client) in self.clients.iter_mut().enumerate() {
             client.write_all(&push_frame(&presence_topic(index), "status", &json!({ "status": round })))?;

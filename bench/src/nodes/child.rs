@@ -1,4 +1,4 @@
-//! Child processes that tell their state in lines on standard output.
+//! Child processes that report their state in lines on standard output.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::net::Ipv4Addr;

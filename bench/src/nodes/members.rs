@@ -20,7 +20,7 @@ use crate::process::{raise_open_files, resident_bytes};
 /// The measurement adds no more connections if the machine has less free memory, in bytes.
 const MIN_FREE_BYTES: u64 = 2 << 30;
 
-/// Clients that wait send a Pong after this time. The server would close a silent connection.
+/// How often waiting clients send a Pong, because the server would close a silent connection.
 const PONG_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A Pong frame without payload, with a mask of zeros. No answer follows.
@@ -56,7 +56,8 @@ struct Node {
 impl Node {
     /// Starts node `index`, and its clients. Waits until all clients have joined.
     fn start(index: u32, app: &Path, nats: &str, sockets: usize, topics: usize) -> Result<Self, Failure> {
-        // Each node has an address of its own. The clients of the others use nearly all ports of 127.0.0.1.
+        // Each node listens on its own loopback address, because the clients of the other nodes use nearly all ports of
+        // 127.0.0.1.
         let ip = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + 1 + index);
         let (server, address) = Process::start_app(app, ip, &["--nats", nats])?;
         let numbers = [sockets, topics].map(|number| number.to_string());

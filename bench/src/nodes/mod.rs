@@ -61,7 +61,7 @@ impl BrokerKind {
         }
     }
 
-    /// The option with which the reference app connects to it.
+    /// The command-line option with which the reference app connects to this broker.
     fn option(self) -> &'static str {
         match self {
             Self::Nats => "--nats",

@@ -22,24 +22,25 @@ use crate::load::phoenix::{Answer, push_frame};
 /// The defaults of PostgreSQL, in place of the settings for tests.
 const SETTINGS: &str = "fsync = on\nshared_buffers = 128MB";
 
-/// Counts statements. It slows them down, so the other measurements have a server without it.
+/// The setting that makes PostgreSQL count statements. Counting slows the statements down, so the other measurements
+/// use a server without this setting.
 const COUNTING: &str = "shared_preload_libraries = pg_stat_statements";
 
 const TABLES: &str = "CREATE TABLE orders AS SELECT id, 0 AS total FROM generate_series(1, 100000) id;
     ALTER TABLE orders ADD PRIMARY KEY (id);
     CREATE TABLE events (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, topic text, event text, payload json)";
 
-/// The message of a transaction of pgbench.
+/// The topic, event and payload, in SQL, that each transaction of pgbench inserts or broadcasts.
 const MESSAGE: &str = "'log:1', 'paid', json_build_object('id', :id::int, 'state', 'paid', 'total', 1995)";
 
 const MEASURING_TIME: Duration = Duration::from_secs(3);
 const ROUNDS: usize = 7;
 
-/// A multiple of the 15 s between the heartbeats of presence.
+/// How long the queries of an idle node are counted. This is a multiple of the 15 s between the heartbeats of presence.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
-/// The broadcasts a second under which the tables must stop growing. A twentieth as many have a history, and as many as
-/// those come from SQL.
+/// The broadcasts a second under which the tables must stop growing. In addition, 1,000 broadcasts a second have a
+/// history, and another 1,000 come from SQL.
 const LOAD: u32 = 20_000;
 
 /// The options of the benchmark.
@@ -79,7 +80,8 @@ pub async fn run(PostgresOptions { growth, cost, app }: &PostgresOptions) -> Res
         let (plain, kept) = (measure("room:1").await?, measure("log:1").await?.per_second);
         let (busy, rate) = (plain.millis(0.5), plain.per_second);
         println!("| {name} | {commit:.1} | {quiet:.1} | {busy:.1} | {rate:.0} | {kept:.0} | {idle:.1} |");
-        // Behind a pooler, nodes poll for news, and seldom while there is none.
+        // Behind a pooler, nodes poll for new messages, and poll seldom while there are none. The goal for the delay
+        // then applies only to busy nodes.
         let delay = if name == "directly" { quiet.max(busy) } else { busy };
         goals.push([commit <= 50.0, delay <= 5.0, rate >= 20_000.0, idle <= 30.0]);
     }
@@ -141,7 +143,8 @@ async fn measure_cost(app: &Path) -> Result<(), Failure> {
     for count in [2, 8] {
         let (server, sql) = start_server(&format!("{SETTINGS}\n{COUNTING}")).await?;
         let nodes = (0..count).map(|_| start_app(app, &server)).collect::<Result<Vec<_>, _>>()?;
-        // A node has counted the others after 10 s.
+        // Waits until each node knows the number of nodes, which takes up to 10 s. That number sets how often a node
+        // polls and sends.
         sleep(Duration::from_secs(11)).await;
         for (kind, topic, push) in [("without history", "room:1", "shout"), ("with history", "log:1", "say")] {
             let mut senders = nodes.iter().map(|node| node.join(topic)).collect::<Result<Vec<_>, _>>()?;
@@ -169,7 +172,8 @@ async fn measure_cost(app: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The median time of `deliver` in milliseconds. The pauses differ, so that messages meet every phase of the polls.
+/// The median time of `deliver` in milliseconds. The pauses between the calls differ, so that the messages are sent at
+/// all points between two polls of a node.
 async fn median_delay(mut deliver: impl AsyncFnMut() -> Result<(), Failure>) -> Result<f64, Failure> {
     let mut delays = Vec::new();
     for pause in 100..150 {
@@ -200,7 +204,8 @@ async fn node_to_node(server: &Server) -> Result<f64, Failure> {
     .await
 }
 
-/// Two nodes move and read the messages meanwhile, on the same cores.
+/// Compares the rate of transactions that broadcast with the rate of those that insert a row. Meanwhile two nodes on
+/// the same cores move the broadcasts to the shared log and read them.
 fn compare_transactions(app: &Path, server: &Server) -> Result<(), Failure> {
     let _nodes = [start_app(app, server)?, start_app(app, server)?];
     println!("\n| statements | transactions a second with an INSERT | with a broadcast | ratio |");
@@ -217,7 +222,8 @@ fn compare_transactions(app: &Path, server: &Server) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The transactions a second of 16 connections. Each has an UPDATE and `statement`.
+/// Runs pgbench with 16 connections, and returns its transactions a second. Each transaction has an UPDATE and
+/// `statement`.
 fn pgbench(server: &Server, protocol: &str, statement: &str) -> Result<f64, Failure> {
     let mut command = Command::new("pgbench");
     command.args(["--no-vacuum", "--client=16", "--file=-", "--protocol", protocol, "--time"]);

@@ -30,7 +30,8 @@ const LOW_RATE: u32 = 1000;
 /// The numbers of nodes to measure. One sends, and all others receive. A single node receives its own messages.
 const NODES: std::ops::RangeInclusive<usize> = 1..=4;
 
-/// Prints a row for each broker, transport and number of nodes.
+/// Prints a row for each broker, number of nodes, and way to send: with the broker's own clients, as a broadcast, or
+/// with a history.
 pub async fn run(brokers: &[BrokerKind], duration: Duration, bytes: usize) -> Result<(), Failure> {
     println!("| broker | way | nodes | messages a second | of the broker | median ms | p99 ms |");
     println!("| --- | --- | --- | --- | --- | --- | --- |");

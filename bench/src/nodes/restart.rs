@@ -23,14 +23,15 @@ const SAMPLE: usize = 100;
 
 const GOAL: Duration = Duration::from_secs(5);
 
-/// Only a failure takes that long.
+/// The time limit for one round. A round takes this long only if something has failed.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Prints a row for each broker. The broker is away for the duration of a round.
+/// Prints a row for each broker. In each round, the broker is stopped for the duration in `rounds`.
 pub async fn run(rounds: &Rounds) -> Result<(), Failure> {
     println!("| broker | topics | bytes a topic | subscribed again after s | slowest round |");
     println!("| --- | --- | --- | --- | --- |");
-    // All start before the first round, because a later one would use the memory that a round has freed.
+    // All nodes start before the first round. A node that started later would reuse memory that a round has freed, so
+    // its topics would seem to take less.
     let mut subscribers = Vec::new();
     for broker in BrokerKind::ALL {
         let Some(server) = broker.start() else { continue };
@@ -73,7 +74,8 @@ impl Subscriber {
         Ok(Self { broker, server, handle, topic_bytes, _running: running })
     }
 
-    /// Returns the time from the start of the broker until the node has its subscriptions.
+    /// Stops the broker for `away`, and starts it again. Returns the time from that start until the node has renewed
+    /// its subscriptions.
     async fn restart(&mut self, away: Duration) -> Result<Duration, Failure> {
         self.server.kill();
         self.until_available(false).await;
@@ -84,7 +86,8 @@ impl Subscriber {
         let took = since.elapsed();
         let sender = Node::start(self.broker.adapter(&self.server, "default", Routing::ByTopic))?;
         for topic in (0..TOPICS).step_by(SAMPLE).map(topic) {
-            // The adapter already counts a user of the topic, so this sends nothing to the broker.
+            // The adapter is already subscribed to the topic, so this call sends nothing to the broker. The broadcast
+            // therefore arrives only if the adapter has renewed its subscription.
             let mut subscription = self.handle.subscribe(topic.as_str());
             sender.handle.broadcast(topic, "said", json!({}))?;
             subscription.recv().await?;

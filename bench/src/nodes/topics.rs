@@ -71,7 +71,8 @@ impl Cluster {
         for step in 0..count + IN_FLIGHT {
             if step < count {
                 sleep((Duration::from_secs(step as u64) / rate).saturating_sub(since.elapsed()));
-                // The members take turns, because the server would close a silent connection.
+                // The two members of a topic take turns to broadcast, because the server would close a silent
+                // connection.
                 let (index, member) = ((self.sent + step) % TOPICS, (self.sent + step) / TOPICS % 2);
                 self.members[index][member].write_all(&push_frame(&topic(index), "shout", &payload))?;
             }

@@ -24,11 +24,12 @@ const WINDOWS: [usize; 2] = [1, 16];
 struct Callback {
     awaits: &'static str,
     event: &'static str,
-    /// The limit of its CPU time, as a multiple of a plain callback's.
+    /// The limit of this callback's CPU time, as a multiple of that of a callback that does not await.
     most: Option<f64>,
 }
 
-/// The timer has no limit: each reply needs a write of its own, because it must not wait for the next timer.
+/// The callbacks to measure. The one that awaits a timer has no limit for its CPU time: each of its replies needs a
+/// separate write, because a reply must not wait for the timer of the next push.
 const CALLBACKS: [Callback; 3] = [
     Callback { awaits: "a yield", event: "echo_yield", most: Some(3.0) },
     Callback { awaits: "a task", event: "echo_task", most: Some(3.0) },
@@ -91,7 +92,8 @@ impl Callback {
         format!("await {} x {CONNECTIONS} x {window}", self.awaits)
     }
 
-    /// `rounds` has the CPU times of the plain callback and of this one.
+    /// Computes the medians. For each round, `rounds` has the CPU time of the callback that does not await, and that of
+    /// this callback.
     fn row(&self, window: usize, rounds: &[(f64, f64)]) -> Row {
         let median_of = |figure: fn(&(f64, f64)) -> f64| median(rounds.iter().map(figure).collect());
         Row {

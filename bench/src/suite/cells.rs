@@ -36,19 +36,19 @@ pub(super) struct Cell {
 /// How a cell is judged.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Criteria {
-    /// Whether the other crates are measured here. Wingbeat should be faster than each of them.
+    /// Whether the other crates are measured in this cell. Wingbeat should be faster than each of them.
     pub(super) has_peers: bool,
     /// Whether the messages are text. The floor then echoes binary data of the same size.
     pub(super) is_text: bool,
-    /// Whether a message is larger than the read buffer. Its p99 then has no goal.
+    /// Whether a message is larger than the read buffer. The cell then has no goal for its p99 latency.
     pub(super) is_large: bool,
     /// A crate whose rate is the goal if it is higher than that of the floor.
     pub(super) rival: Option<&'static str>,
-    /// A value that must not exceed a limit.
+    /// A limit for one measured value of our server, if the cell has one.
     pub(super) limit: Option<Limit>,
 }
 
-/// The limit of one value of our server.
+/// An upper limit for one measured value of our server, such as its CPU time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limit {
     /// The description of the value. Cells with the same description are judged together.
@@ -129,7 +129,7 @@ impl Cell {
     }
 }
 
-/// In which cells other crates are measured.
+/// Selects the cells in which other crates are measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Peers {
     /// In no cell.

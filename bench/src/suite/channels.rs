@@ -16,14 +16,14 @@ use crate::load::windows::Pace;
 
 /// The JSON payload of a push, in bytes.
 pub(super) const ECHO_BYTES: usize = 64;
-/// Connections, window, and the limit of CPU time per push and reply.
+/// The cells with replies: connections, pushes in flight on each, and the limit of CPU time per push and reply.
 const ECHO: [(usize, usize, Limit); 3] = [(100, 1, ECHO_ALONE), (1000, 1, ECHO_ALONE), (100, 16, ECHO_QUEUED)];
 const ECHO_ALONE: Limit = limit("CPU per push and reply, one in flight, in floors", Measure::CpuRatio, 1.5);
 const ECHO_QUEUED: Limit = limit("CPU ns per push and reply, sixteen in flight", Measure::CpuNs, 1000.0);
 
 const FANOUT_MEMBERS: [usize; 3] = [100, 1000, 10_000];
 const FANOUT_BYTES: [usize; 2] = [64, 1024];
-/// Window, and the limit of CPU time per delivery.
+/// The broadcasts in each burst of a fan-out, and the limit of CPU time per delivery.
 const FANOUT_WINDOWS: [(usize, Limit); 2] = [
     (1, limit("CPU per delivery, one in flight, in floors", Measure::CpuRatio, 1.15)),
     (16, limit("CPU per delivery, sixteen in flight, in floors", Measure::CpuRatio, 2.0)),
@@ -69,7 +69,8 @@ fn echo(connections: usize, window: usize, most: Limit, duration: Duration) -> C
         .with_criteria(Criteria { limit: Some(most), ..Criteria::default() })
 }
 
-/// The floor sends frames of the same length, to subscribers that have received one answer, like members of a channel.
+/// A cell with broadcasts. The floor sends frames of the same length as the broadcasts. Each of its subscribers first
+/// gets one answer, as a member of a channel gets the reply to its join.
 fn fanout(size: usize, members: usize, window: usize, most: Limit, duration: Duration) -> Cell {
     let load = ChannelFanoutLoad { path: SOCKET_PATH.into(), topic: SHARED_TOPIC, size, members, window, duration };
     let raw = FanoutLoad { sends_first: true, ..raw_fanout(load.delivery_bytes(), members, window, duration) };
@@ -88,7 +89,7 @@ fn idle(is_shared: bool, is_pushed: bool, rest: Duration) -> Cell {
         .with_criteria(Criteria { limit: Some(IDLE_MOST), ..Criteria::default() })
 }
 
-/// The floor accepts the upgrade and echoes the join.
+/// A cell in which many clients connect and join at once. The floor only accepts the upgrade and echoes the join.
 fn storm() -> Cell {
     let (connections, in_flight) = STORM;
     let load = |is_checked| StormLoad { path: SOCKET_PATH.into(), connections, in_flight, is_checked, missed: None };

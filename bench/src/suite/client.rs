@@ -28,7 +28,8 @@ const CELLS: [(&str, ReceiveLoad); 4] = [
     ("event, 20 B", cell(20, true)),
     ("event, 1 KiB", cell(1024, true)),
 ];
-/// Our clients for plain messages and for events. The first must be faster than the peer in the first cell.
+/// Our clients for plain messages and for channel events. The callback client must be faster than tokio-tungstenite
+/// with messages of 20 bytes.
 const OURS: [&str; 2] = ["callback client", "channels client"];
 /// The only compared crate with a client that is a stream of messages.
 const PEER: &str = PEERS[0].0;
@@ -39,7 +40,7 @@ const IDLE_CELLS: [(&str, &str, Option<u64>); 2] = [
 ];
 /// The two numbers of connections at which memory is measured.
 const IDLE_COUNTS: (u64, u64) = (100, 500);
-/// How long the server waits for a client of these cells.
+/// How long the benchmark's server waits for the client in the cells about memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const fn cell(size: usize, are_events: bool) -> ReceiveLoad {
@@ -53,9 +54,9 @@ struct Row<'a> {
     client: &'a str,
     rate: f64,
     cpu_ns: f64,
-    /// The median of the rates relative to the peer.
+    /// The median of this client's rates, relative to those of tokio-tungstenite.
     rate_ratio: Option<f64>,
-    /// The CPU time relative to the peer.
+    /// This client's CPU time, relative to that of tokio-tungstenite.
     cpu_ratio: Option<f64>,
 }
 
@@ -128,7 +129,7 @@ fn measure_idle(client: &Program, params: &str, placement: Placement) -> io::Res
     let (mut child, listener) = start(client, placement)?;
     let (mut streams, (from, to)) = (Vec::new(), IDLE_COUNTS);
     let mut bytes_after = |count| {
-        // On Linux, this limits `accept` and the reads of the accepted sockets.
+        // On Linux, the listener's read timeout applies to `accept`, and to the reads of the accepted TCP sockets.
         socket2::SockRef::from(&listener).set_read_timeout(Some(IDLE_TIMEOUT))?;
         for _ in 0..count {
             streams.push(echo_once(listener.accept()?.0, params)?);
@@ -147,7 +148,7 @@ fn echo_once(mut stream: TcpStream, params: &str) -> io::Result<TcpStream> {
     let head = read_until(&mut stream, upgrade::read)?.response;
     let head = format!("{}\r\nsec-websocket-extensions: permessage-deflate{params}\r\n\r\n", head.trim_end());
     stream.write_all(head.as_bytes())?;
-    // A client's frame has a mask of four bytes after the header that a server's frame has.
+    // A client's frame is four bytes longer than a server's frame with the same payload, because it has a masking key.
     let frame = read_until(&mut stream, |input| input.get(..server_frame_len(input)? + 4).map(<[u8]>::to_vec))?;
     if frame[0] & RSV1 == 0 {
         return Err(Error::other("the client has not compressed its message"));

@@ -16,7 +16,7 @@ use crate::load::idle::Lane;
 const FLOOR: &str = "floor";
 /// The name of our server.
 const OURS: &str = "wingbeat";
-/// The suffix for a peer with small buffers.
+/// The suffix in the name of another crate's server that runs with small buffers.
 const LEAN: &str = "lean";
 
 pub(super) struct Comparison {
@@ -81,7 +81,7 @@ impl Comparison {
         Ok(Self { name: "typed", programs, cells, judge: |_| Vec::new(), markdown: markdown::print_channels })
     }
 
-    /// Adds a second entry with small buffers for each peer that allows it.
+    /// Adds a second entry with small buffers for each other crate that supports them.
     pub(super) fn with_lean_peers(mut self) -> Self {
         let has_buffers = |program: &Program| PEERS.contains(&(program.name.as_str(), true));
         let lean = |program: &Program| program.with(format!("{}, {LEAN}", program.name), &["--lean"]);
@@ -90,7 +90,8 @@ impl Comparison {
         self
     }
 
-    /// Adds our echo server once for each variant, which has its own cell.
+    /// Adds our echo server once for each variant, with the variant's name and arguments. Each variant is measured only
+    /// in its own cell.
     pub(super) fn with_variants(mut self, variants: &[(&str, &[&str], Lane)]) -> Self {
         if let Some(ours) = self.programs.iter().find(|program| program.kind == Kind::Ours).cloned() {
             let variant = |(name, arguments, _): &(&str, &[&str], Lane)| Program {

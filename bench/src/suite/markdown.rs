@@ -18,12 +18,12 @@ impl<'a> Column<'a> {
         Self { heading: heading.into(), figure: Box::new(figure), digits }
     }
 
-    /// A value of the first server of this kind.
+    /// A column with one value of the first server of this kind.
     fn of_kind(heading: &str, digits: usize, kind: Kind, figure: fn(&Row) -> Option<f64>) -> Self {
         Self::new(heading, digits, move |cell| figure(&Row::of(cell, kind)?))
     }
 
-    /// A value of the server with this name.
+    /// A column with one value of the server with this name.
     fn of_server(server: &'a str, digits: usize, figure: fn(&Row) -> Option<f64>) -> Self {
         Self::new(server, digits, move |cell| figure(cell.rows().iter().find(|row| row.server == server)?))
     }
@@ -98,7 +98,8 @@ fn load_columns(others: &[String]) -> Vec<Column<'_>> {
     columns
 }
 
-/// A stall of 10 ms in each second would not show in the p99.
+/// The columns for reply times. They include the p99.9, because a stall of 10 ms in each second would not show in the
+/// p99.
 fn latency_columns(others: &[String]) -> Vec<Column<'_>> {
     let percentile = |heading, figure: fn(&Row) -> Option<f64>| {
         let others = others.iter().map(move |other| Column::of_server(other, 0, figure));

@@ -84,7 +84,8 @@ impl CellResult {
         self.ratio(server_result, self.of_kind(Kind::Floor).next()?, figure)
     }
 
-    /// The rate relative to the goal: the rate of the floor, or of the rival if that was faster.
+    /// A server's rate relative to the goal. The goal is the rate of the floor, or that of the cell's `rival` crate if
+    /// it was faster.
     pub(super) fn rate_to_goal(&self, server_result: &ServerResult) -> Option<f64> {
         let floor = self.to_floor(server_result, |figures| figures.rate)?;
         let rival = self.of_kind(Kind::Peer).find(|peer| Some(peer.server.as_str()) == self.criteria.rival);
@@ -133,13 +134,13 @@ pub(super) struct Row {
     /// Messages, deliveries or joins per second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rate: Option<f64>,
-    /// CPU time of the server for each of them, in nanoseconds.
+    /// CPU time of the server per message, delivery or join, in nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cpu_ns: Option<f64>,
     /// The number of cores that the server used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) utilisation: Option<f64>,
-    /// The number of cores that the server waited for.
+    /// The time that the server waited for a core, divided by the duration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) waited: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -151,13 +152,13 @@ pub(super) struct Row {
     /// Memory per connection in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) bytes_each: Option<f64>,
-    /// More is better.
+    /// The rate relative to the floor. More is better.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rate_ratio: Option<f64>,
-    /// Less is better.
+    /// The CPU time relative to the floor. Less is better.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cpu_ratio: Option<f64>,
-    /// Less is better.
+    /// The p99 latency relative to the floor. Less is better.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) p99_ratio: Option<f64>,
 }

@@ -184,7 +184,7 @@ impl Suite {
                 has_succeeded &= inspector::run(self, placement.with_one_thread())?;
             }
             if name == Name::Slow {
-                // The number of dropped messages is counted per worker.
+                // The server gets one thread, because each worker reports only the messages that it has dropped itself.
                 slow::run(self, placement.with_one_thread())?;
                 crowd::run(self, crowd::BROADCASTS, placement)?;
             }

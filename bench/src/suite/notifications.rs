@@ -15,7 +15,8 @@ use super::{Format, Peers, Suite, markdown};
 use crate::load::notifications::{API_KEY, Calls, JWT_SECRET, Protocol, Users};
 
 const USERS: usize = 10_000;
-/// The most notifications of a measurement, and of the warm-up before it. All of them together fit into the history.
+/// The most notifications in one measurement, and in the warm-up before it. The notifications of all cells together fit
+/// into the server's history.
 const NOTIFICATIONS: usize = 2 * USERS;
 
 const CONNECT: &str = "connect";
@@ -34,7 +35,8 @@ const MIN_MEMORY_RATIO: f64 = 10.0;
 
 const SERVE: &[&str] = &["serve", "--allow", "inbox:{sub}", "--history", "inbox:*"];
 const SOCKET_IO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/socket-io/server.js");
-/// The load exceeds the default rate limit of the API. With this one, the server still counts each call.
+/// A raised rate limit for the HTTP API, because the load exceeds the default. The server still checks each call
+/// against the limit, so that cost is measured.
 const API_RATE: &str = "1000000/s";
 
 pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
@@ -85,7 +87,7 @@ fn servers(suite: &Suite) -> io::Result<Vec<(Program, Protocol)>> {
     Ok(servers)
 }
 
-/// Returns one measurement for each cell, in their order.
+/// Starts a server, and returns its measurement for each cell, in the order of the cells.
 fn measure(
     program: &Program,
     protocol: Protocol,
@@ -103,8 +105,9 @@ fn measure(
     }
     drop((server, users));
     if protocol == Protocol::Wingbeat {
-        // Earlier releases use huge pages. Their first users then make megabytes resident that later ones fill, so these
-        // would look too cheap.
+        // Measures the memory on a second server without huge pages, which earlier releases use. With huge pages, the
+        // first users make megabytes resident, and later users fill them. The later users would then seem to need too
+        // little memory.
         let server = Server::start_as(command(program).env("MIMALLOC_ALLOW_THP", "0"), program, placement)?;
         (_, memory) = Users::new(server.target(), protocol).connect(USERS)?;
     }

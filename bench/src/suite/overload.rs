@@ -1,5 +1,5 @@
-//! Overloads: checks that a server stays within its memory under ten times as much, and goes on serving its other
-//! clients.
+//! Overloads: checks that a server stays within its memory while clients ask for ten times as much, and that it goes on
+//! serving its other clients.
 
 use std::io;
 use std::process::Command;
@@ -13,7 +13,7 @@ use crate::load::overload::{MEMORY_BYTES, Overload, OverloadResult};
 
 const MAX_P99_MS: f64 = 100.0;
 
-/// Clients that act one after another take this many times the duration of a measurement.
+/// In loads whose clients begin one after another, their starts are spread over this many times `--seconds`.
 const SPREAD_FACTOR: u32 = 20;
 
 const CELLS: [(&str, Overload); 7] = [
@@ -26,7 +26,8 @@ const CELLS: [(&str, Overload); 7] = [
     ("5,000 TLS handshakes", Overload::Handshakes),
 ];
 
-/// Runs each load once, on a new server. Returns `false` if the server exceeds its memory, or fails a bystander.
+/// Runs each load once, on a new server. Returns `false` if the server exceeds its memory, or if a normal client misses
+/// a reply.
 pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<bool> {
     let path = suite.app.clone().map_or_else(|| programs::build("overloaded", &["wingbeat-bench/overload"]), Ok)?;
     let program = Program::new(Kind::Ours, "wingbeat", path);

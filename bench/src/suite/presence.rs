@@ -19,11 +19,13 @@ const MAX_CPU_SECONDS: f64 = 1.0;
 /// The limit of messages that all members receive together.
 const MAX_MESSAGES: f64 = 100_000.0;
 
-/// The members of the large topic.
+/// The number of clients in the second, larger measurement.
 const CROWD: usize = 5000;
-/// The limit of the memory that the crowd adds: the default budget for output.
+/// The limit of the server's memory growth with 5,000 clients. This is the default budget for output in a process
+/// without a memory limit.
 const MAX_GROWN_MIB: f64 = 256.0;
-/// How many times our CPU time the commit 2dd2c2ec should take, which makes a list for each client.
+/// The goal for the baseline's CPU time divided by ours. The intended baseline is the commit 2dd2c2ec, which builds a
+/// presence list for each client.
 const MIN_CPU_RATIO: f64 = 3.0;
 /// The limit of the time that another client waits for a broadcast.
 const MAX_WAIT_MS: f64 = 100.0;
@@ -58,7 +60,8 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
             for (program, rounds) in &mut servers {
                 let result = match load.run(&Server::start(program, placement)?.target()) {
                     Ok(result) => result,
-                    // Another server may drop members of a crowd.
+                    // A server other than ours may drop clients under this load. Its failure is printed, and the
+                    // benchmark goes on.
                     Err(error) if program.kind != Kind::Ours => {
                         table.fail(&format!("{}: {}", cell(members), program.name), &error);
                         continue;
@@ -96,7 +99,8 @@ struct Round<'a> {
     result: PresenceResult,
 }
 
-/// Prints the medians of each server, then the ratios of the others to ours, which is the first.
+/// Prints the medians of each server, and then the ratios of the other servers to ours. Our server must be the first in
+/// `servers`.
 fn print_markdown(members: usize, servers: &[(Program, Vec<PresenceResult>)]) {
     let line = |first: String, rest: [String; COLUMNS.len()]| print_line([first].into_iter().chain(rest));
     println!();

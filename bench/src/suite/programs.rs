@@ -7,7 +7,8 @@ use std::process::{Command, Stdio};
 
 use super::Suite;
 
-/// The other crates: the name that their program knows, and whether they support smaller buffers.
+/// The other crates: the name that selects each in the program of `bench/peers`, and whether it supports smaller
+/// buffers.
 pub(super) const PEERS: [(&str, bool); 6] = [
     ("tungstenite", true),
     ("fastwebsockets", false),
@@ -134,7 +135,7 @@ pub(super) fn build_peer(bin: &str) -> io::Result<Program> {
     Ok(Program::new(Kind::Peer, bin, target.join("release").join(bin)))
 }
 
-/// Tells what is being built, because cargo is quiet and a build can take minutes.
+/// Prints what is being built, because cargo runs with `--quiet` and a build can take minutes.
 fn announce(what: &str) {
     eprintln!("building {what}");
 }

@@ -31,8 +31,8 @@ const ECHO: [(usize, usize, usize); 15] = [
     (20, 50, 256),
     (1 << 20, 10, 1),
 ];
-/// Cells in which crates differ: batches of each size, bursts, and many connections with one message in flight. With
-/// few such connections, all good servers are limited by the kernel.
+/// The cells in which other crates are measured, because they differ there: batches of each size, bursts, and many
+/// connections with one message in flight. With few such connections, the kernel limits all good servers alike.
 const ECHO_NAMED: [(usize, usize, usize); 6] =
     [(20, 100, 16), (20, 1000, 1), (128, 1000, 16), (1024, 1000, 16), (16_384, 100, 16), (20, 50, 256)];
 /// A cell in which another crate has been faster than the floor.

@@ -66,7 +66,7 @@ impl Placement {
 pub(super) struct Server {
     child: Child,
     address: SocketAddr,
-    /// Kept open, because writing to a closed pipe would end the server.
+    /// The server's standard output. It is kept open, because a write to a closed pipe would end the server.
     _stdout: BufReader<ChildStdout>,
 }
 
@@ -138,7 +138,7 @@ fn wait_until_idle(pid: u32) -> io::Result<()> {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // These fail only if the process has already ended.
+        // Both calls fail only if the process has already ended.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -25,7 +25,7 @@ const MAX_GROWTH_RATIO: f64 = 1.1;
 /// The largest p99 of clients that read, relative to their p99 without slow clients.
 const MAX_P99_RATIO: f64 = 1.5;
 
-/// The rounds with the same number of slow clients.
+/// The results of all rounds that have the same number of slow clients.
 struct Runs {
     name: String,
     stuck: usize,

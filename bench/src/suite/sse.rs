@@ -54,7 +54,7 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
         goals.push(bytes.goal(format!("idle: at most {MAX_IDLE_BYTES} bytes"), "B", bytes.stream <= MAX_IDLE_BYTES));
     }
     for (name, topic, window) in FANOUTS.into_iter().filter(|(name, ..)| suite.selects(name)) {
-        // The two transports share the time of one measurement.
+        // Event streams and WebSockets each get half of the time of one measurement.
         let (server, path, duration) = (start()?, SOCKET_PATH.into(), suite.duration / 2);
         let load = ChannelFanoutLoad { path, topic, size: BYTES, members: CLIENTS, window, duration };
         let cpu = Medians::of(
@@ -83,7 +83,7 @@ fn cpu_ns(report: Report) -> io::Result<f64> {
 }
 
 impl Medians {
-    /// Measures the two transports in turns.
+    /// Measures event streams and WebSockets alternately, once in each round, and returns the medians.
     fn of(
         suite: &Suite,
         stream: impl Fn() -> io::Result<f64>,

@@ -1,8 +1,9 @@
 //! The cells of the typed application. It is compared with the same application on socketioxide, and with the reference
-//! app, which passes payloads on unread and has neither presence nor metrics. The floor moves messages of the payload's
-//! size.
+//! app, which passes payloads on without decoding them and has neither presence nor metrics. The floor moves messages
+//! of the payload's size.
 //!
-//! Each measurement has a new server. An old one would still tell its members who has left.
+//! Each measurement starts a new server. A reused server would still be sending the presence diffs for the clients of
+//! the previous measurement, which have left.
 
 use std::io;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::load::target::Target;
 use crate::load::typed::{Dialect, TypedLoad};
 use crate::load::windows::Pace;
 
-/// The JSON of a payload, in bytes.
+/// The sizes of a small and of a large payload, in bytes of JSON.
 const SMALL: usize = 200;
 const LARGE: usize = 4 << 10;
 /// The size of a payload, and the messages in flight.
@@ -24,7 +25,8 @@ const GRID: [(usize, usize); 4] = [(SMALL, 1), (SMALL, 16), (LARGE, 1), (LARGE, 
 
 const CONNECTIONS: usize = 100;
 const MEMBERS: usize = 1000;
-/// The clients beside the quiet ones, and the seconds in which they get a broadcast.
+/// The number of clients that get a broadcast each second while the reply time of a few other clients is measured, and
+/// the number of seconds.
 const AUDIENCE: (usize, u32) = (15_000, 5);
 
 pub(super) fn cells(duration: Duration) -> Vec<Cell> {

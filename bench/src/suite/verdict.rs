@@ -124,7 +124,8 @@ pub(super) fn baseline(measured: &CellResult) -> Option<Goal> {
     Some(Goal::new(format!("{cell}: at most the baseline's {before} bytes"), format!("{now} bytes"), now <= before))
 }
 
-/// A goal that all values are at most `most`. The result tells how many are, and the worst.
+/// The goal that all values in `found` are at most `most`. Its result shows how many values meet the goal, and the
+/// worst value.
 fn all_below(found: &[CellRatio<'_>], most: f64, what: String) -> Option<Goal> {
     let (worst, cell) = found.iter().max_by(|one, other| one.0.total_cmp(&other.0))?;
     let good = found.iter().filter(|(figure, _)| *figure <= most).count();
@@ -168,7 +169,8 @@ fn most(found: &[CellRatio<'_>], goal: f64, what: &str) -> Option<Goal> {
     Some(Goal::new(format!("{what} at most {goal} of the floor's"), format!("{ratio:.3} ({cell})"), *ratio <= goal))
 }
 
-/// In how many of the named cells we are ahead of every other crate.
+/// The goal that Wingbeat is faster than every other crate. It counts the cells that are won, among those in which
+/// other crates are measured.
 fn ahead(measured: &[&CellResult]) -> Option<Goal> {
     let (mut cells, mut won, mut closest) = (0, 0, None::<(f64, String)>);
     for measured in measured.iter().filter(|measured| measured.criteria.has_peers) {

@@ -35,7 +35,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Prints a failed case. The reports judge it, and the other cases still run.
+/// Prints the error of a failed case. The error does not stop the other cases, and Autobahn's reports decide whether
+/// the case has passed.
 fn print_failure<T, E: Display>(case: u32, outcome: Result<T, E>) {
     if let Err(error) = outcome {
         eprintln!("case {case}: {error}");

@@ -13,7 +13,7 @@ use wingbeat_channels_client::{
     Channel, ChannelState, ClientSocketOptions, HistoryOptions, HistoryState, Payload, PushError, Socket, Transport,
 };
 
-/// The broadcasts of the reference app in a plain topic, a history and a room.
+/// The events that the reference app broadcasts in a plain topic, in a topic with a history, and in a room.
 const EVENTS: [&str; 3] = ["shout", "said", "added"];
 
 /// Connects to a socket, runs the commands from standard input, and reports what happens.

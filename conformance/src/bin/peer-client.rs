@@ -273,7 +273,8 @@ impl Client for Listener {
     }
 }
 
-/// Text, data that compresses well, and data that does not.
+/// The test messages. For each size there are three: text, binary data that compresses well, and binary data that does
+/// not.
 fn messages() -> Vec<OwnedMessage> {
     let text = |size: usize| {
         let words = ["größe ", "水 ", "κόσμε ", "🐦 ", "hello ", "wing ", "beat ", "and ", "the ", "a ", "river "];

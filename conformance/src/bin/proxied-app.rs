@@ -23,7 +23,8 @@ struct Arguments {
     unix: PathBuf,
 }
 
-/// Sends first what the server knows about the client, if that is enabled, and then echoes messages.
+/// A handler that echoes messages. If `seen` is set, it first sends that JSON: the client's address, scheme and host as
+/// the server sees them.
 struct Mirror {
     seen: Option<String>,
 }

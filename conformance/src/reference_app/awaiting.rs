@@ -8,7 +8,8 @@ use wingbeat_channels::{Outcome, Payload};
 type Question = (Payload, oneshot::Sender<Payload>);
 
 thread_local! {
-    /// The queue of this worker's answering task. Each channel has at most one question in it.
+    /// The queue of the task that returns payloads to the channels of this worker. Each channel has at most one payload
+    /// in the queue.
     static QUESTIONS: mpsc::UnboundedSender<Question> = spawn_answering();
 }
 
@@ -24,9 +25,10 @@ pub(super) async fn after_task(payload: Payload) -> Outcome {
     Outcome::ok(answer.await.expect("the task answers every question"))
 }
 
-/// Waits, as for a query to a database.
+/// Replies with the payload after `time`, like a callback that waits for a database query.
 pub(super) async fn after_timer(payload: Payload, time: Duration) -> Outcome {
-    // The box keeps the timer out of the future of `handle_in`, which all other events allocate, too.
+    // The timer is boxed so that it does not enlarge the future of `handle_in`, which is allocated for all other
+    // events, too.
     Box::pin(tokio::time::sleep(time)).await;
     Outcome::ok(payload)
 }
@@ -35,7 +37,7 @@ fn spawn_answering() -> mpsc::UnboundedSender<Question> {
     let (sender, mut questions) = mpsc::unbounded_channel::<Question>();
     tokio::spawn(async move {
         while let Some((payload, answer)) = questions.recv().await {
-            // This fails if the callback was cancelled.
+            // `send` fails if the callback that waits for the answer was cancelled.
             let _ = answer.send(payload);
         }
     });

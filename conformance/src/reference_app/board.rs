@@ -12,10 +12,11 @@ use wingbeat_rooms::{Member, Room, RoomContext, RoomError, RoomOptions, WithRoom
 
 use super::board_file::BoardFile;
 
-/// A change must be in the file within a second. The rest of that second is for the write.
+/// The delay between a change of a board and its save. A change must be in the file within a second, and the rest of
+/// that second is left for the write.
 const SAVE_AFTER: Duration = Duration::from_millis(250);
 
-/// With this many numbers, a snapshot is still below the default limit.
+/// The most numbers in a board. With this many, a snapshot is still below the default size limit.
 const MAX_ITEMS: usize = 100_000;
 
 /// Adds the rooms of `board:*`. They are saved in `folder`, which all nodes must share. Without a folder, a board is

@@ -1,9 +1,10 @@
 //! The file of a board, in a folder that all nodes share: `FOLDER/SHA-256 OF THE TOPIC/GENERATION/items.json`.
 //!
-//! A load renames the innermost folder to its own generation. The path of each earlier owner is then gone, so its
-//! writes fail, also one that has begun. A lock between processes would not do: a stopped one would keep it for ever.
+//! A node that loads the board renames the innermost folder to its own generation. The path of each earlier owner is
+//! then gone, so that owner's writes fail, even a write that has already begun. A lock between processes would not
+//! work: a stopped process would keep the lock for ever.
 //!
-//! All functions block. They do not sync, so a board survives the end of a process but not of the machine.
+//! All functions block. They do not sync, so a board survives the end of a process, but not a crash of the machine.
 
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
@@ -14,8 +15,8 @@ use sha2::{Digest, Sha256};
 
 const NAME: &str = "items.json";
 
-/// One generation's access to the file. It holds the folder of the generation, under a lock because a write that has
-/// timed out may still run when the next one begins.
+/// One generation's access to the file of a board: the path of that generation's folder. The path is under a lock,
+/// because a write that has timed out may still run when the next write begins.
 #[derive(Clone, Debug)]
 pub(super) struct BoardFile(Arc<Mutex<PathBuf>>);
 
@@ -26,7 +27,8 @@ impl BoardFile {
         let board = folder.join(name);
         let own = board.join(generation.to_string());
         fs::create_dir_all(&board)?;
-        // Another load may come between the listing and the change, so only a new listing confirms the change.
+        // Another node may load the board between the listing of the folders and the rename. So the loop ends only when
+        // a new listing shows this generation as the newest.
         loop {
             match newest_generation(&board)? {
                 None => fs::create_dir(&own)?,
@@ -43,7 +45,8 @@ impl BoardFile {
             }
         }
         let content = found(fs::read(own.join(NAME)))?;
-        // The file is also missing if a later generation has just taken it.
+        // Checks that this generation's folder still exists. A missing file may also mean that a later generation has
+        // just taken it.
         fs::metadata(&own)?;
         Ok((Self(Arc::new(Mutex::new(own))), content))
     }
@@ -66,7 +69,7 @@ fn newest_generation(board: &Path) -> Result<Option<u64>> {
     Ok(newest)
 }
 
-/// `None` if the path does not exist.
+/// Turns the error `NotFound` into `None`.
 fn found<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -16,7 +16,7 @@ struct Echo;
 
 impl Handler for Echo {
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
-        // This fails only if the connection is closing.
+        // `send` fails only if the connection is closing.
         let _ = cx.send(message);
     }
 }

@@ -8,7 +8,7 @@ use wingbeat_channels::{Channel, Context, Joined, Outcome, Payload, RawEvent, Re
 
 use super::sockets::AppSocket;
 
-/// One client of a log.
+/// The channel of one client in a topic `log:*`.
 pub(super) struct Log<S>(PhantomData<S>);
 
 impl<S: AppSocket> Channel for Log<S> {

@@ -85,8 +85,8 @@ pub fn start_at(
         .socket_with::<BearerSocket>("/bearer_socket", polled().with_auth_token(true))
         .socket_with::<ExpiringSocket>("/expiring_socket", polled().with_auth_token(true))
         .socket_with::<RejectSocket>("/reject_socket", polled().with_error_handler(explain))
-        // In the lobby, changes of presence are sent in batches, as by default. Elsewhere each is sent separately, as
-        // in the recorded app.
+        // In `presence:lobby`, changes of presence are sent in batches, as by default. In other topics, each change is
+        // sent separately, as in the recorded app.
         .with_presence("presence:lobby", PresenceOptions::new())
         .with_presence("presence:*", PresenceOptions::new().with_window(Duration::ZERO))
         .with_history("log:*", History::new().with_max_messages(1000).with_max_age(Duration::from_secs(60)))

@@ -10,7 +10,7 @@ use wingbeat_channels::{Channel, Context, Info, Joined, Outcome, Payload, RawEve
 use super::awaiting;
 use super::sockets::AppSocket;
 
-/// One client in one room.
+/// The channel of one client in a topic `room:*`.
 pub(super) struct Room<S>(PhantomData<S>);
 
 /// The channel sends this message to itself, to push `welcome` after the reply to the join.
@@ -120,7 +120,7 @@ fn reply_later<S: AppSocket>(payload: Payload, cx: &Context<Room<S>>) {
     let message = cx.socket_ref();
     tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        // This fails if the worker's queue is full. The client then tries again.
+        // `reply` fails if the worker's inbox is full. The client then gets no reply, and has to push again.
         let _ = message.reply(Reply::ok(payload));
     });
 }

@@ -19,10 +19,12 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// If a Close was recorded this long after the last step, it was caused by a timeout, and its time is compared.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 
-/// A Close is recorded at the end of the closing handshake, slightly after its first frame.
+/// The tolerance for the recorded time of a Close. The recording has the time at which the closing handshake ended,
+/// which is slightly after its first frame.
 const HANDSHAKE_MS: u64 = 5;
 
-/// How much earlier and later than recorded the server may send such a Close. Only a busy machine makes it late.
+/// How much earlier and later than recorded the server may send a Close that a timeout causes. The server is late only
+/// if the machine is busy.
 const EARLIER: Duration = Duration::from_millis(50);
 const LATER: Duration = Duration::from_secs(5);
 
@@ -71,9 +73,9 @@ struct Replay<'t> {
     generated: GeneratedRefs,
     /// The token that the server has issued. It replaces the recorded one.
     token: Option<String>,
-    /// Tokens of long-poll sessions, from the recorded ones to those of this run.
+    /// Maps the recorded token of each long-poll session to its token in this run.
     sessions: BTreeMap<String, String>,
-    /// Requests without a response, by the name of their connection.
+    /// The HTTP requests that still wait for their response, by the name of their connection.
     exchanges: BTreeMap<&'t str, Exchange>,
     /// The time just before the last frame was sent.
     sent_at: Instant,
@@ -242,8 +244,8 @@ impl<'t> Replay<'t> {
             )));
         }
         if close.first == Side::Server && wait >= MIN_IDLE_TIME {
-            // The server's timeout began after the last frame was sent, and before its answer was read. The replay may
-            // have been delayed between the two.
+            // The server's timeout began between two moments: when the last frame was sent, and when its answer was
+            // read. The replay may have been delayed between them, so the time is measured from both.
             let (at_most, took) = (self.sent_at.elapsed(), start.elapsed());
             if at_most + EARLIER < wait || took > wait + LATER {
                 return Err(Difference(format!("{conn}: closed after {took:?} instead of {wait:?}")));
@@ -263,7 +265,8 @@ struct Polled {
 }
 
 /// Repeats a pause of the recording. Some pauses trigger a timeout; others make sure that a poll arrives before its
-/// answer. The pause begins when the server has answered another request: a server that is behind has then caught up.
+/// answer. The pause begins only after the server has answered a request to `/health`, so that a slow server first
+/// catches up with the earlier steps.
 fn pause(ms: u64, host: &str) -> io::Result<()> {
     if ms >= 50 {
         Exchange::begin(&format!("GET /health HTTP/1.1\r\nHost: {host}\r\n\r\n"), host)?.finish(deadline())?;

@@ -1,13 +1,14 @@
 //! Transcripts that are skipped, each with its reason: the feature is not implemented yet, or Wingbeat behaves better
 //! on purpose.
 
-/// The name of a transcript, or its beginning or end with `*`, and why it is skipped.
+/// The skipped transcripts, each with the reason. A name that begins or ends with `*` matches any text there.
 const WAITING: &[(&str, &str)] = &[
     ("longpoll_binary_down_*", "nothing: bytes go down as base64, where Phoenix garbles or loses them"),
-    // A mount without them responds with 404, as `connecting.rs` of the channels crate tests.
+    // A mount without server-sent events responds to this path with 404, as `connecting.rs` of the channels crate
+    // tests.
     ("http_path_socket_unknown_transport*", "nothing: their unknown path, /socket/sse, serves server-sent events here"),
     // Phoenix closes the socket if an app replies to a join with a value that JSON cannot represent. In Wingbeat such a
-    // reply does not compile. The part before it has its own test (`ch_m7_..` in `wire.rs`).
+    // reply does not compile. The earlier steps of this transcript have their own test (`ch_m7_..` in `wire.rs`).
     ("binary_join_v2", "nothing: a join's reply cannot end the socket here"),
 ];
 

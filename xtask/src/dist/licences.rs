@@ -11,9 +11,11 @@ use crate::workspace::{Failure, Workspace};
 /// How the names of files with licences begin.
 const PREFIXES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
 
-/// Each text once, below the crates that have it.
+/// Returns the licence texts of the dependencies of `package`. Each text appears once, below the names of the crates
+/// that have it.
 pub(super) fn of_dependencies(workspace: &Workspace, package: &str, target: &str) -> Result<String, Failure> {
-    // `cargo metadata` alone would add the features that other packages of the workspace enable.
+    // `cargo tree` selects the linked crates. `cargo metadata` alone would add the features that other packages of the
+    // workspace enable.
     let mut tree = workspace.cargo(["tree", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none"]);
     let tree = workspace.output(tree.args(["--package", package, "--target", target]))?;
     let tree = String::from_utf8_lossy(&tree);

@@ -59,7 +59,7 @@ pub(crate) fn host(workspace: &Workspace) -> Result<String, Failure> {
 /// The archive holds one folder of the same name, which also stays in `out`.
 pub(crate) fn pack(workspace: &Workspace, program: &Path, target: &str, out: &Path) -> Result<PathBuf, Failure> {
     let licences = licences::of_dependencies(workspace, PACKAGE, target)?;
-    // All packages of the project have the version of this program.
+    // All packages of the project have the same version, so xtask can use its own.
     let name = format!("wingbeat-{}-{target}", env!("CARGO_PKG_VERSION"));
     let folder = out.join(&name);
     if folder.exists() {
@@ -74,7 +74,8 @@ pub(crate) fn pack(workspace: &Workspace, program: &Path, target: &str, out: &Pa
     fs::write(folder.join("LICENSE-THIRD-PARTY"), licences)?;
 
     let archive = format!("{name}.tar.gz");
-    // If root unpacks the archive, the files get the owner that it names.
+    // The archive names root as the owner of its files. If root unpacks it, the files would otherwise belong to the
+    // user id that has packed them.
     let is_gnu = workspace.run(workspace.command("tar").arg("--version"))?.contains("GNU");
     let owner = if is_gnu { ["--owner=0", "--group=0"] } else { ["--uid=0", "--gid=0"] };
     // The paths are relative, because GNU tar takes `C:` for a host.

@@ -6,10 +6,12 @@ use super::toolchain::{Toolchain, skip};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// Only this crate, and the protocol below it, have code that differs between the systems like Unix.
+/// The packages to check for Unix-like systems. Only the transport crate, and the protocol crate below it, have code
+/// that differs between these systems.
 const TRANSPORT: &[&str] = &["-p", "wingbeat-transport"];
 
-/// Windows differs most, so it also gets the examples, and the tests of the code for each system.
+/// The packages to check for Windows. It differs most from Linux, so the check includes the examples, and the tests of
+/// the system-specific code.
 const WINDOWS: &[&str] = &["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-transport", "--all-targets"];
 
 /// Everything that the GitHub workflow tests on macOS and Windows.
@@ -18,7 +20,7 @@ const ALL_PORTABLE: &[&str] =
 
 const WASM: &[&str] = &["-p", "wingbeat-websocket", "-p", "wingbeat-phoenix", "-p", "wingbeat-channels-client"];
 
-/// Each target with its packages, and those of `--all`.
+/// Each target, the packages that are normally checked for it, and the packages that `--all` checks.
 const TARGETS: &[(&str, &[&str], &[&str])] = &[
     ("aarch64-apple-darwin", TRANSPORT, ALL_PORTABLE),
     ("x86_64-pc-windows-msvc", WINDOWS, ALL_PORTABLE),
@@ -27,7 +29,8 @@ const TARGETS: &[(&str, &[&str], &[&str])] = &[
     (super::wasm::TARGET, WASM, WASM),
 ];
 
-/// Packages whose build scripts need a C compiler for the target. Nothing is linked here, so they are skipped.
+/// Packages whose build scripts need a C compiler for the target. The check links nothing, so these build scripts are
+/// skipped.
 const WRITTEN_IN_C: &[&str] = &["ring", "libmimalloc-sys"];
 
 /// Runs clippy for each target, with all features. Each target counts as one test.
@@ -44,7 +47,8 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
         let mut clippy = toolchain
             .cargo(workspace, &["clippy", "--quiet", "--keep-going", "--target", target, "--all-features", "--locked"]);
         clippy.args(if workspace.is_thorough { thorough } else { usual });
-        // A setting for a library replaces its build script.
+        // Cargo skips a package's build script if the configuration has a setting for the library that the package
+        // links.
         clippy.args(libraries.iter().map(|library| format!("--config=target.{target}.{library}.rustc-link-lib=[]")));
         // The build script of SQLite must run, because it writes the bindings. With this variable it compiles no C.
         clippy.env("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
@@ -56,7 +60,7 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
     if failures.is_empty() { Ok(tally) } else { Err(Failure(failures.join("\n"))) }
 }
 
-/// Checks the facade and the program with the compiler that `rust-version` names.
+/// Checks the crate `wingbeat` and the program with the compiler that `rust-version` names.
 pub(crate) fn oldest(workspace: &Workspace) -> Result<Tally, Failure> {
     let version = concat!(env!("CARGO_PKG_RUST_VERSION"), ".0");
     let Some(toolchain) = Toolchain::of_version(workspace, version) else {

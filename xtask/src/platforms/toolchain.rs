@@ -12,11 +12,11 @@ const CONDA_VERSION: &str = "1.94.0";
 
 /// Where a compiler is.
 pub(super) enum Toolchain {
-    /// The one that has built this program.
+    /// The compiler that has built this program.
     Own,
-    /// One that rustup has under this name.
+    /// A toolchain that rustup has under this name.
     Rustup(String),
-    /// One from conda-forge, in this folder.
+    /// A compiler from conda-forge, in this folder.
     Conda(PathBuf),
 }
 
@@ -57,8 +57,8 @@ impl Toolchain {
         (is_there(&folder) || succeeds(workspace, "micromamba", &install)).then_some(Self::Conda(folder))
     }
 
-    /// A command of this toolchain's cargo. Its files go to a folder of their own: so it does not wait for the other
-    /// builds, and another compiler does not replace their files.
+    /// A command that runs this toolchain's cargo. It builds in a separate folder, so that it does not wait for the
+    /// other builds, and another compiler does not replace their files.
     pub(super) fn cargo(&self, workspace: &Workspace, arguments: &[&str]) -> Command {
         let mut command = match self {
             Self::Own => workspace.cargo(arguments),
@@ -73,7 +73,7 @@ impl Toolchain {
                 command
             }
         };
-        // These builds are rare, so the files for later ones cost more time than they save.
+        // Incremental compilation is off: these builds are rare, so its files cost more time than they save.
         command.env("CARGO_TARGET_DIR", Self::folder(workspace)).env("CARGO_INCREMENTAL", "0");
         command
     }
@@ -84,7 +84,7 @@ impl Toolchain {
     }
 }
 
-/// Says that the checks with a compiler do not run.
+/// Reports that the checks with `compiler` are skipped, because it could not be installed.
 pub(super) fn skip(compiler: &str) -> Tally {
     Tally::skip(compiler, "neither rustup nor conda-forge (micromamba) could install it")
 }

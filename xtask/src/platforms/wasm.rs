@@ -7,7 +7,8 @@ use crate::workspace::{Failure, Workspace};
 
 pub(super) const TARGET: &str = "wasm32-unknown-unknown";
 
-/// Lints and builds the example and the probe, and writes the JavaScript that loads them.
+/// Lints and builds the packages `example` and `probe` of `conformance/wasm`, and writes the JavaScript that loads
+/// them. `probe` lets tests call the client.
 pub(crate) fn build(workspace: &Workspace) -> Result<Tally, Failure> {
     let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(skip(TARGET)) };
     let folder = workspace.root.join("conformance/wasm");
@@ -22,7 +23,7 @@ pub(crate) fn build(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::PASSED)
 }
 
-/// Runs the tests. After the step that calls [`build`], nothing is left to compile.
+/// Builds the packages, and runs the tests. If an earlier step has called [`build`], nothing is left to compile.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let built = build(workspace)?;
     if built != Tally::PASSED {

@@ -14,24 +14,26 @@ pub(super) fn check(projects: &ProjectsFolder<'_>, binary: &Path, url: &str) -> 
     projects.run(&projects.folder, workspace.command(binary).args(["new", "typed", "--typescript", "--git", url]))?;
     let project = clone(projects, &projects.folder.join("typed"))?;
     projects.share_build_settings(&project)?;
-    // npm keeps the locked versions of the packages that the project needs, and drops the others.
+    // Uses the lock file of `conformance`. npm keeps the locked versions of the packages that the project needs, and
+    // drops the others.
     fs::copy(workspace.root.join("conformance/package-lock.json"), project.join("package-lock.json"))?;
     if !workspace.is_thorough {
-        // A release build would compile all dependencies again.
+        // Removes `--release` from the project's scripts, because a release build would compile all dependencies again.
         let manifest = project.join("package.json");
         fs::write(&manifest, fs::read_to_string(&manifest)?.replace(" --release", ""))?;
     }
 
     let mut tally = projects.test(&project)?;
     let variables: [(&str, &OsStr); 1] = [("NEW_PROJECT", project.as_os_str())];
-    // The first file builds the page, which the second one needs.
+    // The order matters: `typescript.test.js` builds the page that `new.test.js` needs.
     for file in ["typescript.test.js", "new.test.js"] {
         tally += projects.test_in_browser(file, &variables)?;
     }
     Ok(tally)
 }
 
-/// Copies the files that git would commit, and the secret. Returns the folder of the copy.
+/// Imitates a clone of the project: copies the files that git would commit, and `.cargo/config.toml` with the secret.
+/// Returns the folder of the copy.
 fn clone(projects: &ProjectsFolder<'_>, project: &Path) -> Result<PathBuf, Failure> {
     for arguments in
         [&["init", "--quiet"][..], &["add", "--all"], &["checkout-index", "--all", "--prefix=../typed-clone/"]]

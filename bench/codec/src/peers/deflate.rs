@@ -20,7 +20,8 @@ use yawc::{DeflatePool as YawcPool, Frame as YawcFrame, Options, WebSocket};
 use super::{Result, at_once};
 use crate::pipe::Pipe;
 
-/// The library that all of them use, without WebSocket frames.
+/// The name of the compression library that all compared crates use. It is also measured alone, without WebSocket
+/// frames.
 pub const RAW: &str = "zlib-rs";
 
 const LEVEL: u32 = 6;
@@ -36,7 +37,7 @@ pub trait Deflating {
 /// Opens a connection on the pipe.
 pub type OpenDeflating = fn(Pipe) -> Result<Box<dyn Deflating>>;
 
-/// Uses one pool and one receive buffer, like a worker.
+/// Our crate's connection, with one pool of compressors and one receive buffer, as a worker has them.
 struct Wingbeat {
     connection: Connection,
     pool: DeflatePool,
@@ -120,7 +121,7 @@ impl Deflating for Wtx {
         let Self { socket, text: payload, .. } = self;
         at_once(async {
             for _ in 0..count {
-                // The crate needs a mutable payload.
+                // wtx needs a mutable payload, so the text is copied into a buffer.
                 payload.clear();
                 payload.extend_from_slice(text.as_bytes());
                 socket.write_frame(&mut WtxFrame::new_fin(OpCode::Text, &mut payload[..])).await?;

@@ -27,7 +27,7 @@ pub trait Peer {
     fn echo(&mut self, count: usize) -> Result;
 }
 
-/// Opens a connection on the pipe.
+/// Opens a crate's server connection on a `Pipe`, the stream in memory.
 pub type Open = fn(Pipe) -> Box<dyn Peer>;
 
 /// All crates, ours first.

@@ -20,7 +20,8 @@ use tokio::runtime::Builder;
 
 use messages::{Online, Order, Visit};
 
-/// The load generator sends no heartbeats, to either server.
+/// An interval and timeout for heartbeats that no measurement reaches. The load generator sends no heartbeats, neither
+/// to socketioxide nor to Wingbeat.
 const NEVER: Duration = Duration::from_secs(3600);
 
 static DURATIONS: LazyLock<Histogram> = LazyLock::new(|| histogram!("handler_duration_seconds"));
@@ -82,7 +83,8 @@ async fn shout(socket: SocketRef, Extension(Room(room)): Extension<Room>, Data(o
 
 fn main() -> Result<(), Box<dyn Error>> {
     let Options { shared: serving::Arguments { listen, threads }, read_kib } = Options::parse();
-    // With one thread, this runtime saves the synchronization of the other one.
+    // With one thread, the current-thread runtime is used, which avoids the synchronization of the multi-thread
+    // runtime.
     let mut runtime = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
     runtime.worker_threads(threads).enable_all().build()?.block_on(async {
         let builder = SocketIo::builder().ping_interval(NEVER).ping_timeout(NEVER);

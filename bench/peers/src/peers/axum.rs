@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings, sinks};
 
-/// The size of its buffers for measurements of memory. Its documentation recommends none.
+/// The size of axum's WebSocket buffers in measurements of memory. Its documentation recommends no size for this case.
 const LEAN_BYTES: usize = 4 << 10;
 
 impl sinks::Message for Message {

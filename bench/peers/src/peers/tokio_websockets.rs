@@ -1,5 +1,5 @@
-//! tokio-websockets as a stream and sink. Reading flushes messages that were fed, so this reads a batch first and then
-//! feeds the answers.
+//! Serves with tokio-websockets as a stream and sink. In this crate, a read flushes the messages that were fed. The
+//! echo therefore reads a batch first, and then feeds the answers.
 
 use ::tokio_websockets::{Config, Error, Limits, Message, ServerBuilder, WebSocketStream};
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use super::Ended;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings, sinks};
 
-/// The number of bytes that it collects before it flushes by itself.
+/// The number of output bytes that tokio-websockets collects before it flushes by itself.
 const FLUSH_BYTES: usize = 256 << 10;
 
 impl sinks::Message for Message {

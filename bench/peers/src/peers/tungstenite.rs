@@ -13,7 +13,7 @@ use super::Ended;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings, sinks};
 
-/// The size of its buffers for measurements of memory. Its documentation recommends none.
+/// The size of tungstenite's buffers in measurements of memory. Its documentation recommends no size for this case.
 const LEAN_BYTES: usize = 4 << 10;
 
 impl sinks::Message for Message {

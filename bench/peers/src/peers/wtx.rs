@@ -21,7 +21,7 @@ pub(super) async fn serve(stream: TcpStream, role: Role, settings: Settings) -> 
         Role::Subscriber => {
             let mut published = settings.hub.subscribe();
             while let Some(payload) = published.recv().await {
-                // The crate needs a mutable payload, because a client would mask it.
+                // wtx needs a mutable payload, because a client would mask it in place. So the payload is copied.
                 socket.write_frame(&mut Frame::new_fin(OpCode::Binary, payload.to_vec())).await?;
             }
         }

@@ -13,9 +13,9 @@ use super::Ended;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings, sinks};
 
-/// The buffer sizes of its own benchmark: for reading, and for collected output.
+/// The buffer sizes of yawc's own benchmark: for reading, and for collected output.
 const TUNED_BYTES: (usize, usize) = (128 << 10, 64 << 10);
-/// The size of both buffers that its documentation recommends for many idle connections.
+/// The size that yawc's documentation recommends for the read and write buffers of many idle connections.
 const LEAN_BYTES: usize = 1 << 10;
 
 impl sinks::Message for Frame {
@@ -32,7 +32,7 @@ impl sinks::Message for Frame {
     }
 }
 
-/// Its own `Stream` hides errors. This wrapper returns them.
+/// Wraps yawc's WebSocket in a `Stream` that returns errors. The crate's own `Stream` hides them.
 struct Socket(WebSocket<TcpStream>);
 
 impl Stream for Socket {

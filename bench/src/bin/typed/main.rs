@@ -40,7 +40,7 @@ enum Heard {
     Shout(Order),
 }
 
-/// The channel sends this to itself, to continue after the reply to the join.
+/// An info that the channel sends to itself, so that it can continue after the reply to the join.
 struct AfterJoin {
     user: String,
 }

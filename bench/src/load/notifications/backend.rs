@@ -17,7 +17,7 @@ pub(super) const EVENT: &str = "notice";
 const PAYLOAD_BYTES: usize = 200;
 const TOKEN_SECONDS: u64 = 3600;
 
-/// What comes before the first message of a batch.
+/// The start of a batch's request body, up to the first message.
 pub(crate) const BATCH_START: &str = r#"{"messages":["#;
 /// The length of a message in a request.
 pub(crate) const MESSAGE_BYTES: usize = r#"{"topic":"inbox:000000","event":"notice","payload":}"#.len() + PAYLOAD_BYTES;

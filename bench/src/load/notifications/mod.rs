@@ -44,7 +44,7 @@ pub struct Users {
 }
 
 impl Users {
-    /// No users yet.
+    /// Creates the load without users. `connect` adds them.
     pub fn new(target: Target, protocol: Protocol) -> Self {
         Self { target, protocol, streams: Vec::new(), sent: 0 }
     }
@@ -86,7 +86,8 @@ impl Users {
                 caller.send(notifications)?;
             }
             callers.iter_mut().try_for_each(|caller| caller.check_response(calls.messages))?;
-            // The newest first: the generator then sleeps once, and the server does not pay for a wake-up in each write.
+            // Waits for the newest notification first. The generator then sleeps only once, and the server's writes do
+            // not each have to wake it, which would add to the server's CPU time.
             for notification in in_flight.iter().rev() {
                 self.protocol.check_delivery(&Answer::receive(&mut self.streams[notification.user])?, notification)?;
             }

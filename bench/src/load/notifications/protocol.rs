@@ -19,7 +19,8 @@ pub enum Protocol {
     Wingbeat,
     /// The token is in the packet that connects. The server puts the client into its room.
     SocketIo,
-    /// The client sends the same as to Wingbeat. It gets its join back, and then the messages as the backend wrote them.
+    /// The client sends the same request and join as to Wingbeat. The floor echoes the join, and then forwards the
+    /// messages as the backend wrote them.
     Floor,
 }
 

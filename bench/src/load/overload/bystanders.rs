@@ -1,5 +1,5 @@
-//! Clients that push ten times a second and wait for each reply. Every twentieth push is large enough to count in the
-//! server's budget.
+//! Bystanders: normal clients that push ten times a second and wait for each reply. Every twentieth push is large
+//! enough to count in the server's memory budget for input.
 
 use std::io::{self, Error, Write};
 use std::net::TcpStream;
@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct Seen {
-    /// In nanoseconds, from when each push was due.
+    /// The time from when each push was due until its reply, in nanoseconds.
     pub(super) latency: Histogram<u64>,
     pub(super) failed: usize,
 }

@@ -21,21 +21,21 @@ use super::target::Target;
 use super::tls;
 use crate::process::peak_bytes;
 
-/// The memory that the server is told to have.
+/// The memory limit with which the server is configured.
 pub const MEMORY_BYTES: usize = 512 << 20;
 /// The size of a large message. It fits into the body of a long-poll request.
 pub const LARGE_BYTES: usize = 7_900_000;
 
-/// So many large messages take ten times the memory.
+/// The number of clients. With one large message each, they need ten times the server's memory.
 const CLIENTS: usize = (10 * MEMORY_BYTES).div_ceil(LARGE_BYTES);
 const HANDSHAKES: usize = 5000;
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 /// The size of a write, and of a push to a stuck channel.
 const PIECE_BYTES: usize = 100_000;
-/// The kernel's send buffer for each client. Real clients have theirs on other machines. Here, buffers of the default size
-/// would exceed `net.ipv4.tcp_mem`, which limits the TCP sockets of the bystanders, too.
+/// The kernel's send buffer for each client. Real clients have these buffers on other machines. On one machine, buffers
+/// of the default size would exceed `net.ipv4.tcp_mem`, which limits the TCP sockets of the bystanders, too.
 const SEND_BUFFER_BYTES: usize = 2 * PIECE_BYTES;
-/// How long the clients stay after the server has last taken something from them.
+/// How long the clients stay connected after their last successful write.
 const STAY: Duration = Duration::from_secs(3);
 /// The bit of a compressed frame (RFC 7692 §6).
 const RSV1: u8 = 0x40;
@@ -43,17 +43,17 @@ const RSV1: u8 = 0x40;
 /// The behaviour of the clients. None of them reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overload {
-    /// All send a large message at the same time, except for its last byte.
+    /// All clients send a large message at the same time, but hold back its last byte.
     Uploads,
-    /// Each pushes a compressed large message to a callback that never ends.
+    /// Each client pushes a large, compressed message to a callback that never ends.
     CompressedUploads,
-    /// All push as much as a large message in small ones, to callbacks that never end.
+    /// Each client sends the bytes of a large message as many small pushes, to a callback that never ends.
     StuckChannels,
-    /// Each asks for a large reply.
+    /// Each client asks for a large reply.
     SlowReaders,
-    /// All send a large POST at the same time, except for its last byte.
+    /// All clients send a large POST at the same time, but hold back its last byte.
     LongPollUploads,
-    /// All poll for the same large broadcast.
+    /// All clients poll for the same large broadcast.
     LongPollReaders,
     /// 5,000 clients begin their TLS handshakes at the same time.
     Handshakes,
@@ -73,7 +73,8 @@ pub struct OverloadResult {
 }
 
 impl Overload {
-    /// Loads a new server. Clients that act one after another do so within `spread`.
+    /// Runs this overload against a newly started server. If its clients begin one after another, they do so within
+    /// `spread`.
     pub fn run(self, target: &Target, spread: Duration) -> io::Result<OverloadResult> {
         let (mut streams, is_over) = (target.open(PATH, bystanders::COUNT)?, AtomicBool::new(false));
         join_all(&mut streams)?;
@@ -132,7 +133,7 @@ fn receive_ok(stream: &mut TcpStream) -> io::Result<Value> {
     if reply[4]["status"] == "ok" { Ok(reply[4]["response"].take()) } else { Err(Error::other(reply.to_string())) }
 }
 
-/// Sends `bytes` on each stream, piece by piece and in turns, until the server takes no more. The streams begin one
+/// Sends `bytes` on each stream, one piece per stream in turn, until the server accepts no more. The streams begin one
 /// after another, within `spread`.
 fn send_all(streams: &[TcpStream], bytes: &[u8], spread: Duration) -> io::Result<()> {
     for stream in streams {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{CLIENTS, LARGE_BYTES, STAY};
 use crate::load::target::Target;
 
-/// A session, and the HTTP connection for its requests.
+/// A long-poll session, and the HTTP connection for its requests.
 struct Session {
     stream: TcpStream,
     token: String,
@@ -21,7 +21,8 @@ pub(super) fn begin_posts(target: &Target) -> io::Result<Vec<TcpStream>> {
     sessions.into_iter().map(|mut session| session.send("POST", LARGE_BYTES, "").map(|()| session.stream)).collect()
 }
 
-/// Lets all sessions poll, and broadcasts a large message to them. They stay for `time`.
+/// Lets all sessions poll, and broadcasts a large message to them. The sessions keep their connections open for at
+/// least `time`, without reading the response.
 pub(super) fn broadcast_to_polls(target: &Target, time: Duration) -> io::Result<()> {
     let mut sessions = Vec::new();
     for index in 0..CLIENTS {

@@ -16,7 +16,8 @@ use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureSch
 use super::records::TlsLink;
 use crate::load::target::{Target, read_response};
 
-/// The number of connections that wait for each of the server's two answers.
+/// The number of connections that wait at each of the two steps: for the server's TLS handshake, and for its HTTP
+/// response.
 const WAITING: usize = 16;
 
 /// Connections that are being opened.
@@ -24,9 +25,9 @@ pub(super) struct Openings {
     target: Target,
     request: String,
     config: Arc<ClientConfig>,
-    /// These have sent their ClientHello.
+    /// The connections that have sent their `ClientHello`, and wait for the server's TLS handshake.
     greeting: VecDeque<Opening>,
-    /// These have sent their request.
+    /// The connections that have sent their upgrade request, and wait for the response.
     requesting: VecDeque<Opening>,
 }
 
@@ -49,7 +50,8 @@ impl Openings {
         Ok(Self { target: *target, request: request.into(), config: Arc::new(client_config()?), greeting, requesting })
     }
 
-    /// Begins connection number `index` of this process. If enough others wait, finishes the oldest.
+    /// Begins to open connection number `index` of this process. If enough other connections are waiting, this also
+    /// finishes the oldest of them, and returns it.
     pub(super) fn begin(&mut self, index: usize) -> io::Result<Option<Opened>> {
         let mut session = self.new_session()?;
         let (since, mut socket) = (Instant::now(), self.target.connect(index)?);
@@ -86,7 +88,7 @@ impl Openings {
 
     fn send_request(&mut self) -> io::Result<()> {
         let Some(mut opening) = self.greeting.pop_front() else { return Ok(()) };
-        // The session holds the request back, and sends it with its last message of the handshake.
+        // rustls buffers the request, and sends it together with the client's last message of the TLS handshake.
         opening.session.writer().write_all(self.request.as_bytes())?;
         opening.session.complete_io(&mut opening.socket)?;
         self.requesting.push_back(opening);

@@ -1,6 +1,7 @@
 //! The records of TLS 1.3 after the handshake (RFC 8446 §5.2). A TLS library decrypts every record, which would cost
-//! the generator as much as the server. During a measurement, this link only reads the lengths of records. The check
-//! after it decrypts again, and fails if a record was miscounted, had padding or changed the keys.
+//! the load generator as much CPU time as the server spends. During a measurement, `TlsLink` therefore only reads the
+//! lengths of records. The check after the measurement decrypts again, and fails if a record was miscounted, had
+//! padding or changed the keys.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -106,7 +107,7 @@ impl Read for TlsLink {
 }
 
 impl Write for TlsLink {
-    /// Accepts all of `bytes`, or nothing while earlier bytes wait.
+    /// Accepts all of `bytes`. Fails with `WouldBlock` and accepts nothing while earlier ciphertext is still unsent.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.flush()?;
         SEALED.with_borrow_mut(|sealed| {

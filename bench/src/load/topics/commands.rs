@@ -1,5 +1,6 @@
-//! Commands that one HTTP connection sends to the admin routes, one at a time. A client that a command removes comes
-//! back before the next one, so the load stays the same. The CPU time includes the request and this return.
+//! Commands that one HTTP connection sends to the admin routes, one at a time. A client that a command removes joins
+//! again before the next command, so the load stays the same. The measured CPU time includes the HTTP request, and the
+//! client's new connection or join.
 
 use std::io::{self, Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -14,9 +15,10 @@ use crate::load::phoenix::{Answer, join};
 use crate::load::report::histogram;
 use crate::load::target::Target;
 
-/// The clients that commands name in turn. Each has its own id and topic.
+/// The number of clients that the commands address, one after the other. Each client has its own id and topic.
 const CLIENTS: usize = 100;
-/// Each worker that has accepted a client wakes 0.1 s later to publish its statistics. That must not count for a command.
+/// The duration of the warm-up. A worker that has accepted a client wakes 0.1 s later to publish its statistics, and
+/// that wake-up must not be counted for a command.
 const WARM_UP: Duration = Duration::from_millis(250);
 /// The first byte of a Close frame (RFC 6455 §5.5.1).
 const CLOSE: u8 = 0x88;
@@ -37,7 +39,7 @@ pub enum Command {
 pub struct CommandLoad {
     /// The command.
     pub command: Command,
-    /// Commands per second, unless the server needs longer.
+    /// Commands per second. The actual rate is lower if the server needs longer for a command.
     pub rate: f64,
     /// The duration of the measurement.
     pub duration: Duration,
@@ -55,11 +57,11 @@ impl CommandLoad {
         meter.stop(latency.len(), &latency)
     }
 
-    /// Returns the latency of each command.
+    /// Sends commands at the fixed rate for the whole duration, and returns their latencies.
     fn send(&self, target: &Target, admin: &mut TcpStream, clients: &mut [TcpStream]) -> io::Result<Histogram<u64>> {
         let (mut latency, start) = (histogram(), Instant::now());
         while latency.is_empty() || start.elapsed() < self.duration {
-            // A sleep would end too late, by a varying time.
+            // Spins until the next command is due, because a sleep would end too late, by a varying time.
             while start.elapsed().as_secs_f64() * self.rate < latency.len() as f64 {
                 std::hint::spin_loop();
             }
@@ -87,7 +89,7 @@ impl Command {
         }
     }
 
-    /// Receives the message that tells the client of the command.
+    /// Receives the effect of the command on the client: a Close frame after a disconnect, or `phx_close` after a kick.
     fn check_effect(self, client: &mut TcpStream) -> io::Result<()> {
         let (expected, is_expected): (_, fn(&Answer) -> bool) = match self {
             Self::BroadcastToNobody => return Ok(()),

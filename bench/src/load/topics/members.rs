@@ -95,13 +95,13 @@ impl TopicKind {
     }
 }
 
-/// The connections of all members. They can be measured several times.
+/// The connections of all members. The same connections can be used for several measurements.
 #[derive(Debug)]
 pub struct Members {
     target: Target,
     kind: TopicKind,
     poll: Poll,
-    /// The members of a topic are neighbours.
+    /// All members. Those of one topic are next to each other in this list.
     members: Vec<Member>,
     topics: Vec<Topic>,
     /// The number of the next broadcast.

@@ -18,7 +18,7 @@ pub use members::{Members, TopicKind};
 /// The result of a measurement.
 #[derive(Clone, Debug)]
 pub struct TopicReport {
-    /// Counts deliveries to members, or commands.
+    /// The rate, CPU time and latency. Its messages are deliveries to members, or commands.
     pub report: Report,
     /// Wake-ups of the server's threads per broadcast or command, if its process is known.
     pub wake_ups: Option<f64>,
@@ -37,7 +37,8 @@ impl TopicMeter {
         Ok(Self { pid, wake_ups: pid.map(wake_ups).transpose()?, meter: Meter::start(pid, 0)? })
     }
 
-    /// `latency` has one value for each broadcast or command.
+    /// Ends the measurement. `latency` must have one value for each broadcast or command, because the wake-ups are
+    /// divided by that number.
     fn stop(self, messages: u64, latency: &Histogram<u64>) -> io::Result<TopicReport> {
         let report = self.meter.stop(messages, latency)?;
         let counts = self.pid.map(wake_ups).transpose()?.zip(self.wake_ups);

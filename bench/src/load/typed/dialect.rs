@@ -11,7 +11,8 @@ use crate::load::phoenix::{Answer, ask, join_frame_with, push_frame};
 use crate::load::target::{Target, check_response};
 
 pub(crate) const SOCKET_IO_PATH: &str = "/socket.io/?EIO=4&transport=websocket";
-// socketioxide sends its first heartbeat right after a connection has opened.
+// The Ping and Pong packets of Engine.IO. The load must handle them, because socketioxide sends its first heartbeat
+// right after a connection has opened.
 const PING: &[u8] = b"2";
 const PONG: &[u8] = b"3";
 // A packet of Socket.IO is a prefix and JSON. The 4 is Engine.IO's "message"; a 1 at the end is the ID of a request.

@@ -1,5 +1,5 @@
 //! Loads for applications that decode their payloads and track presence: ours in `bench/src/bin/typed`, and the one on
-//! socketioxide. The reference app takes them, too; it passes the payloads on unread.
+//! socketioxide. The loads also run against the reference app, which passes the payloads on without decoding them.
 
 pub(super) mod dialect;
 mod order;
@@ -28,31 +28,32 @@ use super::windows::{self, Pace};
 const SETTLED: Duration = Duration::from_millis(200);
 /// The pushes of all quiet clients together in each second.
 const QUIET_RATE: f64 = 1000.0;
-/// A client waits for its reply before it pushes again. With a single client, replies that take a little over 1 ms would
-/// add up to a backlog, and the cell would measure that instead.
+/// The number of clients whose reply time is measured. Each waits for its reply before it pushes again. With a single
+/// client, replies that take a little over 1 ms would add up to a backlog, and the result would show that backlog
+/// instead of the reply time.
 const QUIET_CLIENTS: usize = 10;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Clients that send orders of one size.
+/// Clients whose payloads are shop orders, all of one size.
 #[derive(Clone, Debug)]
 pub struct TypedLoad {
     dialect: Dialect,
     order: Value,
 }
 
-/// Where clients join.
+/// Which topic the clients join, and whether they have a presence in it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// Each has its own topic, and a presence there.
+    /// Each client has its own topic, and a presence there.
     Alone,
-    /// All have a presence in the same topic.
+    /// All clients have a presence in the same topic.
     Together,
-    /// All are in the same topic without a presence.
+    /// All clients are in the same topic, without a presence.
     Audience,
 }
 
 impl TypedLoad {
-    /// `size` is the JSON of an order, in bytes.
+    /// Creates a load whose orders have `size` bytes of JSON.
     pub fn new(dialect: Dialect, size: usize) -> Self {
         Self { dialect, order: order::order(size) }
     }
@@ -75,14 +76,16 @@ impl TypedLoad {
         Ok(report)
     }
 
-    /// Measures the reply time of quiet clients, while `others` get a broadcast in each of `seconds`. They read theirs
-    /// afterwards, so that the generator is free to take each reply at once.
+    /// Measures the reply time of a few quiet clients, while `others` more clients get one broadcast a second, for
+    /// `seconds` seconds. These others read their broadcasts only afterwards, so that the generator is free to read
+    /// each reply at once.
     pub fn quiet(&self, target: &Target, others: usize, seconds: u32) -> io::Result<Report> {
         let quiet = self.join(target, 0..QUIET_CLIENTS, Place::Alone)?;
         let mut audience = self.join(target, QUIET_CLIENTS..QUIET_CLIENTS + others, Place::Audience)?;
         let (mut sender, frame) = (&audience[0], self.dialect.shout_frame(SHARED_TOPIC, &self.order));
         let report = thread::scope(|scope| {
-            // If a write fails, the check below misses its broadcast.
+            // This thread's errors are ignored: if a write fails, the check below does not get that broadcast, and
+            // fails.
             scope.spawn(|| {
                 (0..seconds).try_for_each(|_| {
                     sleep(SECOND / 2);
@@ -92,7 +95,7 @@ impl TypedLoad {
             self.echo_on(quiet, target, Pace { window: 1, duration: SECOND * seconds, rate: Some(QUIET_RATE) })
         })?;
         (0..seconds).try_for_each(|_| self.check_shout(&mut audience).map(drop))?;
-        // Nearly all CPU time is that of the broadcasts, and the rate is fixed.
+        // The CPU time per push is left out, because nearly all CPU time was spent on the broadcasts.
         Ok(Report { cpu_ns: None, ..report })
     }
 

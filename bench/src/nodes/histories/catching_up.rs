@@ -22,7 +22,7 @@ const ENTRIES: u64 = 1_000_000;
 /// The number of entries that are written to the broker at once.
 const CHUNK: u64 = 10_000;
 
-/// The most bytes that a connection has received, and its round trips.
+/// The received bytes and the round trips of the connection that has received the most from the broker.
 type Busiest = Arc<Mutex<(usize, u64)>>;
 
 /// Returns the round trips of each app, and the milliseconds until it accepts a client.
@@ -55,7 +55,8 @@ pub(super) async fn measure(broker: LogBroker, apps: [&Path; 2]) -> Result<[(f64
     Ok(results)
 }
 
-/// The stream has no limits, and nodes take them for the operator's.
+/// Creates the shared log in NATS, and fills it. The stream has no limits. Nodes treat that as an operator's setting,
+/// and do not change it.
 async fn fill_nats(server: &Server, entry: Bytes) -> Result<(), Failure> {
     const SUBJECT: &str = "wingbeat.default.log";
     let client = async_nats::connect(server.url()).await?;
@@ -90,7 +91,7 @@ async fn fill_redis(server: &Server, entry: &[u8]) -> Result<(), Failure> {
 }
 
 async fn fill_postgres(server: &Server, entry: &[u8]) -> Result<(), Failure> {
-    // A node creates the schema.
+    // Starts a node only so that it creates the database schema.
     let node = Node::start(Arc::new(Postgres::connect(server.url())))?;
     node.handle.ready().await;
     drop(node);

@@ -25,7 +25,8 @@ const INBOX: History = History::new().with_max_age(Duration::from_secs(86_400));
 const FEED_MESSAGE_BYTES: usize = 4 << 10;
 const FEED: History = History::new().with_max_bytes(1 << 20);
 
-/// Ten times the limit of the log, which is four times the memory of both histories.
+/// The bytes that the feed writes: ten times the limit of the shared log. That limit is four times the 65 MiB of the
+/// two histories together.
 const FEED_BYTES: usize = 10 * 4 * (65 << 20);
 
 /// The number of messages after which the sender waits for the broker.

@@ -1,5 +1,6 @@
-//! Histories beside those of another version: how many messages fit their memory, what a delivery costs, and how many
-//! round trips a new node needs to read the shared log. `inboxes` replaces all nodes of a large cluster.
+//! Compares histories with those of another version: how many messages fit into their memory, what a delivery costs,
+//! and how many round trips a new node needs to read the shared log. The module `inboxes` checks that the histories of
+//! many users survive when all nodes are replaced.
 
 mod catching_up;
 pub mod inboxes;
@@ -19,10 +20,11 @@ use crate::load::phoenix::{Answer, history_topic, join_frame_with, payload, push
 
 const MESSAGE_BYTES: usize = 200;
 
-/// The number of messages between two looks at the oldest one.
+/// The number of messages that are sent between two checks of whether the history still has its oldest message.
 const STEP: usize = 500;
 
-/// The server limits how fast one connection joins topics.
+/// The number of joins after which the benchmark opens a new connection, because the server limits how fast one
+/// connection joins topics.
 const JOINS_PER_CONNECTION: usize = 100;
 
 /// The options of the benchmark.

@@ -28,9 +28,9 @@ pub(super) const TICKING: &str = "tick";
 pub(super) const TICK: Duration = Duration::from_millis(100);
 pub(super) const STATE_BYTES: usize = size_of::<Counter>();
 
-/// Longer than any measurement.
+/// The time after which an idle room is unloaded. It is longer than any measurement, so that all rooms stay in memory.
 const UNLOAD_AFTER: Duration = Duration::from_secs(3600);
-/// The rooms that load at once.
+/// The number of rooms that are loaded at the same time.
 const LOADS_AT_ONCE: usize = 100;
 
 static ROOMS: AtomicUsize = AtomicUsize::new(0);
@@ -101,7 +101,7 @@ impl Channel for PlainChannel {
     }
 }
 
-/// Counts its calls and ticks.
+/// A room that counts its calls and ticks.
 struct Counter(u64);
 
 impl Room for Counter {
@@ -131,7 +131,7 @@ impl Room for Counter {
     }
 
     async fn handle_tick(&mut self, _: Duration, cx: &mut RoomContext<Self>) {
-        /// One digit, so that all broadcasts have the same length.
+        /// The payload of a tick's broadcast. It has only one digit, so that all broadcasts have the same length.
         #[derive(Serialize)]
         struct Tick {
             digit: u64,

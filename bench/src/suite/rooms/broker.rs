@@ -1,4 +1,4 @@
-//! A broker that tells how many requests it has received.
+//! A broker that reports how many requests it has received.
 
 use std::io::{self, Error, Read as _, Write as _};
 use std::net::TcpStream;

@@ -1,5 +1,5 @@
 //! Many rooms move at once: all their members join one node, which is then killed or drained. Two other nodes take the
-//! rooms. Each has one quiet room of its own, whose member gets `phx_error` if that node loses its lease.
+//! rooms. Each of these two nodes also owns one idle room, whose member gets `phx_error` if the node loses its lease.
 
 use std::io::{self, Error};
 use std::thread::sleep;
@@ -16,7 +16,8 @@ use crate::suite::verdict::Goal;
 
 const ROOMS: usize = 20_000;
 
-/// How soon all members must be back. A drain on NATS has no such goal.
+/// The time within which all members must be in their rooms again, after a kill and after a drain. A drain on NATS has
+/// no such goal.
 const AFTER_KILL: Duration = Duration::from_secs(15);
 const AFTER_DRAIN: Duration = Duration::from_secs(5);
 
@@ -24,7 +25,7 @@ const AFTER_DRAIN: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How the owner ends.
+/// How the node that owns the rooms is stopped.
 #[derive(Clone, Copy)]
 pub(super) enum End {
     Kill,

@@ -38,17 +38,21 @@ const IDLE_MEMBERS: (usize, usize) = (4000, 16_000);
 const MAX_ROOM_BYTES: f64 = 1024.0;
 
 const TICKING_ROOMS: usize = 10_000;
-/// The smallest share of the ticks that are due.
+/// The smallest share of the scheduled ticks that the server must actually run.
 const MIN_TICKS: f64 = 0.99;
-/// Long enough that it matters little where in an interval the measurement begins and ends.
+/// How long ticks are counted. This is so much longer than the interval of the ticks that it matters little where in an
+/// interval the measurement begins and ends.
 const TICK_TIME: Duration = Duration::from_secs(10);
 
 const BROKER_ROOMS: usize = 100_000;
-/// Keeps the requests of the start and of the loads out of the count.
+/// The wait before requests to the broker are counted, so that those from starting the node and loading the rooms are
+/// left out.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
-/// A multiple of the 15 s between the heartbeats of presence, which every node sends.
+/// How long requests to the broker are counted. This is a multiple of the 15 s between the heartbeats of presence,
+/// which every node sends.
 const BROKER_TIME: Duration = Duration::from_secs(30);
-/// The largest ratio of two counts of requests that differ by one heartbeat and one renewal of the lease.
+/// The limit of the requests to the broker with many idle rooms, relative to those with one room. It allows the counts
+/// to differ by one heartbeat and one renewal of the lease.
 const MAX_REQUEST_RATIO: f64 = 1.15;
 
 /// A part of the benchmark.
@@ -68,7 +72,8 @@ pub enum Part {
     Drain,
 }
 
-/// A run. Its servers are this program, with the argument `serve`.
+/// A run of the benchmark of rooms. It starts this program again, with the argument `serve`, for each server that it
+/// measures.
 #[derive(Debug)]
 pub struct RoomsBench {
     program: Program,
@@ -78,7 +83,7 @@ pub struct RoomsBench {
 }
 
 impl RoomsBench {
-    /// `duration` is that of one measurement of calls.
+    /// Prepares a run. `duration` is the length of each measurement of calls; the other parts have fixed durations.
     pub fn new(rounds: usize, duration: Duration) -> io::Result<Self> {
         raise_open_files()?;
         let program = Program::new(Kind::Ours, "rooms", std::env::current_exe()?).with("rooms", &["serve"]);
@@ -161,7 +166,7 @@ impl RoomsBench {
     fn broker(&self, kind: BrokerKind) -> io::Result<Goal> {
         let broker = Broker::start(kind)?;
         let node = Server::start(&self.program.with("rooms", &["--broker", &broker.url()]), self.placement)?;
-        // Each step has its own connection, because the server closes one that is silent for long.
+        // Each step opens its own control connection, because the server closes a connection that is silent for long.
         let control = || Control::open(&node.target());
         let idle_requests = |from, to| -> io::Result<u64> {
             control()?.load(app::ROOM, from, to)?;

@@ -20,10 +20,10 @@ const TOPICS: usize = 2000;
 const WORKERS: [usize; 4] = [1, 2, 8, 32];
 /// Broadcasts per second in the cells with a fixed rate.
 const BROADCAST_RATE: f64 = 2000.0;
-/// Commands per second. A `disconnect` and the new handshake must fit between two of them.
+/// Commands per second. A `disconnect` and the client's new handshake must fit between two commands.
 const COMMAND_RATE: f64 = 1000.0;
 
-/// Neighbours with the same kind of topic share their servers and members.
+/// The cells of the benchmark. Consecutive cells with the same kind of topic share their servers and members.
 const CELLS: [Cell; 9] = [
     Cell::new("plain, fixed rate", TopicKind::Plain, Traffic::FixedRate, Limit::CpuRatio(1.5)),
     Cell::new("plain, full rate", TopicKind::Plain, Traffic::FullRate, Limit::None),
@@ -48,17 +48,18 @@ struct Cell {
 enum Traffic {
     FixedRate,
     FullRate,
-    /// The members stay idle.
+    /// The load sends this command to the admin routes, while the members of the topics stay idle.
     Command(Command),
 }
 
-/// The goal of a cell with the most workers.
+/// The goal that a cell must meet with the largest number of workers.
 #[derive(Clone, Copy, Debug)]
 enum Limit {
     None,
-    /// The largest CPU time relative to two workers.
+    /// The limit of the CPU time, relative to that of a server with two workers.
     CpuRatio(f64),
-    /// Threads wake no more often than with one worker, which the HTTP request wakes.
+    /// The server's threads must wake no more often than those of a server with one worker. That worker is woken only
+    /// by the HTTP request.
     NoWakeUp,
 }
 

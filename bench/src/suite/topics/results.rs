@@ -10,10 +10,11 @@ use crate::suite::programs::Kind;
 use crate::suite::table::{Table, number};
 use crate::suite::verdict::Goal;
 
-/// CPU times are compared with this number of workers, the smallest with messages between threads.
+/// CPU times are compared with those of a server with this number of workers. It is the smallest server that passes
+/// messages between threads.
 const FEW_WORKERS: usize = 2;
 const MOST_WORKERS: usize = WORKERS[WORKERS.len() - 1];
-/// The wake-ups per broadcast that still count as none: timers also wake idle workers.
+/// The additional wake-ups per broadcast that are tolerated, because timers also wake idle workers.
 const TIMER_WAKE_UPS: f64 = 0.2;
 /// The largest CPU time relative to another version of Wingbeat.
 const MAX_BASELINE_RATIO: f64 = 1.03;
@@ -28,7 +29,7 @@ pub(super) struct Results {
     reports: Vec<(Kind, usize, TopicReport)>,
 }
 
-/// Medians. Ratios are medians of the ratios within each round.
+/// The medians of one cell with one number of workers. Ratios are medians of the ratios within each round.
 #[derive(Debug, Serialize)]
 struct Row {
     cell: &'static str,
@@ -42,7 +43,7 @@ struct Row {
     /// CPU time relative to [`FEW_WORKERS`].
     cpu_ratio: Option<f64>,
     p50_us: Option<f64>,
-    /// Per broadcast or command.
+    /// Wake-ups of the server's threads per broadcast or command.
     wake_ups: Option<f64>,
     /// CPU time relative to the other version with the same number of workers.
     baseline_ratio: Option<f64>,

@@ -1,4 +1,4 @@
-//! Carries out a plan with the client for channels.
+//! Carries out a test plan, which is a series of texts to send and to read, with the client for channels.
 
 use serde::Deserialize;
 use serde_json::json;
@@ -14,7 +14,7 @@ enum Event {
     Text(Text),
 }
 
-/// Fails at the first error of the channel, because the client would hide it by joining again.
+/// Carries out `plan`. Fails at the first error of the channel, which the client would otherwise hide by joining again.
 pub(crate) async fn run(address: &str, transport: Transport, plan: &Plan) -> Result<PlanResult, Failure> {
     let options = ClientSocketOptions::default().with_transport(transport);
     let sent = plan.send.unwrap_or(Series::filling(options.max_buffered_pushes, options.max_buffered_bytes));
@@ -28,7 +28,8 @@ pub(crate) async fn run(address: &str, transport: Transport, plan: &Plan) -> Res
     }
 }
 
-/// Does not wait for the join, so the first pushes are buffered.
+/// Joins, pushes the texts of `sent`, and receives those of `read`. It does not wait for the reply to the join, so the
+/// client has to buffer the first pushes.
 async fn exchange(channel: &Channel, sent: Series, read: Series) -> Result<PlanResult, Failure> {
     let mut events = channel.events::<Event>();
     let mut replies = vec![channel.join()];

@@ -1,4 +1,5 @@
-//! Our servers and our Rust clients, all with default options. `conformance/defaults/defaults.test.js` crosses them.
+//! Our servers and our Rust clients, all with default options. `conformance/defaults/defaults.test.js` tests each
+//! client with each server.
 
 mod channel_clients;
 mod plan;

@@ -5,17 +5,18 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-/// A client first sends a series of texts, then reads one, and at last asks what the server has taken.
+/// What a client does in one test. It sends one series of texts, reads another series, and then asks the server which
+/// texts have arrived.
 #[derive(Deserialize)]
 pub(crate) struct Plan {
     /// Clients of channels join this topic.
     pub(crate) topic: String,
-    /// `None`: as many texts as the client buffers while it is offline.
+    /// The texts to send. With `None`, the client sends as many texts as it can buffer while it is offline.
     pub(crate) send: Option<Series>,
     pub(crate) read: Series,
 }
 
-/// Texts with the numbers from 0 on.
+/// A series of texts of equal length, numbered from 0.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Series {
@@ -49,7 +50,7 @@ pub(crate) enum Order {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) taken: Vec<Receipt>,
-    /// The version of HTTP for a raw handler; the node on which a channel or a room runs.
+    /// Where the texts were handled: the HTTP version for a raw handler, or the node on which a channel or a room runs.
     pub(crate) place: String,
 }
 
@@ -61,13 +62,13 @@ pub(crate) struct PlanResult {
 }
 
 impl Series {
-    /// Fills a buffer that holds `count` messages, and about `bytes` in all.
+    /// A series that fills a client's buffer, which holds `count` messages and about `bytes` bytes in all.
     pub(crate) const fn filling(count: usize, bytes: usize) -> Self {
         const ENVELOPE_BYTES: usize = 200;
         Self { count, bytes: bytes / count - ENVELOPE_BYTES, pause_ms: 0 }
     }
 
-    /// The text with the number `n`, after its pause.
+    /// Waits for `pause_ms`, and returns the text with the number `n`.
     pub(crate) async fn text(self, n: usize) -> Text {
         if self.pause_ms > 0 {
             sleep(Duration::from_millis(self.pause_ms)).await;

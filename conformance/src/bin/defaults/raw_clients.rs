@@ -1,4 +1,4 @@
-//! Carries out a plan with the clients for raw handlers.
+//! Carries out a test plan, which is a series of texts to send and to read, with the clients for raw handlers.
 
 use tokio::sync::mpsc;
 use wingbeat_client::callback::{self, Client, ClientContext, Disconnected, Next, Options, Target};
@@ -8,7 +8,8 @@ use wingbeat_client::{Message, OwnedMessage, WebSocket, WebSocketOptions};
 use crate::Failure;
 use crate::plan::{Order, Plan, PlanResult, Series, Text, json};
 
-/// These clients limit only the number of waiting messages, or have no buffer. They send a burst of this size.
+/// The total size of the texts if the plan names no series to send. The raw clients have no byte limit to fill: they
+/// limit only the number of waiting messages, or have no buffer.
 const BURST_BYTES: usize = 16 << 20;
 
 trait Link {
@@ -26,7 +27,8 @@ pub(crate) async fn connection(address: &str, protocols: Protocols, plan: &Plan)
     run(connection.websocket("/raw/websocket", &WebSocketOptions::default()).await?, plan).await
 }
 
-/// Does not wait for the connection, so the first messages are buffered.
+/// Carries out `plan` with the callback client. It does not wait for the connection, so the client has to buffer the
+/// first messages.
 pub(crate) async fn callbacks(address: &str, plan: &Plan) -> Result<PlanResult, Failure> {
     let (sender, received) = mpsc::unbounded_channel();
     let handle = callback::spawn(Forwarder(sender), format!("ws://{address}/raw/websocket"), Options::default());
@@ -34,7 +36,7 @@ pub(crate) async fn callbacks(address: &str, plan: &Plan) -> Result<PlanResult, 
 }
 
 async fn run(mut link: impl Link, plan: &Plan) -> Result<PlanResult, Failure> {
-    // The two orders after the texts need their places in the buffer, too.
+    // Leaves space in the buffer for the two messages that follow the texts: `Order::Give` and `Order::Report`.
     let sent = plan.send.unwrap_or(Series::filling(Options::default().max_waiting_infos - 2, BURST_BYTES));
     for n in 0..sent.count {
         link.send(json(&Order::Take(sent.text(n).await))).await?;
@@ -79,7 +81,7 @@ impl Link for Callbacks {
     }
 }
 
-/// Sends each info, and passes on each message.
+/// A callback client that sends each info to the server as text, and forwards each received message to the test.
 struct Forwarder(mpsc::UnboundedSender<String>);
 
 impl Client for Forwarder {

@@ -110,7 +110,8 @@ impl Channel for ChannelLedger {
     async fn handle_in(&mut self, order: Order, cx: &mut Context<Self>) -> Outcome {
         match order {
             Order::Take(text) => {
-                // As a call to a database would, this lets the next pushes wait.
+                // This delay stands for a call to a database. It makes the next pushes queue up in the channel's
+                // mailbox.
                 tokio::time::sleep(Duration::from_millis(2)).await;
                 self.0.taken.push(text.receipt());
             }
@@ -129,7 +130,7 @@ impl Channel for ChannelLedger {
     }
 }
 
-/// Enters a room after the other node has loaded it.
+/// A channel that makes the other node load a room, and then enters that room as a guest.
 struct Guest(Membership<Ledger>);
 
 impl Channel for Guest {
