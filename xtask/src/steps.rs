@@ -133,8 +133,9 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[NPM, EDITOR, SOCKET_IO, &[Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files and comments: files, headings, commands, Rust paths, rows; the rules for pages"),
-    Step::new("book", Computes, |workspace| book::build(workspace, None),
-        "the manual builds, and its links, anchors and pictures exist"),
+    Step::new("book", Computes, book::check,
+        "the manual builds, with its links and old addresses; its search and its pages in a real browser")
+        .needs(&[PAGES]),
     Step::new("projects", Computes, projects::check,
         "new projects outside the checkout, and the tutorial: build, tests, browser")
         .needs(&[PAGES, &[program("curl")]]),

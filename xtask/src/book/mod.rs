@@ -1,6 +1,9 @@
 //! Builds the pages of `docs/guide` into a book in `target/book`, checks it, and serves it.
 
+mod api;
 mod links;
+mod redirects;
+mod search;
 mod sources;
 
 use std::collections::BTreeMap;
@@ -9,13 +12,23 @@ use std::path::PathBuf;
 
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
+use crate::{conformance, install};
 
-/// The style sheet and the mending of links depend on the HTML that this version writes.
+/// The theme, the search and the mending of links depend on the HTML that this version writes.
 const MDBOOK_VERSION: &str = "0.5.2";
 
 /// The folder of the built book.
 pub(crate) fn folder(workspace: &Workspace) -> PathBuf {
     workspace.target.join("book")
+}
+
+/// Builds the book, and tests it in a browser.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut tally = build(workspace, None)?;
+    let mut node = conformance::node_test(workspace, "book");
+    node.env("WINGBEAT_BOOK", folder(workspace)).envs(install::browser_for_pages());
+    tally += Tally::of(&workspace.run(&mut node)?);
+    Ok(tally)
 }
 
 /// Builds the book and checks its links; each page counts as one test. Links to other files of the repository lead to
@@ -30,17 +43,32 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
         return Err(Failure(warnings));
     }
 
+    // Only mdBook's own theme uses this page.
+    fs::remove_file(folder.join("toc.html"))?;
     let mut pages = BTreeMap::new();
     for entry in fs::read_dir(&folder)? {
         let name = entry?.file_name().display().to_string();
         if name.ends_with(".html") {
             let html = sources::mend_links(workspace, &fs::read_to_string(folder.join(&name))?, source_url, &folder)?;
-            fs::write(folder.join(&name), &html)?;
             pages.insert(name, html);
         }
     }
-    let faults = links::faults(&pages, |file| folder.join(file).is_file());
-    if faults.is_empty() { Ok(Tally::passed(pages.len() as u64)) } else { Err(Failure(faults.join("\n"))) }
+    let items = api::read(workspace)?;
+    search::write(workspace, &pages, &items, &folder)?;
+    pages.insert(api::PAGE.to_owned(), api::page(&pages["index.html"], &items));
+    for (name, html) in &pages {
+        fs::write(folder.join(name), html)?;
+    }
+
+    // The redirects do not exist yet, so a link to one is a fault.
+    let mut faults = links::faults(&pages, |file| folder.join(file).is_file());
+    faults.extend(redirects::write(workspace, &pages, &folder)?);
+    if !faults.is_empty() {
+        return Err(Failure(faults.join("\n")));
+    }
+    let mut tally = redirects::check_releases(workspace)?;
+    tally += Tally::passed(pages.len() as u64);
+    Ok(tally)
 }
 
 /// Serves the built book to this machine, until the user interrupts it. `mdbook serve` would not mend the links.

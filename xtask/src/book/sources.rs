@@ -44,7 +44,7 @@ fn write_copy(workspace: &Workspace, path: &str, book: &Path) -> Result<String, 
     } else {
         fs::read(source)?
     };
-    let text = String::from_utf8_lossy(&text).replace('&', "&amp;").replace('<', "&lt;");
+    let text = html::escape(&String::from_utf8_lossy(&text));
     let head = "<!DOCTYPE html><meta charset=\"utf-8\"><meta name=\"color-scheme\" content=\"light dark\">";
     let copy = format!("repository/{path}.html");
     fs::create_dir_all(book.join(&copy).parent().expect("the copy is in a folder"))?;
