@@ -3,7 +3,7 @@
 //!
 //! To use it, declare `#[global_allocator] static ALLOCATOR: CountingAllocator = CountingAllocator;`.
 
-#![expect(unsafe_code, reason = "an allocator that counts can be told in no other way; it hands on what it is given")]
+#![expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait; each call goes unchanged to the system allocator")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

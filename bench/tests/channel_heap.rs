@@ -69,13 +69,13 @@ impl Channel for Room {
 }
 
 /// A server with one worker whose allocations are counted.
-struct Server {
+struct HeapServer {
     running: Running,
     clock: Clock,
     target: Target,
 }
 
-impl Server {
+impl HeapServer {
     fn start() -> Self {
         let listen = SocketAddr::from(([127, 0, 0, 1], 0));
         let endpoint = Endpoint::new(Config::new().with_listen(listen).with_threads(1)).socket::<User>("/socket");
@@ -136,7 +136,7 @@ fn shared(_: usize) -> String {
 }
 
 fn idle_bytes(topic: fn(usize) -> String, is_pushed: bool) -> isize {
-    let server = Server::start();
+    let server = HeapServer::start();
     // Opens one connection before the measurement, so that the worker's one-time allocations are not counted.
     let first = server.join(1, |_| topic(CONNECTIONS));
     let before = heap_bytes(&server.clock);
@@ -155,7 +155,7 @@ fn idle_bytes(topic: fn(usize) -> String, is_pushed: bool) -> isize {
 }
 
 fn allocations_per_reply() -> usize {
-    let server = Server::start();
+    let server = HeapServer::start();
     let mut client = server.join(1, own).remove(0);
     let push = client_frame(Opcode::Text, &text(&own(0), "echo", r#"{"m":"x"}"#));
     let mut before = 0;
@@ -172,7 +172,7 @@ fn allocations_per_reply() -> usize {
 }
 
 fn allocations_per_broadcast(members: usize) -> usize {
-    let server = Server::start();
+    let server = HeapServer::start();
     let mut clients = server.join(members, shared);
     let push = client_frame(Opcode::Text, &text(&shared(0), "shout", r#"{"m":"x"}"#));
     let mut before = 0;

@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use wingbeat_bench::heap::{CountingAllocator, by_size, take_largest, watch_this_thread};
-use wingbeat_bench::load::idle::{IdleLoad, Lane};
+use wingbeat_bench::load::idle::{IdleLoad, IdleTransport};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
@@ -30,7 +30,8 @@ const MAX_BYTES_EACH: isize = 272;
 const MAX_BYTES_MOUNTED: isize = 1024;
 /// The most memory that a closed connection may leave: its timer entries, until they expire.
 const MAX_BYTES_LEFT: isize = 16;
-/// The largest heap memory of a WebSocket that has an HTTP/2 connection to itself. Three buffers of `h2` are 28 KiB of it.
+/// The largest heap memory of a WebSocket that has an HTTP/2 connection to itself. Three buffers of `h2` are 28 KiB of
+/// it.
 const MAX_BYTES_HTTP2: isize = 38_500;
 /// The largest heap memory of a client without context takeover, together with the server's side of its connection.
 const MAX_BYTES_CLIENT: isize = 10 << 10;
@@ -146,7 +147,7 @@ fn a_websocket_alone_on_http2_adds_little_to_the_buffers_of_h2() {
     };
     // The worker's slab of connections does not grow between 140 and 240 connections, so its growth cannot distort the
     // result.
-    let load = IdleLoad { path: "/".into(), from: 140, to: 240, is_echoed: true, lane: Lane::Http2(1) };
+    let load = IdleLoad { path: "/".into(), from: 140, to: 240, is_echoed: true, lane: IdleTransport::Http2(1) };
     let target = Target { address: running.local_addr(), pid: None };
     let (before, after) = load.watch(&target, worker_bytes).expect("connections open");
     let each = (after - before) / (load.to - load.from) as isize;

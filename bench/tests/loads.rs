@@ -10,7 +10,7 @@ use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_HISTORY_TOPIC, SH
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
 use wingbeat_bench::load::flood::{Flood, FloodLoad};
-use wingbeat_bench::load::idle::{IdleLoad, Lane};
+use wingbeat_bench::load::idle::{IdleLoad, IdleTransport};
 use wingbeat_bench::load::notifications::{Calls, Protocol, Users};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::slow::SlowLoad;
@@ -18,7 +18,7 @@ use wingbeat_bench::load::sse;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::load::tls::HandshakeLoad;
-use wingbeat_bench::load::topics::{self, CommandLoad, Members, TopicKind};
+use wingbeat_bench::load::topics::{self, CommandLoad, SmallTopics, TopicKind};
 use wingbeat_bench::load::typed::{Dialect, TypedLoad};
 use wingbeat_bench::load::windows::Pace;
 use wingbeat_conformance::reference_app;
@@ -130,7 +130,7 @@ fn echoes_broadcasts_and_handshakes_run_over_tls() {
 #[test]
 fn idle_connections_and_storms_run() {
     let (_server, target) = start(SERVERS[0], 1);
-    let load = IdleLoad { path: "/".into(), from: 50, to: 100, is_echoed: true, lane: Lane::Plain };
+    let load = IdleLoad { path: "/".into(), from: 50, to: 100, is_echoed: true, lane: IdleTransport::Plain };
     let slope = load.run(&target).expect("a slope");
     assert!(slope.to_bytes > 100_000, "{slope:?}");
     let storm = StormLoad { path: "/".into(), connections: 200, in_flight: 50, is_checked: false, missed: None };
@@ -142,11 +142,11 @@ fn idle_connections_and_storms_run() {
 #[test]
 fn idle_connections_come_in_every_lane() {
     for (arguments, lane) in [
-        (&["--lane", "loop"][..], Lane::Plain),
-        (&["--lane", "tls"], Lane::Tls),
-        (&["--lane", "axum"], Lane::Plain),
-        (&[], Lane::Http2(10)),
-        (&[], Lane::Http2(1)),
+        (&["--lane", "loop"][..], IdleTransport::Plain),
+        (&["--lane", "tls"], IdleTransport::Tls),
+        (&["--lane", "axum"], IdleTransport::Plain),
+        (&[], IdleTransport::Http2(10)),
+        (&[], IdleTransport::Http2(1)),
     ] {
         let (_server, target) = start_with(SERVERS[1], arguments);
         let load = IdleLoad { path: "/".into(), from: 25, to: 50, is_echoed: true, lane };
@@ -194,7 +194,7 @@ fn small_topics_get_every_broadcast_and_command() {
     // threads of other tests would end while the load reads their figures.
     let target = Target { address: app.local_addr(), pid: None };
     for kind in [TopicKind::Plain, TopicKind::History, TopicKind::Presence] {
-        let mut members = Members::join(&target, kind, 20).unwrap_or_else(|error| panic!("{kind:?}: {error}"));
+        let mut members = SmallTopics::join(&target, kind, 20).unwrap_or_else(|error| panic!("{kind:?}: {error}"));
         let mut deliveries = |rate| match members.broadcast(rate, DURATION) {
             Ok(measured) => measured.report.messages,
             Err(error) => panic!("{kind:?}, rate {rate:?}: {error}"),
@@ -212,8 +212,8 @@ fn small_topics_get_every_broadcast_and_command() {
 fn members_of_small_topics_refuse_a_broadcast_that_they_did_not_expect() {
     let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(1)).expect("the app starts");
     let target = Target { address: app.local_addr(), pid: None };
-    let mut first = Members::join(&target, TopicKind::Plain, 1).expect("two members join");
-    let _second = Members::join(&target, TopicKind::Plain, 1).expect("two more broadcast in the same topic");
+    let mut first = SmallTopics::join(&target, TopicKind::Plain, 1).expect("two members join");
+    let _second = SmallTopics::join(&target, TopicKind::Plain, 1).expect("two more broadcast in the same topic");
     let error = first.broadcast(Some(1.0), DURATION).expect_err("the numbers differ");
     assert!(error.to_string().starts_with("expected broadcast 2 on room:000000, got "), "{error}");
 }

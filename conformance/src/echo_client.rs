@@ -49,14 +49,14 @@ pub async fn echo(url: &str) -> Result<Option<OwnedMessage>, Reason> {
 /// # Errors
 /// The connection could not be opened.
 pub async fn echo_back(url: &str) -> Result<(), End> {
-    let handle = start(Echo, Target::new(url, options()), Options::default()).await?;
+    let handle = start(CallbackEcho, Target::new(url, options()), Options::default()).await?;
     handle.ended().await;
     Ok(())
 }
 
-struct Echo;
+struct CallbackEcho;
 
-impl Client for Echo {
+impl Client for CallbackEcho {
     type Info = ();
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut ClientContext<'_>) {

@@ -1,10 +1,11 @@
-//! Checks the request bodies of the HTTP API: an accepted message may be sent, and is read in the same way in a batch.
+//! Checks the parser for request bodies of the HTTP API. Each message that it accepts is valid to broadcast, and is
+//! parsed to the same values as part of a batch.
 
 use serde_json::json;
 
-use crate::api_request::{Invalid, Message, batch, broadcast, disconnect, kick};
+use crate::api_request::{ApiMessage, InvalidField, batch, broadcast, disconnect, kick};
 
-/// The input: a body.
+/// The input: the body of a request to the HTTP API.
 pub fn api(data: &[u8]) {
     let single = broadcast(data).map(|message| vec![message]);
     let others = [disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];
@@ -13,12 +14,12 @@ pub fn api(data: &[u8]) {
     for result in results {
         match result {
             Ok(messages) => messages.iter().for_each(check),
-            Err(Invalid { field, why, .. }) => assert!(field.len() + why.len() < 1_000, "an error repeats little"),
+            Err(InvalidField { field, why, .. }) => assert!(field.len() + why.len() < 1_000, "an error repeats little"),
         }
     }
 }
 
-fn check(Message { topic, event, payload }: &Message) {
+fn check(ApiMessage { topic, event, payload }: &ApiMessage) {
     assert!(!topic.is_empty() && !event.is_empty() && !event.starts_with("phx_") && event != "disconnect");
     assert!(payload.get().starts_with('{'));
     let body = format!(r#"{{"messages":[{{"payload":{payload},"event":{},"topic":{}}}]}}"#, json!(event), json!(topic));

@@ -1,12 +1,12 @@
-//! Checks the packets of Phoenix nodes: a payload that crosses once crosses again, and then no longer changes. The
-//! changes in a message of a Tracker are in the order that their reader relies on.
+//! Checks the packets of Phoenix nodes. A payload that can be encoded for Phoenix can be decoded again, and then
+//! encodes to the same packet. The changes in a message of `Phoenix.Tracker` are in the order that our code relies on.
 
 use serde_json::value::RawValue;
 use wingbeat_channels::etf::Term;
 use wingbeat_phoenix::{Payload, PayloadRef};
 
-use crate::phoenix_format::{Broadcast, Packet, Structs, Unfit, encode_broadcast, open};
-use crate::tracker_message::{Body, Message, Replica};
+use crate::phoenix_format::{BridgeError, PhoenixBroadcast, PhoenixPacket, StructFields, encode_broadcast, open};
+use crate::tracker_message::{TrackerBody, TrackerMessage, TrackerReplica};
 
 const MAX_BYTES: usize = 1 << 16;
 
@@ -27,23 +27,28 @@ pub fn phoenix(data: &[u8]) {
 
 fn read_as_tracker(data: &[u8]) {
     let Ok(body) = open(data, MAX_BYTES) else { return };
-    let Ok(packet) = Packet::read(&body) else { return };
-    let Ok(message) = Message::read(packet.message, &Replica { name: Term::text("node"), incarnation: 1 }) else {
+    let Ok(packet) = PhoenixPacket::read(&body) else { return };
+    let Ok(message) =
+        TrackerMessage::read(packet.message, &TrackerReplica { name: Term::text("node"), incarnation: 1 })
+    else {
         return;
     };
-    let (Body::Heartbeat { changes: Some(changes), .. } | Body::Answer(Some(changes))) = message.body else { return };
+    let (TrackerBody::Heartbeat { changes: Some(changes), .. } | TrackerBody::Answer(Some(changes))) = message.body
+    else {
+        return;
+    };
     assert!(changes.from <= changes.to);
     assert!(changes.entries.is_sorted_by(|one, next| one.counter < next.counter));
     assert!(changes.entries.iter().all(|entry| !changes.removed.contains(&entry.counter)));
 }
 
-fn send(payload: PayloadRef<'_>) -> Result<Vec<u8>, Unfit> {
+fn send(payload: PayloadRef<'_>) -> Result<Vec<u8>, BridgeError> {
     encode_broadcast(&Term::text("node"), "room:1", "e", payload)
 }
 
-fn receive(bytes: &[u8], max_bytes: usize) -> Result<Option<Payload>, Unfit> {
-    let structs = Structs::from([("Elixir.MyApp.User".into(), vec!["id".into(), "name".into()])]);
+fn receive(bytes: &[u8], max_bytes: usize) -> Result<Option<Payload>, BridgeError> {
+    let structs = StructFields::from([("Elixir.MyApp.User".into(), vec!["id".into(), "name".into()])]);
     let body = open(bytes, max_bytes)?;
-    let packet = Packet::read(&body)?;
-    Broadcast::read(&packet)?.map(|broadcast| broadcast.payload(&structs, max_bytes)).transpose()
+    let packet = PhoenixPacket::read(&body)?;
+    PhoenixBroadcast::read(&packet)?.map(|broadcast| broadcast.payload(&structs, max_bytes)).transpose()
 }

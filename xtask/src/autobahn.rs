@@ -14,7 +14,7 @@ use crate::workspace::{Failure, Workspace};
 
 /// The cases to run.
 #[derive(Args, Clone, Default)]
-pub(crate) struct Selection {
+pub(crate) struct CaseSelection {
     /// Test only this role of Wingbeat. Default: both.
     #[arg(long)]
     role: Option<Role>,
@@ -68,22 +68,22 @@ fn deflate_cases() -> impl Iterator<Item = String> {
 /// server's short set through the inspector's proxy.
 pub(crate) fn core(workspace: &Workspace) -> Result<Tally, Failure> {
     if !workspace.is_thorough {
-        return Selection { cases: core_cases().collect(), ..Selection::default() }.run(workspace);
+        return CaseSelection { cases: core_cases().collect(), ..CaseSelection::default() }.run(workspace);
     }
-    let mut tally = Selection { all: true, ..Selection::default() }.run(workspace)?;
-    tally += Selection { all: true, tls: true, ..Selection::default() }.run(workspace)?;
+    let mut tally = CaseSelection { all: true, ..CaseSelection::default() }.run(workspace)?;
+    tally += CaseSelection { all: true, tls: true, ..CaseSelection::default() }.run(workspace)?;
     let server = Server::start_with(&workspace.build(REFERENCE_APP)?, &["--through-proxy"], workspace.is_verbose)?;
-    tally += Selection::of_server(format!("ws://{}/echo", server.address)).run(workspace)?;
+    tally += CaseSelection::of_server(format!("ws://{}/echo", server.address)).run(workspace)?;
     Ok(tally)
 }
 
 /// Runs the cases of the short set that use compression. Each has a timeout of a minute or more, so a busy machine does
 /// not fail them.
 pub(crate) fn deflate(workspace: &Workspace) -> Result<Tally, Failure> {
-    Selection { cases: deflate_cases().collect(), ..Selection::default() }.run(workspace)
+    CaseSelection { cases: deflate_cases().collect(), ..CaseSelection::default() }.run(workspace)
 }
 
-impl Selection {
+impl CaseSelection {
     fn cases(&self) -> Vec<String> {
         if self.all {
             return Vec::new();
@@ -184,20 +184,20 @@ mod tests {
 
     #[test]
     fn the_short_set_has_the_small_messages_of_compression() {
-        let cases = Selection::default().cases();
+        let cases = CaseSelection::default().cases();
         assert_eq!(cases.iter().filter(|case| case.starts_with("12.") || case.starts_with("13.")).count(), 42);
         assert!(DEFLATE_SECTIONS.iter().all(|section| cases.contains(&format!("{section}.11"))));
         assert!(!cases.iter().any(|case| case.starts_with("9.")));
-        assert!(Selection { all: true, ..Selection::default() }.cases().is_empty());
+        assert!(CaseSelection { all: true, ..CaseSelection::default() }.cases().is_empty());
     }
 
     #[test]
     fn a_given_url_tests_only_a_server() {
-        let both = Selection::default();
+        let both = CaseSelection::default();
         assert!(both.has(Role::Server) && both.has(Role::Client));
-        let named = Selection { url: Some("ws://127.0.0.1:1/".into()), ..Selection::default() };
+        let named = CaseSelection { url: Some("ws://127.0.0.1:1/".into()), ..CaseSelection::default() };
         assert!(named.has(Role::Server) && !named.has(Role::Client));
-        let client = Selection { role: Some(Role::Client), ..Selection::default() };
+        let client = CaseSelection { role: Some(Role::Client), ..CaseSelection::default() };
         assert!(!client.has(Role::Server) && client.has(Role::Client));
     }
 }

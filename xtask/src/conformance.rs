@@ -36,7 +36,7 @@ pub(crate) enum Suite {
     /// Fuzzes the HTTP API from its OpenAPI file, and runs the examples of its guide.
     Api,
     /// Runs the Autobahn test suite against our server and client. Default: the short set.
-    Autobahn(autobahn::Selection),
+    Autobahn(autobahn::CaseSelection),
     /// Exchanges compressed messages with ws and Python's websockets, as server and client, and with Chromium.
     Peers,
     /// Reads feeds of ws and Python's websockets through a proxy that cuts, stalls and refuses connections.

@@ -38,7 +38,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use suite::Selection;
+use suite::StepSelection;
 use workspace::{Failure, Workspace};
 
 /// Tests, measures and checks Wingbeat.
@@ -59,7 +59,8 @@ enum Command {
         /// Run the other steps that a change must pass: lints, types, documents, platforms, projects, more suites.
         #[arg(long, conflicts_with_all = ["only", "all", "quick"])]
         rest: bool,
-        /// Run all steps, and the long runs: all schedules and cases, fuzzing, the API check, current brokers, emulators.
+        /// Run all steps, and the long runs: all schedules and cases, fuzzing, the API check, current brokers,
+        /// emulators.
         #[arg(long)]
         all: bool,
         /// Check the latest change: format, lints, documents, and its packages' fast tests.
@@ -134,10 +135,10 @@ fn run(command: Command) -> Result<bool, Failure> {
         Command::Test { only, quick: true, .. } => quick::run(&workspace.incremental(), &only),
         Command::Test { only, rest, all, .. } => {
             let selection = match (only.is_empty(), all, rest) {
-                (false, ..) => Selection::Named(&only),
-                (true, true, _) => Selection::All,
-                (true, false, true) => Selection::Rest,
-                (true, false, false) => Selection::Product,
+                (false, ..) => StepSelection::Named(&only),
+                (true, true, _) => StepSelection::All,
+                (true, false, true) => StepSelection::Rest,
+                (true, false, false) => StepSelection::Product,
             };
             suite::run(&if all { workspace.thorough() } else { workspace }, &selection)
         }

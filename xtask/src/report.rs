@@ -18,11 +18,11 @@ const PROGRESS_CHARS: usize = 80;
 /// The results so far. Steps can run in parallel; each prints its output at once when it ends.
 #[derive(Default)]
 pub(crate) struct Report {
-    findings: Mutex<Findings>,
+    findings: Mutex<StepResults>,
 }
 
 #[derive(Default)]
-struct Findings {
+struct StepResults {
     tally: Tally,
     verdicts: Vec<(&'static str, Verdict)>,
 }
@@ -107,7 +107,7 @@ impl Report {
 
     /// Prints the summary, and returns whether no step has failed.
     pub(crate) fn finish(self) -> bool {
-        let Findings { tally, verdicts } = self.findings.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let StepResults { tally, verdicts } = self.findings.into_inner().unwrap_or_else(PoisonError::into_inner);
         let steps = |wanted| verdicts.iter().filter(move |(_, verdict)| *verdict == wanted).map(|(name, _)| *name);
         for (label, verdict) in [("skipped", Verdict::Skipped), ("failed", Verdict::Failed)] {
             if steps(verdict).next().is_some() {

@@ -38,7 +38,7 @@ const REST: &[Stage] = &[
 ];
 
 /// The steps to run.
-pub(crate) enum Selection<'n> {
+pub(crate) enum StepSelection<'n> {
     Product,
     Rest,
     All,
@@ -46,10 +46,10 @@ pub(crate) enum Selection<'n> {
 }
 
 /// Runs the selected steps. Returns whether none has failed.
-pub(crate) fn run(workspace: &Workspace, selection: &Selection<'_>) -> Result<bool, Failure> {
+pub(crate) fn run(workspace: &Workspace, selection: &StepSelection<'_>) -> Result<bool, Failure> {
     let wanted = selection.steps(workspace.is_thorough)?;
     let is_only_install = matches!(wanted[..], [Step { name: "install", .. }]);
-    let served = if is_only_install { Selection::All.steps(workspace.is_thorough)? } else { wanted.clone() };
+    let served = if is_only_install { StepSelection::All.steps(workspace.is_thorough)? } else { wanted.clone() };
     let missing = Missing::among(workspace, served.into_iter().flat_map(Step::tools));
     let mut names: Vec<&str> = wanted.iter().map(|step| step.name).filter(|name| *name != "install").collect();
     if !missing.is_empty() || is_only_install {
@@ -71,7 +71,7 @@ pub(crate) fn run(workspace: &Workspace, selection: &Selection<'_>) -> Result<bo
         thread::scope(|scope| stage.iter().for_each(|lane| drop(scope.spawn(|| run_lane(lane)))));
     }
     let has_passed = report.finish();
-    if has_passed && matches!(selection, Selection::Product) {
+    if has_passed && matches!(selection, StepSelection::Product) {
         println!("Before a change lands, also run `cargo xtask test --rest`.");
     }
     Ok(has_passed)
@@ -101,7 +101,7 @@ pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static St
     }
 }
 
-impl Selection<'_> {
+impl StepSelection<'_> {
     fn steps(&self, is_thorough: bool) -> Result<Vec<&'static Step>, Failure> {
         let stages = match self {
             Self::Named(names) => return names.iter().map(|name| Step::named(name)).collect(),
@@ -116,7 +116,7 @@ impl Selection<'_> {
 
 /// Prints each step with the option that selects it.
 pub(crate) fn list() -> Result<(), Failure> {
-    let product = Selection::Product.steps(false)?;
+    let product = StepSelection::Product.steps(false)?;
     for step in STEPS {
         let is_product = product.iter().any(|other| other.name == step.name);
         let option = match (is_product, step.is_long) {
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn the_first_command_installs_only_brokers_a_browser_npm_packages_and_autobahn() {
-        let tools = Selection::Product.steps(false).unwrap().into_iter().flat_map(Step::tools);
+        let tools = StepSelection::Product.steps(false).unwrap().into_iter().flat_map(Step::tools);
         let names: std::collections::BTreeSet<String> = tools.map(|tool| tool.to_string()).collect();
         assert_eq!(
             Vec::from_iter(names),

@@ -72,7 +72,7 @@ fn topics_and_events_are_logged_as_strings() {
 fn a_quote_with_other_words_is_not_found() {
     let sources = lines_with_strings("// \"a comment\"\nwarn!(\"{name} is \\\n    full\");\nnote(\"output\");");
     for (quote, expected) in [
-        ("WARN … is full limit=\"output\" unsaid=0", true),
+        ("WARN … is full limit=\"output\" suppressed=0", true),
         ("WARN … is full limit=\"input\"", false),
         ("WARN … is empty", false),
         ("WARN is full", false),

@@ -5,7 +5,7 @@ use std::hint::black_box;
 use std::sync::atomic::Ordering;
 
 use crate::frames::{self, Frames, Payload};
-use crate::kernels::{self, Check, Mask};
+use crate::kernels::{self, Mask, Utf8Kernel};
 use crate::peers::{self, Open, OpenDeflating, RAW, Result};
 use crate::pipe::Pipe;
 
@@ -84,7 +84,7 @@ fn masking(size: usize) -> Cell {
 
 fn checking(text: Payload, size: usize) -> Cell {
     let repetitions = repetitions(size);
-    let contestant = |(whose, check): (&'static str, Check)| -> (&'static str, Pass) {
+    let contestant = |(whose, check): (&'static str, Utf8Kernel)| -> (&'static str, Pass) {
         let text = text.bytes(size);
         let pass = move || {
             for _ in 0..repetitions {

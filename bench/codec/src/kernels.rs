@@ -20,7 +20,7 @@ include!(concat!(env!("OUT_DIR"), "/kernels.rs"));
 /// A function that masks or unmasks a payload in place, with the given masking key.
 pub type Mask = fn(&mut [u8], [u8; 4]);
 /// Whether the bytes are valid UTF-8.
-pub type Check = fn(&[u8]) -> bool;
+pub type Utf8Kernel = fn(&[u8]) -> bool;
 
 /// The crates and their masking functions.
 pub const MASKING: [(&str, Mask); 6] = [
@@ -35,7 +35,7 @@ pub const MASKING: [(&str, Mask); 6] = [
 ];
 
 /// The crates and their UTF-8 checks.
-pub const UTF8: [(&str, Check); 3] = [
+pub const UTF8: [(&str, Utf8Kernel); 3] = [
     (crate::comparison::OURS, |bytes| crate::utf8::check(bytes).is_some()),
     ("simdutf8", |bytes| simdutf8::basic::from_utf8(bytes).is_ok()),
     ("std", |bytes| std::str::from_utf8(bytes).is_ok()),

@@ -22,12 +22,12 @@ pub struct Pipe {
     frames: Vec<u8>,
     at: usize,
     sink: Vec<u8>,
-    check: Option<Check>,
+    check: Option<OutputCheck>,
 }
 
 /// Counts the output, and compares it with the expected bytes if there are any.
 #[derive(Debug)]
-struct Check {
+struct OutputCheck {
     expected: Vec<u8>,
     checked: Arc<AtomicUsize>,
 }
@@ -42,14 +42,14 @@ impl Pipe {
     /// bytes that were compared.
     pub fn checked(frames: &Frames) -> (Self, Arc<AtomicUsize>) {
         let checked = Arc::new(AtomicUsize::new(0));
-        let check = Check { expected: frames.echoed.clone(), checked: Arc::clone(&checked) };
+        let check = OutputCheck { expected: frames.echoed.clone(), checked: Arc::clone(&checked) };
         (Self { check: Some(check), ..Self::new(frames) }, checked)
     }
 
     /// A pipe without input. The counter has the number of written bytes.
     pub fn counted() -> (Self, Arc<AtomicUsize>) {
         let written = Arc::new(AtomicUsize::new(0));
-        let check = Check { expected: Vec::new(), checked: Arc::clone(&written) };
+        let check = OutputCheck { expected: Vec::new(), checked: Arc::clone(&written) };
         (Self { frames: Vec::new(), at: 0, sink: Vec::with_capacity(SINK_BYTES), check: Some(check) }, written)
     }
 
@@ -71,7 +71,7 @@ impl Pipe {
 
     /// Accepts all of `bytes` as output.
     pub fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if let Some(Check { expected, checked }) = &self.check {
+        if let Some(OutputCheck { expected, checked }) = &self.check {
             let at = checked.fetch_add(bytes.len(), Ordering::Relaxed) % expected.len().max(1);
             if !expected.is_empty() && !bytes.iter().eq(expected.iter().cycle().skip(at).take(bytes.len())) {
                 return Err(Error::other("the echo is not what was sent"));

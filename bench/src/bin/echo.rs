@@ -39,7 +39,7 @@ struct Arguments {
     spin: u64,
     /// How `/` and `/echo` are implemented.
     #[arg(long, value_enum, default_value = "handler")]
-    lane: Lane,
+    lane: ServingMode,
     /// Record the latest frames in this many MiB, like the inspector. Default: no recording.
     #[cfg(feature = "inspector")]
     #[arg(long)]
@@ -48,7 +48,7 @@ struct Arguments {
 
 /// How connections are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Lane {
+enum ServingMode {
     /// The callbacks of a handler.
     Handler,
     /// A task that receives and sends in a loop.
@@ -107,9 +107,9 @@ impl Handler for Subscriber {
 
 /// A client on `/dropped`. Any message is answered with the number of messages that its worker has dropped for slow
 /// readers.
-struct Counter;
+struct DroppedCounter;
 
-impl Handler for Counter {
+impl Handler for DroppedCounter {
     fn handle_message(&mut self, _: Message<'_>, cx: &mut Context<'_>) {
         let dropped = cx.turn().dropped_messages().to_string();
         let _ = cx.send(Message::Text(&dropped));
@@ -152,8 +152,8 @@ fn main() -> ExitCode {
 
 fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let mut config = match arguments.lane {
-        Lane::Tls => Config::default().with_listener(Listener::tcp(arguments.listen).with_tls(certificate()?)),
-        Lane::Handler | Lane::Loop | Lane::Axum => Config::default().with_listen(arguments.listen),
+        ServingMode::Tls => Config::default().with_listener(Listener::tcp(arguments.listen).with_tls(certificate()?)),
+        ServingMode::Handler | ServingMode::Loop | ServingMode::Axum => Config::default().with_listen(arguments.listen),
     };
     if let Some(threads) = arguments.threads {
         config = config.with_threads(usize::from(threads));
@@ -180,19 +180,21 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     for path in ["/", "/echo"] {
         server = match arguments.lane {
-            Lane::Handler | Lane::Tls | Lane::Axum => server.handler(path, options.clone(), |_| Ok(Echo)),
-            Lane::Loop => server.socket(path, options.clone(), echo),
+            ServingMode::Handler | ServingMode::Tls | ServingMode::Axum => {
+                server.handler(path, options.clone(), |_| Ok(Echo))
+            }
+            ServingMode::Loop => server.socket(path, options.clone(), echo),
         };
     }
     let server = server
         .handler("/sub", options.clone().with_deflate(DeflateConfig::default()), |_| Ok(Subscriber::default()))
         .handler("/deflate", deflating, |_| Ok(Echo))
         .handler("/slow", slow, |_| Ok(Subscriber::default()))
-        .handler("/dropped", options.clone(), |_| Ok(Counter))
+        .handler("/dropped", options.clone(), |_| Ok(DroppedCounter))
         .handler("/pub", options, |_| Ok(Publisher));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match arguments.lane {
-        Lane::Axum => runtime.block_on(serve_axum(server, arguments.listen))?,
+        ServingMode::Axum => runtime.block_on(serve_axum(server, arguments.listen))?,
         _ => {
             let mut running = server.start(not_found())?;
             println!("listening on {}", running.local_addr());

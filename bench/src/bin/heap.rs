@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use wingbeat_bench::heap::{CountingAllocator, by_size, watch_this_thread};
-use wingbeat_bench::load::idle::{IdleLoad, Lane};
+use wingbeat_bench::load::idle::{IdleLoad, IdleTransport};
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
 use wingbeat_transport::{
@@ -112,15 +112,15 @@ fn measure() -> Result<(), Box<dyn Error>> {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let tls = TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?;
     let secure = Config::default().with_threads(1).with_listener(Listener::tcp(listen).with_tls(tls));
-    print_heap("handler", CountedServer::start(handler(plain()))?, Lane::Plain)?;
-    print_heap("loop", CountedServer::start(Server::new(plain()).socket("/", options(), echo))?, Lane::Plain)?;
-    print_heap("TLS", CountedServer::start(handler(secure))?, Lane::Tls)?;
-    print_heap("HTTP/2, 100 together", CountedServer::start(handler(plain()))?, Lane::Http2(100))?;
-    print_heap("HTTP/2, alone", CountedServer::start(handler(plain()))?, Lane::Http2(1))?;
-    print_heap("mounted in axum", CountedServer::mount(handler(plain()))?, Lane::Plain)
+    print_heap("handler", CountedServer::start(handler(plain()))?, IdleTransport::Plain)?;
+    print_heap("loop", CountedServer::start(Server::new(plain()).socket("/", options(), echo))?, IdleTransport::Plain)?;
+    print_heap("TLS", CountedServer::start(handler(secure))?, IdleTransport::Tls)?;
+    print_heap("HTTP/2, 100 together", CountedServer::start(handler(plain()))?, IdleTransport::Http2(100))?;
+    print_heap("HTTP/2, alone", CountedServer::start(handler(plain()))?, IdleTransport::Http2(1))?;
+    print_heap("mounted in axum", CountedServer::mount(handler(plain()))?, IdleTransport::Plain)
 }
 
-fn print_heap(name: &str, server: CountedServer, lane: Lane) -> Result<(), Box<dyn Error>> {
+fn print_heap(name: &str, server: CountedServer, lane: IdleTransport) -> Result<(), Box<dyn Error>> {
     let target = Target { address: server.address, pid: None };
     let (from, to) = COUNTS;
     let load = IdleLoad { path: "/".into(), from, to, is_echoed: true, lane };

@@ -18,14 +18,14 @@ use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, Rece
 struct Arguments {
     /// The client to use.
     #[arg(long)]
-    client: Kind,
+    client: ClientApi,
     /// The address of the server.
     #[arg(long)]
     connect: SocketAddr,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Kind {
+enum ClientApi {
     /// `WebSocket` with `take_received`.
     Websocket,
     /// The client with callbacks.
@@ -41,10 +41,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let Arguments { client, connect } = Arguments::parse();
     let url = format!("ws://{connect}/");
     let count = match client {
-        Kind::Websocket => receive_messages(&url).await?,
-        Kind::Callback => receive_callbacks(&url).await?,
-        Kind::Channels => receive_events(&url).await?,
-        Kind::Idle => return open_idle(&url).await,
+        ClientApi::Websocket => receive_messages(&url).await?,
+        ClientApi::Callback => receive_callbacks(&url).await?,
+        ClientApi::Channels => receive_events(&url).await?,
+        ClientApi::Idle => return open_idle(&url).await,
     };
     println!("{count} messages");
     Ok(())
@@ -78,12 +78,12 @@ async fn receive_messages(url: &str) -> Result<u64, Box<dyn Error>> {
 }
 
 /// Counts messages, and sends the count when the client ends.
-struct Counter {
+struct MessageCounter {
     count: u64,
     told: Option<oneshot::Sender<u64>>,
 }
 
-impl Client for Counter {
+impl Client for MessageCounter {
     type Info = ();
 
     fn handle_message(&mut self, _: Message<'_>, _: &mut ClientContext<'_>) {
@@ -103,7 +103,9 @@ impl Client for Counter {
 
 async fn receive_callbacks(url: &str) -> Result<u64, Box<dyn Error>> {
     let (told, count) = oneshot::channel();
-    start(Counter { count: 0, told: Some(told) }, url, Options::default()).await.map_err(|end| end.to_string())?;
+    start(MessageCounter { count: 0, told: Some(told) }, url, Options::default())
+        .await
+        .map_err(|end| end.to_string())?;
     Ok(count.await?)
 }
 

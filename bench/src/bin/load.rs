@@ -12,7 +12,7 @@ use serde::Serialize;
 use wingbeat_bench::load::channels::{ChannelEchoLoad, ChannelFanoutLoad, ChannelIdleLoad, SHARED_TOPIC, SOCKET_PATH};
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
-use wingbeat_bench::load::idle::{IdleLoad, Lane};
+use wingbeat_bench::load::idle::{IdleLoad, IdleTransport};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::presence::PresenceLoad;
 use wingbeat_bench::load::report::Report;
@@ -225,7 +225,7 @@ fn measure(arguments: Arguments) -> Result<String, Box<dyn Error>> {
     let (sentence, json) = match arguments.mode {
         Mode::Idle { path, connections, silent } => {
             let (from, to) = from_to(&connections)?;
-            render(IdleLoad { path, from, to, is_echoed: !silent, lane: Lane::Plain }.run(&target)?)?
+            render(IdleLoad { path, from, to, is_echoed: !silent, lane: IdleTransport::Plain }.run(&target)?)?
         }
         Mode::ChanIdle { path, connections, shared, pushed } => {
             let (from, to) = from_to(&connections)?;

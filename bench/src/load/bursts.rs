@@ -52,7 +52,7 @@ impl<L: Link> Bursts<L> {
         for (index, stream) in self.streams.into_iter().enumerate() {
             flows.push(Flow::new(stream, poll.registry(), index)?);
         }
-        let mut run = Run {
+        let mut run = BurstRun {
             poll,
             flows,
             receivers: self.receivers,
@@ -71,7 +71,7 @@ impl<L: Link> Bursts<L> {
     }
 }
 
-struct Run<L> {
+struct BurstRun<L> {
     poll: Poll,
     flows: Vec<Flow<L>>,
     receivers: usize,
@@ -84,7 +84,7 @@ struct Run<L> {
     latency: Histogram<u64>,
 }
 
-impl<L: Link> Run<L> {
+impl<L: Link> BurstRun<L> {
     fn measure(&mut self, run_length: RunLength, target: &Target) -> io::Result<Report> {
         let mut events = Events::with_capacity(MAX_EVENTS);
         if let RunLength::Time(_) = run_length {

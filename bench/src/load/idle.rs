@@ -34,12 +34,12 @@ pub struct IdleLoad {
     /// Whether each connection first echoes a message of 20 bytes. Over TLS and HTTP/2 each always does.
     pub is_echoed: bool,
     /// How the connections are made.
-    pub lane: Lane,
+    pub lane: IdleTransport,
 }
 
 /// How a WebSocket is connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
+pub enum IdleTransport {
     /// HTTP/1.1 over TCP.
     Plain,
     /// HTTP/1.1 over TLS.
@@ -82,19 +82,19 @@ impl IdleLoad {
         let kind = Payload::Binary;
         let (frame, answer) = (kind.client_frame(ECHO_BYTES), kind.server_frame(ECHO_BYTES));
         match self.lane {
-            Lane::Plain => measure_twice(self.from, self.to, read, |already, count| {
+            IdleTransport::Plain => measure_twice(self.from, self.to, read, |already, count| {
                 let mut streams = target.open_from(&self.path, already, count)?;
                 if self.is_echoed {
                     check(&mut streams, &frame, &answer)?;
                 }
                 Ok(streams)
             }),
-            Lane::Tls => measure_twice(self.from, self.to, read, |already, count| {
+            IdleTransport::Tls => measure_twice(self.from, self.to, read, |already, count| {
                 let mut streams = tls::open(target, &target.request(&self.path), already, count)?;
                 check(&mut streams, &frame, &answer)?;
                 Ok(streams)
             }),
-            Lane::Http2(per_connection) => {
+            IdleTransport::Http2(per_connection) => {
                 let mut multiplexed = Multiplexed::new(per_connection)?;
                 measure_twice(self.from, self.to, read, |_, count| {
                     multiplexed.open(target, &self.path, count, &frame, &answer)

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The running clients, each on its own thread. Dropping this value stops them.
-pub(crate) struct Members {
+pub(crate) struct RejoiningClients {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -38,14 +38,14 @@ struct Shared {
     last_join: AtomicU64,
 }
 
-struct Member {
+struct RoomMember {
     topic: String,
     is_joined: bool,
     join_at: Option<Instant>,
     failures: usize,
 }
 
-impl Members {
+impl RejoiningClients {
     /// Joins all `topics` at once on the server `first`. A client whose connection ends reconnects to one of `others`.
     pub(crate) fn start(topics: &[String], first: &Target, others: &[Target]) -> io::Result<Self> {
         let streams = first.open(SOCKET_PATH, topics.len().div_ceil(MEMBERS_PER_CLIENT))?;
@@ -80,7 +80,7 @@ impl Members {
     }
 }
 
-impl Drop for Members {
+impl Drop for RejoiningClients {
     fn drop(&mut self) {
         self.shared.is_over.store(true, Ordering::Relaxed);
         self.threads.drain(..).for_each(|thread| drop(thread.join()));
@@ -90,7 +90,7 @@ impl Drop for Members {
 impl Shared {
     /// Keeps the members of one connection joined, until the connection ends or the measurement is over.
     fn follow(&self, mut stream: TcpStream, topics: &[String]) -> io::Result<()> {
-        let member = |topic: &String| Member {
+        let member = |topic: &String| RoomMember {
             topic: topic.clone(),
             is_joined: false,
             join_at: Some(Instant::now()),
@@ -106,7 +106,7 @@ impl Shared {
     }
 
     /// Sends the joins that are due, and handles the next message, if one comes.
-    fn step(&self, stream: &mut TcpStream, members: &mut [Member]) -> io::Result<()> {
+    fn step(&self, stream: &mut TcpStream, members: &mut [RoomMember]) -> io::Result<()> {
         let now = Instant::now();
         let due =
             members.iter_mut().filter_map(|it| it.join_at.take_if(|at| *at <= now).map(|_| join_frame(&it.topic)));

@@ -1,7 +1,8 @@
 //! Many clients join one topic at the same time. Measures the time and CPU until each sees all others in its presences,
 //! and counts messages. Meanwhile two clients in another topic measure how long a broadcast takes between them.
 //!
-//! The server must be the bottleneck, so the members parse only the keys of the presences, and equal payloads only once.
+//! The server must be the bottleneck, so the members parse only the keys of the presences, and equal payloads only
+//! once.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -77,7 +78,7 @@ impl fmt::Display for PresenceResult {
 }
 
 /// A connection and its presences.
-struct Member {
+struct PresenceMember {
     stream: mio::net::TcpStream,
     /// The start of an incomplete message.
     received: Vec<u8>,
@@ -109,13 +110,13 @@ impl PresenceLoad {
     }
 
     /// Joins and receives. Also returns how long it took until each member saw all others.
-    fn converge(&self, mut streams: Vec<TcpStream>) -> io::Result<(Run, Duration)> {
+    fn converge(&self, mut streams: Vec<TcpStream>) -> io::Result<(PresenceRun, Duration)> {
         let joins: Vec<_> = (0..self.members).map(join_frame).collect();
         let since = Instant::now();
         for (stream, join) in streams.iter_mut().zip(&joins) {
             stream.write_all(join)?;
         }
-        let mut run = Run::of(streams)?;
+        let mut run = PresenceRun::of(streams)?;
         let mut finished = None;
         loop {
             if finished.is_none() && run.complete == self.members {
@@ -148,10 +149,10 @@ fn longest_wait(mut streams: Vec<TcpStream>, has_ended: &Receiver<()>) -> io::Re
     Ok(longest)
 }
 
-struct Run {
+struct PresenceRun {
     poll: Poll,
     events: Events,
-    members: Vec<Member>,
+    members: Vec<PresenceMember>,
     chunk: Vec<u8>,
     payloads: Payloads,
     /// The number of members that see all others.
@@ -160,7 +161,7 @@ struct Run {
     bytes: u64,
 }
 
-impl Run {
+impl PresenceRun {
     fn of(streams: Vec<TcpStream>) -> io::Result<Self> {
         let poll = Poll::new()?;
         let all = streams.len();
@@ -168,7 +169,7 @@ impl Run {
             stream.set_nonblocking(true)?;
             let mut stream = mio::net::TcpStream::from_std(stream);
             poll.registry().register(&mut stream, Token(index), Interest::READABLE)?;
-            Ok(Member { stream, received: Vec::new(), view: SeenMembers::of(all) })
+            Ok(PresenceMember { stream, received: Vec::new(), view: SeenMembers::of(all) })
         };
         let members = streams.into_iter().enumerate().map(member).collect::<io::Result<_>>()?;
         let (events, chunk) = (Events::with_capacity(1024), vec![0; CHUNK_BYTES]);
@@ -205,7 +206,7 @@ impl Run {
     }
 }
 
-impl Member {
+impl PresenceMember {
     /// Processes all messages that `input` completes, and returns how many there were.
     fn take_messages(&mut self, input: &[u8], payloads: &mut Payloads) -> io::Result<u64> {
         let mut received = std::mem::take(&mut self.received);
@@ -240,12 +241,16 @@ fn join_frame(member: usize) -> Vec<u8> {
 /// length.
 #[derive(Default)]
 struct Payloads {
-    known: HashMap<usize, (Vec<u8>, Members)>,
+    known: HashMap<usize, (Vec<u8>, MemberNumbers)>,
     bytes: usize,
 }
 
 impl Payloads {
-    fn members(&mut self, payload: &[u8], parse: impl FnOnce() -> io::Result<Members>) -> io::Result<&Members> {
+    fn members(
+        &mut self,
+        payload: &[u8],
+        parse: impl FnOnce() -> io::Result<MemberNumbers>,
+    ) -> io::Result<&MemberNumbers> {
         if self.known.get(&payload.len()).is_none_or(|(known, _)| known != payload) {
             if self.bytes > MAX_KNOWN_BYTES {
                 *self = Self::default();
@@ -292,7 +297,7 @@ impl SeenMembers {
         }
     }
 
-    fn add(&mut self, Members(members): &Members) -> io::Result<()> {
+    fn add(&mut self, MemberNumbers(members): &MemberNumbers) -> io::Result<()> {
         for &member in members {
             let stranger = || Error::new(ErrorKind::InvalidData, format!("member {member} has not joined"));
             let seen = self.seen.get_mut(member).ok_or_else(stranger)?;
@@ -305,28 +310,28 @@ impl SeenMembers {
 
 #[derive(Deserialize)]
 struct Diff {
-    joins: Members,
-    leaves: Members,
+    joins: MemberNumbers,
+    leaves: MemberNumbers,
 }
 
 /// The keys of a presence object, as numbers of members.
-struct Members(Vec<usize>);
+struct MemberNumbers(Vec<usize>);
 
-impl<'de> Deserialize<'de> for Members {
+impl<'de> Deserialize<'de> for MemberNumbers {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Keys;
         impl<'de> Visitor<'de> for Keys {
-            type Value = Members;
+            type Value = MemberNumbers;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("presences by member-NUMBER")
             }
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Members, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<MemberNumbers, A::Error> {
                 let mut members = Vec::new();
                 while let Some((key, IgnoredAny)) = map.next_entry::<&str, IgnoredAny>()? {
                     let number = key.strip_prefix("member-").and_then(|number| number.parse().ok());
                     members.push(number.ok_or_else(|| serde::de::Error::custom(format!("{key} is no member")))?);
                 }
-                Ok(Members(members))
+                Ok(MemberNumbers(members))
             }
         }
         deserializer.deserialize_map(Keys)
@@ -375,7 +380,7 @@ mod tests {
         let frames: Vec<_> = (0..300).flat_map(|member| server_frame(Opcode::Text, text(member).as_bytes())).collect();
         let (listener, mut messages) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), 0);
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let mut run = Run::of(vec![stream]).unwrap();
+        let mut run = PresenceRun::of(vec![stream]).unwrap();
         let member = &mut run.members[0];
         member.view = SeenMembers::of(300);
         for piece in frames.chunks(7) {

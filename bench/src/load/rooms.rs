@@ -15,7 +15,7 @@ use super::phoenix::{Answer, ask, join, push_frame};
 use super::report::{Meter, Report, histogram};
 use super::target::Target;
 
-/// The topic to which the load generator pushes its [`Order`]s for the server.
+/// The topic to which the load generator pushes its [`ControlCommand`]s for the server.
 pub const CONTROL_TOPIC: &str = "control";
 
 /// The most rooms that one command to the server loads. With more, the connection could time out before the reply
@@ -27,7 +27,7 @@ const MAX_EVENTS: usize = 1024;
 /// A command from the load generator to the server. The server replies with its [`Counts`].
 #[derive(Debug, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-pub enum Order {
+pub enum ControlCommand {
     /// Loads the room of each topic, by calling it.
     Load {
         /// The part of the topics before the colon.

@@ -57,7 +57,7 @@ struct JoiningClient {
 impl StormLoad {
     /// Runs until all clients have joined. The report counts joins; latency is measured from connect to reply.
     pub fn run(&self, target: &Target) -> io::Result<Report> {
-        let mut run = Run {
+        let mut run = StormRun {
             poll: Poll::new()?,
             clients: Vec::with_capacity(self.connections),
             request: target.request(&self.path),
@@ -84,7 +84,7 @@ impl StormLoad {
     }
 }
 
-struct Run {
+struct StormRun {
     poll: Poll,
     clients: Vec<JoiningClient>,
     request: String,
@@ -93,7 +93,7 @@ struct Run {
     latency: Histogram<u64>,
 }
 
-impl Run {
+impl StormRun {
     fn connect(&mut self, target: &Target) -> io::Result<()> {
         let index = self.clients.len();
         let since = Instant::now();

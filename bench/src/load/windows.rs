@@ -44,13 +44,13 @@ pub(super) fn run<L: Link>(
     frames: Vec<RepeatedFrame>,
     answer_len: usize,
 ) -> io::Result<(Report, Vec<L>)> {
-    let mut run = Run::new(pace, streams, frames, answer_len)?;
+    let mut run = WindowRun::new(pace, streams, frames, answer_len)?;
     let report = run.measure(pace.duration, target)?;
     run.drain()?;
     Ok((report, run.into_streams()?))
 }
 
-struct Run<L> {
+struct WindowRun<L> {
     poll: Poll,
     flows: Vec<Flow<L>>,
     /// The planned time of the message in flight, for a window of 1.
@@ -68,7 +68,7 @@ struct Run<L> {
     latency: Histogram<u64>,
 }
 
-impl<L: Link> Run<L> {
+impl<L: Link> WindowRun<L> {
     fn new(pace: Pace, streams: Vec<L>, frames: Vec<RepeatedFrame>, answer_len: usize) -> io::Result<Self> {
         let poll = Poll::new()?;
         let flows = streams

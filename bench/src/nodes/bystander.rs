@@ -13,7 +13,7 @@ use wingbeat_engine::Routing;
 use wingbeat_engine::testing::Server;
 
 use super::app::App;
-use super::rates::{Failure, Node};
+use super::rates::{Failure, InProcessNode};
 use super::{BrokerKind, ROUTINGS, Rounds, median, verdict};
 use crate::load::phoenix::push_frame;
 
@@ -36,7 +36,8 @@ pub async fn run(rounds: &Rounds, app: &Path) -> Result<(), Failure> {
     let mut goals = Vec::new();
     for broker in BrokerKind::ALL {
         let Some(server) = broker.start() else { continue };
-        let [all, by_topic] = ROUTINGS.map(|(routing, name)| Cluster::start(app, broker, &server, routing, name));
+        let [all, by_topic] =
+            ROUTINGS.map(|(routing, name)| BystanderCluster::start(app, broker, &server, routing, name));
         let mut clusters = [all?, by_topic?];
         sleep(PRESENCE_DELAY).await;
         let rows = [
@@ -68,17 +69,17 @@ pub async fn run(rounds: &Rounds, app: &Path) -> Result<(), Failure> {
 }
 
 /// The node that is measured, a node that broadcasts, and a node whose clients have presence.
-struct Cluster {
+struct BystanderCluster {
     bystander: App,
-    sender: Node,
+    sender: InProcessNode,
     clients: Vec<TcpStream>,
     _tracker: App,
 }
 
-impl Cluster {
+impl BystanderCluster {
     fn start(app: &Path, broker: BrokerKind, server: &Server, routing: Routing, name: &str) -> Result<Self, Failure> {
         let (bystander, tracker) = (App::start(app, broker, server, name)?, App::start(app, broker, server, name)?);
-        let sender = Node::start(broker.adapter(server, name, routing))?;
+        let sender = InProcessNode::start(broker.adapter(server, name, routing))?;
         let clients = (0..PRESENCES).map(|index| tracker.join(&presence_topic(index))).collect::<Result<_, _>>()?;
         Ok(Self { bystander, sender, clients, _tracker: tracker })
     }

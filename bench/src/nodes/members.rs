@@ -47,13 +47,13 @@ pub struct MembersOptions {
 }
 
 /// A node, and the process that holds the connections of its clients.
-struct Node {
+struct NodeProcesses {
     server: Process,
     clients: Process,
     address: SocketAddr,
 }
 
-impl Node {
+impl NodeProcesses {
     /// Starts node `index`, and its clients. Waits until all clients have joined.
     fn start(index: u32, app: &Path, nats: &str, sockets: usize, topics: usize) -> Result<Self, Failure> {
         // Each node listens on its own loopback address, because the clients of the other nodes use nearly all ports of
@@ -81,7 +81,7 @@ pub fn run(options: &MembersOptions) -> Result<(), Failure> {
         let target = sockets.min(connected + step);
         while connected < target {
             let count = per_node.min(target - connected);
-            nodes.push(Node::start(nodes.len() as u32, app, &broker.url(), count, topics)?);
+            nodes.push(NodeProcesses::start(nodes.len() as u32, app, &broker.url(), count, topics)?);
             connected += count;
         }
         joining += since.elapsed();
@@ -108,7 +108,7 @@ fn topic(index: usize) -> String {
 }
 
 /// Sends one broadcast to each topic. Returns the time until all members have received theirs.
-fn broadcast(nodes: &mut [Node], topics: usize, members: usize) -> Result<Duration, Failure> {
+fn broadcast(nodes: &mut [NodeProcesses], topics: usize, members: usize) -> Result<Duration, Failure> {
     for node in &mut *nodes {
         writeln!(node.clients.input, "receive")?;
     }

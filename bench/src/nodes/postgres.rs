@@ -15,7 +15,7 @@ use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
 
 use super::app::App;
-use super::rates::{self, Failure, Run};
+use super::rates::{self, Failure, RateRun};
 use super::{median, verdict};
 use crate::load::phoenix::{Answer, push_frame};
 
@@ -76,7 +76,7 @@ pub async fn run(PostgresOptions { growth, cost, app }: &PostgresOptions) -> Res
         let idle = idle_queries(app, name != "directly").await?;
         let commit = commit_to_client(&start_app(app, way)?, &sql).await?;
         let quiet = node_to_node(way).await?;
-        let measure = |topic| rates::nodes(|| adapter(way), topic, Run::new(2, MEASURING_TIME, 128));
+        let measure = |topic| rates::nodes(|| adapter(way), topic, RateRun::new(2, MEASURING_TIME, 128));
         let (plain, kept) = (measure("room:1").await?, measure("log:1").await?.per_second);
         let (busy, rate) = (plain.millis(0.5), plain.per_second);
         println!("| {name} | {commit:.1} | {quiet:.1} | {busy:.1} | {rate:.0} | {kept:.0} | {idle:.1} |");
@@ -195,7 +195,8 @@ async fn commit_to_client(node: &App, sql: &Client) -> Result<f64, Failure> {
 }
 
 async fn node_to_node(server: &Server) -> Result<f64, Failure> {
-    let (sender, receiver) = (rates::Node::start(adapter(server))?, rates::Node::start(adapter(server))?);
+    let (sender, receiver) =
+        (rates::InProcessNode::start(adapter(server))?, rates::InProcessNode::start(adapter(server))?);
     let mut subscription = receiver.handle.subscribe("room:1");
     median_delay(async || {
         sender.handle.broadcast("room:1", "said", json!({}))?;
@@ -239,7 +240,7 @@ fn pgbench(server: &Server, protocol: &str, statement: &str) -> Result<f64, Fail
 
 async fn measure_growth(server: &Server, sql: &Client, minutes: u32) -> Result<(), Failure> {
     const TICKS: u32 = 100;
-    let nodes = [rates::Node::start(adapter(server))?, rates::Node::start(adapter(server))?];
+    let nodes = [rates::InProcessNode::start(adapter(server))?, rates::InProcessNode::start(adapter(server))?];
     let (payload, kept) = (json!({ "pad": "x".repeat(118) }), LOAD / TICKS / 20);
     let from_sql = format!("SELECT wingbeat.broadcast('log:2', 'said', '{payload}') FROM generate_series(1, {kept})");
     let size = |table| format!("pg_total_relation_size('wingbeat.{table}') >> 20");

@@ -38,7 +38,7 @@ pub async fn run(brokers: &[BrokerKind], duration: Duration, bytes: usize) -> Re
     for &broker in brokers {
         let Some(server) = broker.start() else { continue };
         for count in NODES {
-            let run = || Run::new(count, duration, bytes);
+            let run = || RateRun::new(count, duration, bytes);
             let own = match broker {
                 BrokerKind::Nats => nats(&server, run()).await?,
                 BrokerKind::Redis => redis(&server, run()).await?,
@@ -53,12 +53,12 @@ pub async fn run(brokers: &[BrokerKind], duration: Duration, bytes: usize) -> Re
 }
 
 /// The result of a run.
-pub(super) struct Measurement {
+pub(super) struct RateMeasurement {
     pub(super) per_second: f64,
     delays: Histogram<u64>,
 }
 
-impl Measurement {
+impl RateMeasurement {
     /// A quantile of the delays.
     pub(super) fn millis(&self, quantile: f64) -> f64 {
         self.delays.value_at_quantile(quantile) as f64 / 1e6
@@ -72,7 +72,7 @@ impl Measurement {
 }
 
 /// The state that the sender and the receivers share.
-pub(super) struct Run {
+pub(super) struct RateRun {
     started: Instant,
     duration: Duration,
     bytes: usize,
@@ -85,7 +85,7 @@ pub(super) struct Run {
     delays: Mutex<Histogram<u64>>,
 }
 
-impl Run {
+impl RateRun {
     pub(super) fn new(nodes: usize, duration: Duration, bytes: usize) -> Arc<Self> {
         let receivers = nodes.saturating_sub(1).max(1);
         Arc::new(Self {
@@ -119,7 +119,7 @@ impl Run {
     }
 
     /// Measures the rate with `WINDOW` messages in flight, and then the delay at the rate [`LOW_RATE`].
-    async fn play(&self, send: impl AsyncFn(Value) -> Result<(), Failure>) -> Result<Measurement, Failure> {
+    async fn play(&self, send: impl AsyncFn(Value) -> Result<(), Failure>) -> Result<RateMeasurement, Failure> {
         let (since, mut sent) = (Instant::now(), 0);
         while since.elapsed() < self.duration {
             if sent - self.slowest() < WINDOW {
@@ -140,7 +140,7 @@ impl Run {
         }
         self.wait_for(sent).await;
         let delays = self.delays.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        Ok(Measurement { per_second, delays })
+        Ok(RateMeasurement { per_second, delays })
     }
 
     async fn wait_for(&self, sent: u64) {
@@ -151,13 +151,13 @@ impl Run {
 }
 
 /// A node without sockets. Dropping it closes its adapter, so that it does not disturb later measurements.
-pub(super) struct Node {
+pub(super) struct InProcessNode {
     pub(super) handle: EndpointHandle,
     adapter: Arc<dyn Adapter>,
     _running: Running,
 }
 
-impl Node {
+impl InProcessNode {
     pub(super) fn start(adapter: Arc<dyn Adapter>) -> Result<Self, Failure> {
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
         let endpoint = Endpoint::new(config).with_history("log:*", History::new()).with_adapter(adapter.clone());
@@ -165,7 +165,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for InProcessNode {
     fn drop(&mut self) {
         self.adapter.shutdown();
     }
@@ -174,12 +174,12 @@ impl Drop for Node {
 pub(super) async fn nodes(
     adapter: impl Fn() -> Arc<dyn Adapter>,
     topic: &str,
-    run: Arc<Run>,
-) -> Result<Measurement, Failure> {
-    let Node { handle, .. } = &Node::start(adapter())?;
+    run: Arc<RateRun>,
+) -> Result<RateMeasurement, Failure> {
+    let InProcessNode { handle, .. } = &InProcessNode::start(adapter())?;
     let mut others = Vec::new();
     for index in 0..run.received.len() {
-        let node = (!run.is_single).then(|| Node::start(adapter())).transpose()?;
+        let node = (!run.is_single).then(|| InProcessNode::start(adapter())).transpose()?;
         let other = node.as_ref().map_or(handle, |node| &node.handle);
         other.ready().await;
         let (run, mut subscription) = (run.clone(), other.subscribe(topic));
@@ -196,7 +196,7 @@ pub(super) async fn nodes(
     figures
 }
 
-async fn nats(server: &Server, run: Arc<Run>) -> Result<Measurement, Failure> {
+async fn nats(server: &Server, run: Arc<RateRun>) -> Result<RateMeasurement, Failure> {
     let client = async_nats::connect(server.url()).await?;
     for index in 0..run.received.len() {
         let other = if run.is_single { client.clone() } else { async_nats::connect(server.url()).await? };
@@ -214,7 +214,7 @@ async fn nats(server: &Server, run: Arc<Run>) -> Result<Measurement, Failure> {
     run.play(async |payload| Ok(client.publish("bench", Bytes::from(payload.to_string())).await?)).await
 }
 
-async fn redis(server: &Server, run: Arc<Run>) -> Result<Measurement, Failure> {
+async fn redis(server: &Server, run: Arc<RateRun>) -> Result<RateMeasurement, Failure> {
     let client = redis::Client::open(server.url())?;
     for index in 0..run.received.len() {
         let mut other = client.get_async_pubsub().await?;

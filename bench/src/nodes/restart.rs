@@ -12,7 +12,7 @@ use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_engine::Routing;
 use wingbeat_engine::testing::Server;
 
-use super::rates::{Failure, Node};
+use super::rates::{Failure, InProcessNode};
 use super::{BrokerKind, Rounds, median, verdict};
 use crate::process::resident_bytes;
 
@@ -35,7 +35,7 @@ pub async fn run(rounds: &Rounds) -> Result<(), Failure> {
     let mut subscribers = Vec::new();
     for broker in BrokerKind::ALL {
         let Some(server) = broker.start() else { continue };
-        subscribers.push((Subscriber::start(broker, server).await?, Vec::new()));
+        subscribers.push((SubscribedNode::start(broker, server).await?, Vec::new()));
     }
     for _ in 0..rounds.rounds {
         for (subscriber, seconds) in &mut subscribers {
@@ -43,7 +43,7 @@ pub async fn run(rounds: &Rounds) -> Result<(), Failure> {
         }
     }
     let mut goals = Vec::new();
-    for (Subscriber { broker, topic_bytes, .. }, seconds) in subscribers {
+    for (SubscribedNode { broker, topic_bytes, .. }, seconds) in subscribers {
         let (slowest, seconds) = (seconds.iter().copied().fold(0.0, f64::max), median(seconds));
         println!("| {broker:?} | {TOPICS} | {topic_bytes} | {seconds:.2} | {slowest:.2} |");
         goals.push(seconds <= GOAL.as_secs_f64());
@@ -53,7 +53,7 @@ pub async fn run(rounds: &Rounds) -> Result<(), Failure> {
 }
 
 /// A node whose adapter has subscribed to all topics, and its broker.
-struct Subscriber {
+struct SubscribedNode {
     broker: BrokerKind,
     server: Server,
     handle: EndpointHandle,
@@ -61,7 +61,7 @@ struct Subscriber {
     _running: Running,
 }
 
-impl Subscriber {
+impl SubscribedNode {
     async fn start(broker: BrokerKind, server: Server) -> Result<Self, Failure> {
         let adapter: Arc<dyn Adapter> = broker.adapter(&server, "default", Routing::ByTopic);
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
@@ -84,7 +84,7 @@ impl Subscriber {
         self.server.start();
         self.until_available(true).await;
         let took = since.elapsed();
-        let sender = Node::start(self.broker.adapter(&self.server, "default", Routing::ByTopic))?;
+        let sender = InProcessNode::start(self.broker.adapter(&self.server, "default", Routing::ByTopic))?;
         for topic in (0..TOPICS).step_by(SAMPLE).map(topic) {
             // The adapter is already subscribed to the topic, so this call sends nothing to the broker. The broadcast
             // therefore arrives only if the adapter has renewed its subscription.

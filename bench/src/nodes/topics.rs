@@ -29,8 +29,8 @@ pub fn run(rounds: &Rounds, rates: &[u32], app: &Path, baseline: &Path) -> Resul
     println!("| --- | --- | --- | --- | --- |");
     for broker in BrokerKind::ALL {
         let Some(server) = broker.start() else { continue };
-        let mut all = Cluster::start(baseline, broker, &server, ROUTINGS[0].1)?;
-        let mut by_topic = Cluster::start(app, broker, &server, ROUTINGS[1].1)?;
+        let mut all = TopicsCluster::start(baseline, broker, &server, ROUTINGS[0].1)?;
+        let mut by_topic = TopicsCluster::start(app, broker, &server, ROUTINGS[1].1)?;
         for &rate in rates {
             let mut figures = Vec::new();
             for _ in 0..rounds.rounds {
@@ -46,14 +46,14 @@ pub fn run(rounds: &Rounds, rates: &[u32], app: &Path, baseline: &Path) -> Resul
     Ok(())
 }
 
-struct Cluster {
+struct TopicsCluster {
     nodes: Vec<App>,
     members: Vec<[TcpStream; 2]>,
     /// The number of broadcasts so far.
     sent: usize,
 }
 
-impl Cluster {
+impl TopicsCluster {
     fn start(app: &Path, broker: BrokerKind, server: &Server, routing: &str) -> io::Result<Self> {
         let nodes = (0..NODES).map(|_| App::start(app, broker, server, routing)).collect::<io::Result<Vec<_>>>()?;
         let join = |index: usize| {

@@ -38,7 +38,7 @@ const CALLBACKS: [Callback; 3] = [
 
 /// The medians of one cell. Times are the server's CPU time for a push and its reply.
 #[derive(Serialize)]
-struct Row {
+struct AwaitingRow {
     cell: String,
     plain_cpu_ns: Option<f64>,
     cpu_ns: Option<f64>,
@@ -74,7 +74,7 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
 }
 
 /// In each round, measures the plain callback and then each of `callbacks`.
-fn measure(callbacks: &[&Callback], window: usize, suite: &Suite, target: &Target) -> io::Result<Vec<Row>> {
+fn measure(callbacks: &[&Callback], window: usize, suite: &Suite, target: &Target) -> io::Result<Vec<AwaitingRow>> {
     let pace = Pace { window, duration: suite.duration, rate: None };
     let load = ChannelEchoLoad { path: SOCKET_PATH.into(), size: ECHO_BYTES, connections: CONNECTIONS, pace };
     let mut rounds = vec![Vec::new(); callbacks.len()];
@@ -94,9 +94,9 @@ impl Callback {
 
     /// Computes the medians. For each round, `rounds` has the CPU time of the callback that does not await, and that of
     /// this callback.
-    fn row(&self, window: usize, rounds: &[(f64, f64)]) -> Row {
+    fn row(&self, window: usize, rounds: &[(f64, f64)]) -> AwaitingRow {
         let median_of = |figure: fn(&(f64, f64)) -> f64| median(rounds.iter().map(figure).collect());
-        Row {
+        AwaitingRow {
             cell: self.cell(window),
             plain_cpu_ns: median_of(|(plain, _)| *plain),
             cpu_ns: median_of(|(_, own)| *own),
@@ -106,7 +106,7 @@ impl Callback {
     }
 }
 
-impl Row {
+impl AwaitingRow {
     fn goal(&self) -> Option<Goal> {
         let (ratio, most) = self.cpu_ratio.zip(self.most)?;
         let what = format!("{}: at most {most} times a plain callback", self.cell);

@@ -33,7 +33,8 @@ const CELLS: [(&str, ReceiveLoad); 4] = [
 const OURS: [&str; 2] = ["callback client", "channels client"];
 /// The only compared crate with a client that is a stream of messages.
 const PEER: &str = PEERS[0].0;
-/// The cells about memory: the name, the parameters of permessage-deflate in the server's response, and the goal in KiB.
+/// The cells about memory: the name, the parameters of permessage-deflate in the server's response, and the goal in
+/// KiB.
 const IDLE_CELLS: [(&str, &str, Option<u64>); 2] = [
     ("idle, compression", "; client_no_context_takeover; server_no_context_takeover", Some(64)),
     ("idle, context takeover", "", None),
@@ -49,7 +50,7 @@ const fn cell(size: usize, are_events: bool) -> ReceiveLoad {
 
 /// The result of one client in one cell.
 #[derive(Serialize)]
-struct Row<'a> {
+struct ClientRow<'a> {
     cell: &'a str,
     client: &'a str,
     rate: f64,
@@ -203,7 +204,7 @@ fn rows<'a>(
     cell: &'a str,
     clients: &'a [&'a Program],
     rounds: &'a [Vec<ReceiveResult>],
-) -> impl Iterator<Item = Row<'a>> {
+) -> impl Iterator<Item = ClientRow<'a>> {
     let peer = clients.iter().position(|client| client.name == PEER);
     let ratio = move |results: &[ReceiveResult], figure: fn(&ReceiveResult) -> f64| {
         let pairs = results.iter().zip(&rounds[peer?]);
@@ -212,7 +213,7 @@ fn rows<'a>(
     clients.iter().zip(rounds).map(move |(client, results)| {
         let median =
             |figure: fn(&ReceiveResult) -> f64| median(results.iter().map(figure).collect()).unwrap_or(f64::NAN);
-        Row {
+        ClientRow {
             cell,
             client: &client.name,
             rate: median(|result| result.rate),
@@ -223,8 +224,8 @@ fn rows<'a>(
     })
 }
 
-fn print(table: &Table, format: Format, row: &Row<'_>) {
-    let Row { cell, client, rate, cpu_ns, rate_ratio, cpu_ratio } = row;
+fn print(table: &Table, format: Format, row: &ClientRow<'_>) {
+    let ClientRow { cell, client, rate, cpu_ns, rate_ratio, cpu_ratio } = row;
     let [rate_ratio, cpu_ratio] = [rate_ratio, cpu_ratio].map(|ratio| super::table::number(*ratio, 2));
     match format {
         Format::Json => table.print_json(row),

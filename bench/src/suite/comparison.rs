@@ -10,7 +10,7 @@ use super::server::{Placement, Server};
 use super::table::Table;
 use super::verdict::{self, Goal};
 use super::{Format, Suite, markdown, tls};
-use crate::load::idle::Lane;
+use crate::load::idle::IdleTransport;
 
 /// The name of the floor.
 const FLOOR: &str = "floor";
@@ -65,7 +65,8 @@ impl Comparison {
         Ok(Self { name, programs, cells, judge, markdown: markdown::print_channels })
     }
 
-    /// Compares the typed application with the floor, socketioxide, the reference app, and servers from the command line.
+    /// Compares the typed application with the floor, socketioxide, the reference app, and servers from the command
+    /// line.
     pub(super) fn typed(suite: &Suite, cells: Vec<Cell>) -> io::Result<Self> {
         let mut programs = vec![
             Program::new(Kind::Floor, FLOOR, programs::build("floor", &[])?),
@@ -92,9 +93,9 @@ impl Comparison {
 
     /// Adds our echo server once for each variant, with the variant's name and arguments. Each variant is measured only
     /// in its own cell.
-    pub(super) fn with_variants(mut self, variants: &[(&str, &[&str], Lane)]) -> Self {
+    pub(super) fn with_variants(mut self, variants: &[(&str, &[&str], IdleTransport)]) -> Self {
         if let Some(ours) = self.programs.iter().find(|program| program.kind == Kind::Ours).cloned() {
-            let variant = |(name, arguments, _): &(&str, &[&str], Lane)| Program {
+            let variant = |(name, arguments, _): &(&str, &[&str], IdleTransport)| Program {
                 kind: Kind::Variant,
                 ..ours.with(*name, arguments)
             };

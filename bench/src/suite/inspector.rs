@@ -32,7 +32,7 @@ const MEMORY_DURATION: Duration = Duration::from_secs(60);
 const MAX_EXTRA_BYTES: u64 = 8 << 20;
 
 #[derive(Serialize)]
-struct Row {
+struct InspectorRow {
     cell: String,
     /// Echoes per second without and with a recorder.
     plain: f64,
@@ -81,7 +81,7 @@ fn row(
     window: usize,
     programs: [&Program; 2],
     placement: Placement,
-) -> io::Result<Row> {
+) -> io::Result<InspectorRow> {
     let [plain, recorded] = programs.map(|program| Server::start(program, placement));
     let servers = [plain?, recorded?];
     let load = load(size, connections, Pace { window, duration: suite.duration, rate: None });
@@ -94,7 +94,7 @@ fn row(
         median(ratios.collect())
     };
     let rate = |index: usize| median(rounds.iter().map(|round| round[index].rate).collect()).unwrap_or(f64::NAN);
-    Ok(Row {
+    Ok(InspectorRow {
         cell,
         plain: rate(0),
         recorded: rate(1),
@@ -103,8 +103,8 @@ fn row(
     })
 }
 
-fn print(table: &Table, format: Format, row: &Row) {
-    let Row { cell, plain, recorded, rate_ratio, cpu_ratio } = row;
+fn print(table: &Table, format: Format, row: &InspectorRow) {
+    let InspectorRow { cell, plain, recorded, rate_ratio, cpu_ratio } = row;
     let [rate_ratio, cpu_ratio] = [rate_ratio, cpu_ratio].map(|ratio| number(*ratio, 2));
     match format {
         Format::Json => table.print_json(row),

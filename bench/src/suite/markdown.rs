@@ -7,11 +7,11 @@ use super::table::number;
 /// A column: its heading, its value in a cell, and the digits after the point.
 struct Column<'a> {
     heading: String,
-    figure: Figure<'a>,
+    figure: ColumnValue<'a>,
     digits: usize,
 }
 
-type Figure<'a> = Box<dyn Fn(&CellResult) -> Option<f64> + 'a>;
+type ColumnValue<'a> = Box<dyn Fn(&CellResult) -> Option<f64> + 'a>;
 
 impl<'a> Column<'a> {
     fn new(heading: impl Into<String>, digits: usize, figure: impl Fn(&CellResult) -> Option<f64> + 'a) -> Self {

@@ -1,5 +1,5 @@
-//! 1,000 clients join one topic with presence, and then 5,000. Each round starts the reference app and each other server
-//! anew.
+//! 1,000 clients join one topic with presence, and then 5,000. Each round starts the reference app and each other
+//! server anew.
 
 use std::io;
 
@@ -33,13 +33,13 @@ const MAX_WAIT_MS: f64 = 100.0;
 const MIB: f64 = 1_048_576.0;
 
 /// Reads one value of a round.
-type Figure = fn(&PresenceResult) -> Option<f64>;
+type PresenceFigure = fn(&PresenceResult) -> Option<f64>;
 
-const GROWN_MIB: Figure = |round| Some(round.grown_bytes? as f64 / MIB);
-const WAIT_MS: Figure = |round| Some(round.longest_wait_seconds * 1000.0);
+const GROWN_MIB: PresenceFigure = |round| Some(round.grown_bytes? as f64 / MIB);
+const WAIT_MS: PresenceFigure = |round| Some(round.longest_wait_seconds * 1000.0);
 
 /// The columns of the table: heading, digits after the point, and value.
-const COLUMNS: [(&str, usize, Figure); 6] = [
+const COLUMNS: [(&str, usize, PresenceFigure); 6] = [
     ("all see all after s", 2, |round| Some(round.seconds)),
     ("CPU s", 2, |round| round.cpu_seconds),
     ("messages", 0, |round| Some(round.messages as f64)),
@@ -117,7 +117,7 @@ fn print_markdown(members: usize, servers: &[(Program, Vec<PresenceResult>)]) {
 }
 
 /// The median of the ratios within each round.
-fn ratio(other: &[PresenceResult], ours: &[PresenceResult], figure: Figure) -> Option<f64> {
+fn ratio(other: &[PresenceResult], ours: &[PresenceResult], figure: PresenceFigure) -> Option<f64> {
     median(other.iter().zip(ours).filter_map(|(other, ours)| Some(figure(other)? / figure(ours)?)).collect())
 }
 
@@ -139,7 +139,7 @@ fn goals(rounds: &[PresenceResult]) -> Vec<Goal> {
 }
 
 fn crowd_goals(rounds: &[PresenceResult]) -> Vec<Goal> {
-    let goal = |what: &str, figure: Figure, limit: f64, unit: &str| {
+    let goal = |what: &str, figure: PresenceFigure, limit: f64, unit: &str| {
         let measured = median(rounds.iter().filter_map(figure).collect());
         Goal::new(
             format!("while {CROWD} clients join one topic, {what} less than {limit} {unit}"),

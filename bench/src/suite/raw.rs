@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::cells::{Cell, Criteria, Outcome};
 use crate::load::echo::EchoLoad;
 use crate::load::fanout::FanoutLoad;
-use crate::load::idle::{IdleLoad, Lane};
+use crate::load::idle::{IdleLoad, IdleTransport};
 use crate::load::payload::Payload;
 use crate::load::windows::Pace;
 
@@ -93,17 +93,17 @@ pub(super) fn fanout(duration: Duration) -> Vec<Cell> {
 }
 
 /// Variants of our server: name, arguments, and how clients connect.
-pub(super) const VARIANTS: [(&str, &[&str], Lane); 5] = [
-    ("received in a loop", &["--lane", "loop"], Lane::Plain),
-    ("over TLS", &["--lane", "tls"], Lane::Tls),
-    ("over HTTP/2, 100 together", &[], Lane::Http2(100)),
-    ("over HTTP/2, alone", &[], Lane::Http2(1)),
-    ("mounted in axum", &["--lane", "axum"], Lane::Plain),
+pub(super) const VARIANTS: [(&str, &[&str], IdleTransport); 5] = [
+    ("received in a loop", &["--lane", "loop"], IdleTransport::Plain),
+    ("over TLS", &["--lane", "tls"], IdleTransport::Tls),
+    ("over HTTP/2, 100 together", &[], IdleTransport::Http2(100)),
+    ("over HTTP/2, alone", &[], IdleTransport::Http2(1)),
+    ("mounted in axum", &["--lane", "axum"], IdleTransport::Plain),
 ];
 
 pub(super) fn idle() -> Vec<Cell> {
     let load = |lane| IdleLoad { path: "/".into(), from: IDLE.0, to: IDLE.1, is_echoed: true, lane };
-    let plain = load(Lane::Plain);
+    let plain = load(IdleTransport::Plain);
     let plain = Cell::with_same_floor("after one message".into(), move |target| plain.run(target).map(Outcome::Memory))
         .with_fresh_servers()
         .with_criteria(Criteria { has_peers: true, ..Criteria::default() });

@@ -35,12 +35,12 @@ enum TransportName {
 
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
-enum Command {
+enum CheckerCommand {
     Join { topic: String, has_history: bool },
     Push { topic: String, event: String, payload: Value, timeout: u64 },
     Leave { topic: String },
     Census,
-    Together { commands: Vec<Command> },
+    Together { commands: Vec<CheckerCommand> },
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -69,21 +69,21 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn run(command: Command, socket: &Socket, channels: &mut HashMap<String, Channel>) -> Result<(), &'static str> {
+fn run(command: CheckerCommand, socket: &Socket, channels: &mut HashMap<String, Channel>) -> Result<(), &'static str> {
     match command {
-        Command::Join { topic, has_history } => {
+        CheckerCommand::Join { topic, has_history } => {
             channels.insert(topic.clone(), join(socket, &topic, has_history));
         }
-        Command::Push { topic, event, payload, timeout } => {
+        CheckerCommand::Push { topic, event, payload, timeout } => {
             let channel = channels.get(&topic).ok_or("expected a join before a push")?;
             push(channel, &event, &payload, Duration::from_millis(timeout));
         }
-        Command::Leave { topic } => drop(channels.get(&topic).ok_or("expected a join before a leave")?.leave()),
-        Command::Census => {
+        CheckerCommand::Leave { topic } => drop(channels.get(&topic).ok_or("expected a join before a leave")?.leave()),
+        CheckerCommand::Census => {
             let joined = channels.values().filter(|channel| channel.state() == ChannelState::Joined);
             println!("{}", json!({ "type": "census", "joined": joined.map(Channel::topic).collect::<Vec<_>>() }));
         }
-        Command::Together { commands } => commands.into_iter().try_for_each(|it| run(it, socket, channels))?,
+        CheckerCommand::Together { commands } => commands.into_iter().try_for_each(|it| run(it, socket, channels))?,
     }
     Ok(())
 }

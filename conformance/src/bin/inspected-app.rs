@@ -28,15 +28,15 @@ struct Arguments {
 }
 
 /// A user with a name.
-struct UserSocket {
+struct NamedUser {
     user: String,
 }
 
-impl Socket for UserSocket {
+impl Socket for NamedUser {
     type State = ();
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Room>("room:*");
+        routes.channel::<InspectedChannel>("room:*");
     }
 
     async fn connect(params: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
@@ -50,11 +50,11 @@ impl Socket for UserSocket {
 }
 
 /// The channel of a chat room.
-struct Room;
+struct InspectedChannel;
 
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-enum Said {
+enum InspectedEvent {
     /// Broadcasts a message.
     Say { text: String },
     /// Replies after this many milliseconds.
@@ -63,23 +63,23 @@ enum Said {
     Fail {},
 }
 
-impl Channel for Room {
-    type Socket = UserSocket;
-    type In = Said;
+impl Channel for InspectedChannel {
+    type Socket = NamedUser;
+    type In = InspectedEvent;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         cx.join_presence(cx.socket().user.clone(), json!({ "status": "here" })).await?;
         Ok(Self.into())
     }
 
-    async fn handle_in(&mut self, said: Said, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, said: InspectedEvent, cx: &mut Context<Self>) -> Outcome {
         match said {
-            Said::Say { text } => {
+            InspectedEvent::Say { text } => {
                 let user = cx.socket().user.clone();
                 cx.broadcast("said", json!({ "user": user, "text": text }));
             }
-            Said::Wait { ms } => tokio::time::sleep(Duration::from_millis(ms)).await,
-            Said::Fail {} => return Outcome::error(json!({ "reason": "as asked" })),
+            InspectedEvent::Wait { ms } => tokio::time::sleep(Duration::from_millis(ms)).await,
+            InspectedEvent::Fail {} => return Outcome::error(json!({ "reason": "as asked" })),
         }
         Outcome::ok(json!({}))
     }
@@ -90,7 +90,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let Arguments { token } = Arguments::parse();
     let access = token.map_or(Access::Loopback, Access::Token);
     let config = || Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_secret_key_base(SECRET_KEY_BASE);
-    let endpoint = Endpoint::new(config()).socket::<UserSocket>("/socket");
+    let endpoint = Endpoint::new(config()).socket::<NamedUser>("/socket");
     let inspector = Inspector::of_server(RecorderOptions::default()).with_access(access.clone());
     let mut app = inspector.mount(endpoint).start(not_found())?;
 

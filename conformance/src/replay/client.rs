@@ -11,7 +11,7 @@ use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, ProtocolErro
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection to one server.
-pub(super) struct Client {
+pub(super) struct TranscriptClient {
     stream: TcpStream,
     connection: Connection,
     /// Received bytes that are not processed yet.
@@ -20,7 +20,7 @@ pub(super) struct Client {
 
 /// Something that the client received.
 #[derive(Debug, PartialEq)]
-pub(super) enum Event {
+pub(super) enum ReplayEvent {
     /// A message or a control frame.
     Received(Received<'static>),
     /// The server broke the protocol, and the client has sent a Close. Only [`Event::Lost`] follows.
@@ -29,7 +29,7 @@ pub(super) enum Event {
     Lost,
 }
 
-impl Client {
+impl TranscriptClient {
     /// Connects to `ws://host/resource`, and opens the WebSocket.
     ///
     /// # Errors
@@ -81,15 +81,15 @@ impl Client {
     ///
     /// # Errors
     /// Nothing arrived before the deadline, or the stream failed. A reset is not an error.
-    pub(super) fn receive(&mut self, deadline: Instant) -> io::Result<Event> {
+    pub(super) fn receive(&mut self, deadline: Instant) -> io::Result<ReplayEvent> {
         loop {
             let mut output = Vec::new();
             let taken = self.connection.handle_input(&mut self.input, &mut output);
             let (used, event) = match taken {
-                Ok((used, received)) => (used, received.map(|received| Event::Received(received.into_owned()))),
+                Ok((used, received)) => (used, received.map(|received| ReplayEvent::Received(received.into_owned()))),
                 Err(error) => {
                     self.connection.fail(&error, &mut output);
-                    (self.input.len(), Some(Event::Broken(error)))
+                    (self.input.len(), Some(ReplayEvent::Broken(error)))
                 }
             };
             self.input.drain(..used);
@@ -100,9 +100,9 @@ impl Client {
                 return Ok(event);
             }
             match read(&mut self.stream, &mut self.input, deadline) {
-                Ok(0) => return Ok(Event::Lost),
+                Ok(0) => return Ok(ReplayEvent::Lost),
                 Ok(_) => {}
-                Err(error) if error.kind() == ErrorKind::ConnectionReset => return Ok(Event::Lost),
+                Err(error) if error.kind() == ErrorKind::ConnectionReset => return Ok(ReplayEvent::Lost),
                 Err(error) => return Err(error),
             }
         }

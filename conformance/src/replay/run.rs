@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use wingbeat_websocket::{CloseFrame, Received};
 
-use super::client::{Client, Event};
+use super::client::{ReplayEvent, TranscriptClient};
 use super::compare::GeneratedRefs;
 use super::exchange::{Exchange, Response};
 use super::transcript::{Close, Direction, Kind, Side, Step, Transcript};
@@ -69,7 +69,7 @@ pub fn replay(transcript: &Transcript, host: &str) -> Result {
 struct Replay<'t> {
     transcript: &'t Transcript,
     host: &'t str,
-    clients: BTreeMap<&'t str, Client>,
+    clients: BTreeMap<&'t str, TranscriptClient>,
     generated: GeneratedRefs,
     /// The token that the server has issued. It replaces the recorded one.
     token: Option<String>,
@@ -101,14 +101,14 @@ impl<'t> Replay<'t> {
     }
 
     /// The client with this name. Connects it on first use.
-    fn client(&mut self, conn: &'t str) -> Result<&mut Client> {
+    fn client(&mut self, conn: &'t str) -> Result<&mut TranscriptClient> {
         if !self.clients.contains_key(conn) {
             let resource = self.transcript.resource();
             let resource = match &self.token {
                 Some(token) => format!("{resource}&token={token}"),
                 None => resource.to_owned(),
             };
-            let client = Client::connect(self.host, &resource, deadline()).map_err(io_difference)?;
+            let client = TranscriptClient::connect(self.host, &resource, deadline()).map_err(io_difference)?;
             self.clients.insert(conn, client);
         }
         Ok(self.clients.get_mut(conn).expect("it has just been put there"))
@@ -135,10 +135,10 @@ impl<'t> Replay<'t> {
         let event = self.client(&step.conn)?.receive(deadline()).map_err(io_difference);
         let event = event.map_err(|Difference(what)| Difference(format!("{what} instead of {}", step.data)))?;
         let same = match (&event, step.kind) {
-            (Event::Received(Received::Text(text)), Kind::Text) => self.generated.same_text(&step.data, text),
-            (Event::Received(Received::Binary(bytes)), Kind::Binary)
-            | (Event::Received(Received::Ping(bytes)), Kind::Ping)
-            | (Event::Received(Received::Pong(bytes)), Kind::Pong) => **bytes == *unhex(&step.data)?,
+            (ReplayEvent::Received(Received::Text(text)), Kind::Text) => self.generated.same_text(&step.data, text),
+            (ReplayEvent::Received(Received::Binary(bytes)), Kind::Binary)
+            | (ReplayEvent::Received(Received::Ping(bytes)), Kind::Ping)
+            | (ReplayEvent::Received(Received::Pong(bytes)), Kind::Pong) => **bytes == *unhex(&step.data)?,
             _ => false,
         };
         if same { Ok(()) } else { Err(Difference(format!("{event:?} instead of {:?} {}", step.kind, step.data))) }
@@ -189,7 +189,7 @@ impl<'t> Replay<'t> {
                 .send(|connection, output| connection.send_text(&join, output).expect("nothing is closed"))
                 .map_err(io_difference)?;
             match client.receive(deadline()).map_err(io_difference)? {
-                Event::Received(Received::Text(text)) if GeneratedRefs::default().same_text(&reply, &text) => {}
+                ReplayEvent::Received(Received::Text(text)) if GeneratedRefs::default().same_text(&reply, &text) => {}
                 other => return Err(Difference(format!("{other:?} instead of {reply}"))),
             }
         }
@@ -233,8 +233,8 @@ impl<'t> Replay<'t> {
         let wait = Duration::from_millis(close.t.saturating_sub(last));
         let event = client.receive(start + wait + TIMEOUT).map_err(io_difference)?;
         let (code, reason) = match &event {
-            Event::Received(Received::Close(frame)) => seen(frame.as_ref()),
-            Event::Lost => (1006, String::new()),
+            ReplayEvent::Received(Received::Close(frame)) => seen(frame.as_ref()),
+            ReplayEvent::Lost => (1006, String::new()),
             other => return Err(Difference(format!("{conn}: {other:?} instead of a Close"))),
         };
         if (code, &reason) != (close.code, &close.reason) {
@@ -251,7 +251,7 @@ impl<'t> Replay<'t> {
                 return Err(Difference(format!("{conn}: closed after {took:?} instead of {wait:?}")));
             }
         }
-        if event == Event::Lost { Ok(()) } else { client.wait_for_end(deadline()).map_err(io_difference) }
+        if event == ReplayEvent::Lost { Ok(()) } else { client.wait_for_end(deadline()).map_err(io_difference) }
     }
 }
 

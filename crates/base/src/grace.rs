@@ -12,10 +12,10 @@ use crate::grace_period::{self, MIN_GRACE};
 
 /// The grace period of one deadline. A call with another deadline starts anew.
 #[derive(Debug, Default)]
-pub struct Grace(Option<Period>);
+pub struct Grace(Option<GracePeriod>);
 
 #[derive(Clone, Copy, Debug)]
-struct Period {
+struct GracePeriod {
     deadline: Instant,
     end: Instant,
     number: u8,
@@ -38,12 +38,12 @@ impl Grace {
         let Some(late) = now.checked_duration_since(self.end(deadline)) else { return false };
         let number = self.period(deadline).map_or(0, |period| period.number);
         let Some(length) = grace_period::next(number, late, MIN_GRACE) else { return true };
-        self.0 = Some(Period { deadline, end: now + length, number: number + 1 });
+        self.0 = Some(GracePeriod { deadline, end: now + length, number: number + 1 });
         false
     }
 
     #[inline]
-    fn period(&self, deadline: Instant) -> Option<Period> {
+    fn period(&self, deadline: Instant) -> Option<GracePeriod> {
         self.0.filter(|period| period.deadline == deadline)
     }
 

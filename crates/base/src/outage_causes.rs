@@ -11,10 +11,10 @@ const MAX_CAUSES: usize = 32;
 
 /// The causes of one outage. Replace it with a new one when the outage ends.
 #[derive(Debug, Default)]
-pub struct OutageCauses(Vec<Cause>);
+pub struct OutageCauses(Vec<SeenCause>);
 
 #[derive(Debug)]
-struct Cause {
+struct SeenCause {
     /// The error without its digits, because ports, ids and durations differ between attempts.
     text: String,
     since: Instant,
@@ -36,7 +36,7 @@ impl OutageCauses {
             self.0.remove(0);
         }
         let is_first = self.0.is_empty();
-        self.0.push(Cause { text, since: now, is_logged: is_first });
+        self.0.push(SeenCause { text, since: now, is_logged: is_first });
         is_first
     }
 }

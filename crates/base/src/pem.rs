@@ -77,7 +77,7 @@ pub fn public_keys(input: &[u8]) -> Result<Vec<String>, PemError> {
         let certificate = sections(&text).find(|section| section.label == "CERTIFICATE");
         found.push(certificate.ok_or_else(|| why_missing(input, &text))?);
     }
-    found.iter().map(Section::to_strict).collect()
+    found.iter().map(PemSection::to_strict).collect()
 }
 
 /// Decodes `input` to ASCII, with real line ends in place of `\n` and `\r`.
@@ -121,14 +121,14 @@ fn why_missing(input: &[u8], text: &str) -> PemError {
 }
 
 /// The text between a BEGIN line and its END line.
-struct Section<'a> {
+struct PemSection<'a> {
     label: String,
     /// `None` if the END line is missing.
     body: Option<&'a str>,
 }
 
 /// Finds the sections by their markers, because line ends may be lost. Skips those that are commented out.
-fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
+fn sections(text: &str) -> impl Iterator<Item = PemSection<'_>> {
     text.split(BEGIN).zip(text.split(BEGIN).skip(1)).filter_map(|(before, section)| {
         let line = before.rsplit(['\r', '\n']).next().unwrap_or_default().trim_start();
         if ["#", ";", "//"].iter().any(|comment| line.starts_with(comment)) {
@@ -137,11 +137,11 @@ fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
         let (label, rest) = section.split_once(DASHES)?;
         let end = rest.split_once(END).and_then(|(body, end)| Some((body, end.split_once(DASHES)?.0)));
         let body = end.filter(|(_, end)| end.split_whitespace().eq(label.split_whitespace())).map(|(body, _)| body);
-        Some(Section { label: label.split_whitespace().collect::<Vec<_>>().join(" "), body })
+        Some(PemSection { label: label.split_whitespace().collect::<Vec<_>>().join(" "), body })
     })
 }
 
-impl Section<'_> {
+impl PemSection<'_> {
     /// Whether this is an encrypted key of PKCS #8 (RFC 7468 §11), or of the older form with headers (RFC 1421 §4.6).
     fn is_encrypted(&self) -> bool {
         self.label == "ENCRYPTED PRIVATE KEY" || self.body.is_some_and(|body| body.contains("Proc-Type:"))

@@ -15,16 +15,16 @@ const CHUNK_BYTES: usize = 8 << 10;
 
 /// The encoding of a text.
 #[derive(Clone, Copy, Debug)]
-enum Encoding {
+enum TextEncoding {
     Utf8,
     /// UTF-16 with this byte order.
     Utf16(fn([u8; 2]) -> u16),
 }
 
-const LITTLE: Encoding = Encoding::Utf16(u16::from_le_bytes);
-const BIG: Encoding = Encoding::Utf16(u16::from_be_bytes);
+const LITTLE: TextEncoding = TextEncoding::Utf16(u16::from_le_bytes);
+const BIG: TextEncoding = TextEncoding::Utf16(u16::from_be_bytes);
 
-impl Encoding {
+impl TextEncoding {
     /// The encoding of a text with this beginning, and the length of its byte order mark. `None` if more bytes are
     /// needed.
     fn of(begin: &[u8], is_all: bool) -> Option<(Self, usize)> {
@@ -52,10 +52,10 @@ impl Encoding {
 /// The file is neither UTF-8 nor UTF-16. The error has the position of the first invalid byte, counted after the byte
 /// order mark.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Utf8Error> {
-    let (encoding, mark) = Encoding::of(bytes, true).unwrap_or((Encoding::Utf8, 0));
+    let (encoding, mark) = TextEncoding::of(bytes, true).unwrap_or((TextEncoding::Utf8, 0));
     let text = match encoding {
-        Encoding::Utf8 => Cow::Borrowed(std::str::from_utf8(&bytes[mark..])?),
-        Encoding::Utf16(unit) => {
+        TextEncoding::Utf8 => Cow::Borrowed(std::str::from_utf8(&bytes[mark..])?),
+        TextEncoding::Utf16(unit) => {
             let mut text = String::new();
             decode_utf16(&bytes[mark..], unit, true, &mut text);
             Cow::Owned(text)
@@ -79,7 +79,7 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16, is_all: bool, text: &mut
 #[derive(Debug)]
 pub struct TextReader<R> {
     inner: R,
-    encoding: Option<Encoding>,
+    encoding: Option<TextEncoding>,
     /// Whether only text with a byte order mark is read as UTF-16.
     needs_mark: bool,
     /// Bytes that are not decoded yet.
@@ -110,10 +110,10 @@ impl<R: Read> TextReader<R> {
         self.raw.extend_from_slice(&chunk[..count]);
         self.has_ended = count == 0;
         if self.needs_mark && !matches!(self.raw.first(), None | Some(0xEF | 0xFE | 0xFF)) {
-            self.encoding.get_or_insert(Encoding::Utf8);
+            self.encoding.get_or_insert(TextEncoding::Utf8);
         }
         if self.encoding.is_none()
-            && let Some((encoding, mark)) = Encoding::of(&self.raw, self.has_ended)
+            && let Some((encoding, mark)) = TextEncoding::of(&self.raw, self.has_ended)
         {
             self.raw.drain(..mark);
             self.encoding = Some(encoding);
@@ -122,8 +122,8 @@ impl<R: Read> TextReader<R> {
         self.text.clear();
         match self.encoding {
             None => {}
-            Some(Encoding::Utf8) => std::mem::swap(&mut self.text, &mut self.raw),
-            Some(Encoding::Utf16(unit)) => {
+            Some(TextEncoding::Utf8) => std::mem::swap(&mut self.text, &mut self.raw),
+            Some(TextEncoding::Utf16(unit)) => {
                 let mut text = String::new();
                 let used = decode_utf16(&self.raw, unit, self.has_ended, &mut text);
                 self.raw.drain(..used);
@@ -139,7 +139,7 @@ impl<R: Read> Read for TextReader<R> {
         while self.taken == self.text.len() {
             match self.encoding {
                 _ if self.has_ended => return Ok(0),
-                Some(Encoding::Utf8) => return self.inner.read(buffer),
+                Some(TextEncoding::Utf8) => return self.inner.read(buffer),
                 _ => match self.fill() {
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
                     filled => filled?,

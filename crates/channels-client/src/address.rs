@@ -15,14 +15,14 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 
 /// The URL at which the server mounts a socket, such as `wss://example.org/socket`.
 #[derive(Clone)]
-pub(crate) struct Address {
+pub(crate) struct SocketUrl {
     /// Scheme, host and path, without a slash at the end.
     base: String,
     /// The query of the application's URL, with an ampersand at the end; empty if there is none.
     query: String,
 }
 
-impl Address {
+impl SocketUrl {
     /// Accepts `http` for `ws` and `https` for `wss`. Removes `/websocket` from the end of the path.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidSocket> {
         let invalid = |error| InvalidSocket::Address(text.to_owned(), error);
@@ -107,13 +107,13 @@ mod tests {
             ("https://h:8/s/", "wss://h:8/s/websocket?vsn=2.0.0", "https://h:8/s/longpoll?vsn=2.0.0"),
             ("WSS://h/s/websocket?a=1", "wss://h/s/websocket?a=1&vsn=2.0.0", "https://h/s/longpoll?a=1&vsn=2.0.0"),
         ] {
-            let address = Address::parse(text).unwrap();
+            let address = SocketUrl::parse(text).unwrap();
             // Schemes are case-insensitive.
             assert_eq!(address.websocket(&none, "2.0.0").to_lowercase(), websocket, "{text}");
             assert_eq!(address.long_poll(&none, "2.0.0").to_lowercase(), long_poll, "{text}");
         }
         for text in ["", "h/socket", "ftp://h/socket", "é", "ws://"] {
-            assert!(Address::parse(text).is_err(), "{text}");
+            assert!(SocketUrl::parse(text).is_err(), "{text}");
         }
     }
 }

@@ -12,11 +12,11 @@ use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, RawPayload, Topic};
 
 use crate::error::{BoxError, ChannelError, PushError};
 use crate::history::{HistoryOptions, HistoryState};
-use crate::inbox::{Command, Responder};
+use crate::inbox::{DriverCommand, Responder};
 use crate::listeners::{CallbackRef, ChannelListener};
 use crate::param_source::ParamSource;
 use crate::push::Push;
-use crate::questions::Handler;
+use crate::questions::QuestionHandler;
 use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
 use crate::socket_inner::SocketInner;
@@ -60,7 +60,7 @@ struct ChannelInner {
 impl Channel {
     pub(crate) fn new(socket: Arc<SocketInner>, topic: Topic, payload: ParamSource<Payload>) -> Self {
         let (id, state) = (socket.next_id(), StateCell::default());
-        socket.inbox.send(Command::Add { channel: id, topic: topic.clone(), payload, state: state.clone() });
+        socket.inbox.send(DriverCommand::Add { channel: id, topic: topic.clone(), payload, state: state.clone() });
         Self(Arc::new(ChannelInner { id, topic, state, socket }))
     }
 
@@ -101,7 +101,7 @@ impl Channel {
     /// ```
     #[must_use]
     pub fn with_history(self, options: HistoryOptions) -> Self {
-        self.send(Command::RequestHistory { channel: self.0.id, options });
+        self.send(DriverCommand::RequestHistory { channel: self.0.id, options });
         self
     }
 
@@ -140,7 +140,7 @@ impl Channel {
 
     fn join_with(&self, timeout: Option<Duration>) -> Push {
         let (answer, push) = Push::new();
-        self.send(Command::Join { channel: self.0.id, timeout, answer: Responder::Push(answer) });
+        self.send(DriverCommand::Join { channel: self.0.id, timeout, answer: Responder::Push(answer) });
         push
     }
 
@@ -186,7 +186,7 @@ impl Channel {
         };
         let (answer, push) = Push::new();
         let message = PushMessage { event: event.into(), payload, timeout };
-        self.send(Command::Push { channel: self.0.id, message, answer: Responder::Push(answer) });
+        self.send(DriverCommand::Push { channel: self.0.id, message, answer: Responder::Push(answer) });
         push
     }
 
@@ -197,7 +197,7 @@ impl Channel {
     /// or if the channel has no connection and waits for its next attempt to join.
     pub fn leave(&self) -> Push {
         let (answer, push) = Push::new();
-        self.send(Command::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });
+        self.send(DriverCommand::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });
         push
     }
 
@@ -259,7 +259,7 @@ impl Channel {
         F: Future<Output = Result<A, BoxError>> + MaybeSend + 'static,
     {
         let mut handler = Sendable::new(handler);
-        let handler: Handler = Box::new(move |payload| {
+        let handler: QuestionHandler = Box::new(move |payload| {
             let running = payload.parse().map(&mut *handler);
             Box::pin(async move { Ok(to_raw_value(&running?.await?)?) })
         });
@@ -268,12 +268,12 @@ impl Channel {
 
     /// Removes a callback of this channel, of any kind.
     pub fn off(&self, callback: CallbackRef) {
-        self.send(Command::Forget { channel: Some(self.0.id), callback: Some(callback.0), event: None });
+        self.send(DriverCommand::Forget { channel: Some(self.0.id), callback: Some(callback.0), event: None });
     }
 
     /// Removes all callbacks for `event`.
     pub fn off_event(&self, event: &str) {
-        self.send(Command::Forget { channel: Some(self.0.id), callback: None, event: Some(event.into()) });
+        self.send(DriverCommand::Forget { channel: Some(self.0.id), callback: None, event: Some(event.into()) });
     }
 
     /// Calls `callback` with the result of each join, including automatic rejoins.
@@ -317,17 +317,17 @@ impl Channel {
     }
 
     pub(crate) fn add_listener(&self, listener: ChannelListener) {
-        self.send(Command::Listen { channel: self.0.id, listener });
+        self.send(DriverCommand::Listen { channel: self.0.id, listener });
     }
 
-    fn send(&self, command: Command) {
+    fn send(&self, command: DriverCommand) {
         self.0.socket.inbox.send(command);
     }
 }
 
 impl Drop for ChannelInner {
     fn drop(&mut self) {
-        self.socket.inbox.send(Command::Leave { channel: self.id, timeout: None, answer: None });
+        self.socket.inbox.send(DriverCommand::Leave { channel: self.id, timeout: None, answer: None });
     }
 }
 

@@ -9,8 +9,8 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use serde_json::Value;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
-use crate::address::Address;
-use crate::credentials::Credentials;
+use crate::address::SocketUrl;
+use crate::credentials::ConnectCredentials;
 use crate::error::{BoxError, PushError, SocketError};
 use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
@@ -26,15 +26,15 @@ pub(crate) enum Connection {
     LongPoll(Box<LongPoll>),
 }
 
-pub(crate) type Connecting = BoxFuture<'static, Result<Connection, SocketError>>;
+pub(crate) type ConnectFuture = BoxFuture<'static, Result<Connection, SocketError>>;
 
 impl Connection {
     pub(crate) fn open(
-        address: Arc<Address>,
+        address: Arc<SocketUrl>,
         options: Arc<ClientSocketOptions>,
-        Credentials { params, token }: Credentials,
+        ConnectCredentials { params, token }: ConnectCredentials,
         by_long_poll: bool,
-    ) -> Connecting {
+    ) -> ConnectFuture {
         Box::pin(async move {
             let connected = if by_long_poll {
                 let url = address.long_poll(&params, &options.vsn);
@@ -140,7 +140,7 @@ fn encode_token(token: &str) -> String {
 }
 
 async fn open_websocket(
-    address: &Address,
+    address: &SocketUrl,
     params: &Value,
     token: Option<String>,
     options: &ClientSocketOptions,

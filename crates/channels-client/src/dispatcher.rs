@@ -17,9 +17,9 @@ use crate::error::SocketError;
 use crate::inbox::Responder;
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
-use crate::questions::{Answer, Question, RunningHandlers};
-use crate::queue::{Queue, ReceivedEvent};
-use crate::session::{Action, ChannelId, Session};
+use crate::questions::{HandlerAnswer, RunningHandlers, ServerQuestion};
+use crate::queue::{EventStreamQueue, ReceivedEvent};
+use crate::session::{ChannelId, ProtocolSession, SessionAction};
 use crate::state::{ChannelState, StateCell};
 use crate::system::{Instant, now};
 
@@ -30,12 +30,12 @@ pub(crate) const MAX_KEPT_BYTES: usize = 64 << 10;
 pub(crate) struct Dispatcher {
     pub(crate) serializer: Arc<dyn ClientSerializer>,
     recent: RecentEvent,
-    pub(crate) session: Session<Responder>,
+    pub(crate) session: ProtocolSession<Responder>,
     pub(crate) channels: BTreeMap<ChannelId, ChannelEntry>,
     pub(crate) listeners: SocketListeners,
     pub(crate) has_hooks: bool,
     /// Queues of events that the latest message has filled. The driver takes them, and waits for their readers.
-    pub(crate) full_queues: Vec<Arc<Queue>>,
+    pub(crate) full_queues: Vec<Arc<EventStreamQueue>>,
     pub(crate) handlers: RunningHandlers,
     scratch: Vec<u8>,
 }
@@ -75,7 +75,7 @@ pub(crate) struct ChannelEntry {
 }
 
 impl Dispatcher {
-    pub(crate) fn new(serializer: Arc<dyn ClientSerializer>, session: Session<Responder>) -> Self {
+    pub(crate) fn new(serializer: Arc<dyn ClientSerializer>, session: ProtocolSession<Responder>) -> Self {
         Self {
             serializer,
             recent: RecentEvent::default(),
@@ -185,9 +185,11 @@ impl Dispatcher {
     /// callback for `phx_ask` and so answers by itself.
     #[cold]
     fn take_question(&mut self, channel: ChannelId, incoming: &Incoming<'_>) -> bool {
-        let (Some(question), Some(join_ref), Some(entry)) =
-            (Question::read(incoming.payload), self.session.accepted_join(channel), self.channels.get_mut(&channel))
-        else {
+        let (Some(question), Some(join_ref), Some(entry)) = (
+            ServerQuestion::read(incoming.payload),
+            self.session.accepted_join(channel),
+            self.channels.get_mut(&channel),
+        ) else {
             return false;
         };
         let has_callback = entry.listeners.has_callback(events::ASK);
@@ -201,16 +203,16 @@ impl Dispatcher {
         has_handler
     }
 
-    pub(crate) fn send_answer(&mut self, answer: Answer) {
+    pub(crate) fn send_answer(&mut self, answer: HandlerAnswer) {
         self.session.answer(answer.channel, answer.join_ref, answer.into_payload());
     }
 
     /// Carries out an action that needs no IO, such as calling a callback or handing over a reply. The driver carries
     /// out the actions with IO.
-    pub(crate) fn notify(&mut self, action: Action<Responder>) {
+    pub(crate) fn notify(&mut self, action: SessionAction<Responder>) {
         match action {
-            Action::Answer(to, answer) => to.respond(answer, now()),
-            Action::StateChanged(channel, state) => {
+            SessionAction::Answer(to, answer) => to.respond(answer, now()),
+            SessionAction::StateChanged(channel, state) => {
                 if let Some(entry) = self.channels.get(&channel) {
                     entry.state.set(state);
                 }
@@ -218,25 +220,25 @@ impl Dispatcher {
                     self.handlers.cancel(channel);
                 }
             }
-            Action::Joined(channel, answer) => self.with(channel, |listeners| listeners.handle_joined(&answer)),
-            Action::Errored(channel, error) => self.with(channel, |listeners| listeners.handle_error(&error)),
-            Action::HistoryMoved { channel, at, state } => {
+            SessionAction::Joined(channel, answer) => self.with(channel, |listeners| listeners.handle_joined(&answer)),
+            SessionAction::Errored(channel, error) => self.with(channel, |listeners| listeners.handle_error(&error)),
+            SessionAction::HistoryMoved { channel, at, state } => {
                 if let Some(entry) = self.channels.get_mut(&channel) {
                     entry.listeners.handle_moved(&at, state, &mut self.full_queues);
                 }
             }
-            Action::Closed(channel) => {
+            SessionAction::Closed(channel) => {
                 self.with(channel, ChannelListeners::handle_close);
                 self.channels.remove(&channel);
             }
-            Action::ReauthFailed(error) => self.listeners.handle_error(&SocketError::Reauth(error)),
-            Action::Connect { .. }
-            | Action::Close(..)
-            | Action::HangUp(..)
-            | Action::Release
-            | Action::Send(_)
-            | Action::RequestCredentials
-            | Action::RequestPayload { .. } => {}
+            SessionAction::ReauthFailed(error) => self.listeners.handle_error(&SocketError::Reauth(error)),
+            SessionAction::Connect { .. }
+            | SessionAction::Close(..)
+            | SessionAction::HangUp(..)
+            | SessionAction::Release
+            | SessionAction::Send(_)
+            | SessionAction::RequestCredentials
+            | SessionAction::RequestPayload { .. } => {}
         }
     }
 

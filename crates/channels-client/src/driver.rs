@@ -1,7 +1,7 @@
 //! The socket's background task. It connects the application's commands, the network connection and the session: the
 //! session decides, and the driver does the IO. It carries out the actions for each command and message before it takes
-//! the next one, so that the application sees everything in order. All futures in [`Driver::run`] must be cancel-safe,
-//! because `select!` drops those that are not ready.
+//! the next one, so that the application sees everything in order. All futures in [`SocketDriver::run`] must be
+//! cancel-safe, because `select!` drops those that are not ready.
 
 use std::mem;
 use std::sync::Arc;
@@ -15,19 +15,19 @@ use wingbeat_base::grace_period::MIN_GRACE;
 use wingbeat_phoenix::{Name, Payload, RefBuf};
 use wingbeat_websocket::{CloseCode, Message};
 
-use crate::address::Address;
+use crate::address::SocketUrl;
 use crate::callback::call;
-use crate::connection::{Connecting, Connection};
-use crate::credentials::{Credentials, Renewing};
+use crate::connection::{ConnectFuture, Connection};
+use crate::credentials::{ConnectCredentials, RenewalFuture};
 use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
-use crate::inbox::{Command, Inbox, Responder};
+use crate::inbox::{DriverCommand, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
-use crate::questions::Answer;
+use crate::questions::HandlerAnswer;
 use crate::retry_after;
-use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
+use crate::session::{ChannelId, Fallback, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 
@@ -44,12 +44,12 @@ const MAX_EXCESS_BYTES: usize = 16 << 20;
 /// this, because a browser has no event for it.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-pub(crate) struct Driver {
-    address: Arc<Address>,
+pub(crate) struct SocketDriver {
+    address: Arc<SocketUrl>,
     options: Arc<ClientSocketOptions>,
     inbox: Arc<Inbox>,
     states: watch::Sender<SocketState>,
-    connection: ConnectionState,
+    connection: DriverConnection,
     /// The wait for the readers of full event queues. The driver does not poll the connection meanwhile.
     pause: Option<BoxFuture<'static, ()>>,
     /// The total number of bytes that ever had to wait in the output. Subtracting the bytes that still wait gives the
@@ -59,10 +59,10 @@ pub(crate) struct Driver {
     excess_bytes: usize,
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
-    join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
+    join_payloads: FuturesUnordered<BoxFuture<'static, Option<ResolvedJoinPayload>>>,
     /// The running calls that get fresh credentials from the application, to renew the current connection. They run
     /// concurrently, because the driver cannot tell a call that hangs from a call that is slow.
-    renewing: FuturesUnordered<Renewing>,
+    renewing: FuturesUnordered<RenewalFuture>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -71,34 +71,34 @@ pub(crate) struct Driver {
     output: Vec<u8>,
 }
 
-type JoinPayload = (ChannelId, u64, Result<Payload, PushError>);
+type ResolvedJoinPayload = (ChannelId, u64, Result<Payload, PushError>);
 
-enum ConnectionState {
+enum DriverConnection {
     Down,
     /// The driver waits for the application's params.
     Asking {
-        credentials: BoxFuture<'static, Result<Credentials, SocketError>>,
+        credentials: BoxFuture<'static, Result<ConnectCredentials, SocketError>>,
         by_long_poll: bool,
     },
-    Opening(Connecting),
+    Opening(ConnectFuture),
     Open(Connection),
 }
 
-enum Progress {
-    Asked { credentials: Credentials, by_long_poll: bool },
+enum ConnectionProgress {
+    Asked { credentials: ConnectCredentials, by_long_poll: bool },
     Opened(Result<Connection, SocketError>),
     Received,
     Ended,
 }
 
-impl Driver {
+impl SocketDriver {
     pub(crate) fn new(
-        address: Address,
+        address: SocketUrl,
         options: ClientSocketOptions,
         inbox: Arc<Inbox>,
         states: watch::Sender<SocketState>,
     ) -> Self {
-        let policy = Policy {
+        let policy = SessionPolicy {
             timeout: options.timeout,
             heartbeat_interval: options.heartbeat_interval,
             heartbeat_timeout: options.heartbeat_timeout,
@@ -113,13 +113,13 @@ impl Driver {
         let fallback = fallback.map(|after| Fallback::new(after, options.fallback_memory.clone()));
         let seed = options.seed.unwrap_or_else(random_seed);
         let dispatcher =
-            Dispatcher::new(options.serializer.clone(), Session::new(policy, seed, by_long_poll, fallback));
+            Dispatcher::new(options.serializer.clone(), ProtocolSession::new(policy, seed, by_long_poll, fallback));
         Self {
             address: Arc::new(address),
             options: Arc::new(options),
             inbox,
             states,
-            connection: ConnectionState::Down,
+            connection: DriverConnection::Down,
             pause: None,
             queued_bytes: 0,
             excess_bytes: 0,
@@ -141,7 +141,7 @@ impl Driver {
         loop {
             self.run_actions();
             self.dispatcher.session.finish_disconnect(now());
-            if self.excess_bytes > MAX_EXCESS_BYTES && matches!(self.connection, ConnectionState::Open(_)) {
+            if self.excess_bytes > MAX_EXCESS_BYTES && matches!(self.connection, DriverConnection::Open(_)) {
                 self.excess_bytes = 0;
                 self.dispatcher.session.hang_up(CloseCode::NORMAL, "the server does not read", now());
             }
@@ -185,32 +185,32 @@ impl Driver {
         }
     }
 
-    fn handle_progress(&mut self, progress: Progress) {
+    fn handle_progress(&mut self, progress: ConnectionProgress) {
         let now = now();
         match progress {
-            Progress::Received => self.handle_input(now),
-            Progress::Asked { credentials, by_long_poll } => {
+            ConnectionProgress::Received => self.handle_input(now),
+            ConnectionProgress::Asked { credentials, by_long_poll } => {
                 let connecting =
                     Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
-                self.connection = ConnectionState::Opening(connecting);
+                self.connection = DriverConnection::Opening(connecting);
                 self.dispatcher.session.handle_dialing(now);
             }
-            Progress::Opened(Ok(connection)) => {
+            ConnectionProgress::Opened(Ok(connection)) => {
                 tracing::debug!("connected");
                 let needs_heartbeat = connection.needs_heartbeat();
-                self.connection = ConnectionState::Open(connection);
+                self.connection = DriverConnection::Open(connection);
                 self.dispatcher.session.handle_open(needs_heartbeat, now);
                 self.dispatcher.listeners.handle_open();
             }
-            Progress::Opened(Err(error)) => {
-                self.connection = ConnectionState::Down;
+            ConnectionProgress::Opened(Err(error)) => {
+                self.connection = DriverConnection::Down;
                 tracing::debug!(%error, "no connection");
                 self.dispatcher.listeners.handle_error(&error);
                 self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
                 self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
             }
-            Progress::Ended => {
-                let ConnectionState::Open(connection) = mem::replace(&mut self.connection, ConnectionState::Down)
+            ConnectionProgress::Ended => {
+                let DriverConnection::Open(connection) = mem::replace(&mut self.connection, DriverConnection::Down)
                 else {
                     return;
                 };
@@ -223,7 +223,7 @@ impl Driver {
     /// Dispatches the received messages, until one of them fills a queue of events.
     fn handle_input(&mut self, now: Instant) {
         self.dispatcher.session.note_heard(now);
-        while let ConnectionState::Open(connection) = &mut self.connection
+        while let DriverConnection::Open(connection) = &mut self.connection
             && self.pause.is_none()
             && let Some(received) = connection.take_received()
         {
@@ -241,7 +241,7 @@ impl Driver {
 
     fn wait_for_readers(&mut self) {
         let queues = mem::take(&mut self.dispatcher.full_queues);
-        if matches!(&self.connection, ConnectionState::Open(connection) if connection.can_pause()) {
+        if matches!(&self.connection, DriverConnection::Open(connection) if connection.can_pause()) {
             self.pause = Some(Box::pin(async move {
                 queues.iter().map(|queue| queue.space()).collect::<FuturesUnordered<_>>().count().await;
             }));
@@ -257,7 +257,7 @@ impl Driver {
         if self.pause.is_some() {
             session.note_heard(now());
         }
-        if let ConnectionState::Open(connection) = &self.connection {
+        if let DriverConnection::Open(connection) = &self.connection {
             let waiting = connection.waiting_bytes();
             session.note_backlog(self.queued_bytes.saturating_sub(waiting as u64), waiting);
             session.note_progress(connection.progress_at());
@@ -268,11 +268,11 @@ impl Driver {
     /// full, which leaves space for pushes: a push cannot wait, and its failure makes the channel join again. They
     /// do not pause while the driver waits for a reader of events, because that reader may wait for a handler.
     fn must_answers_wait(&self) -> bool {
-        let (ConnectionState::Open(connection), None) = (&self.connection, &self.pause) else { return false };
+        let (DriverConnection::Open(connection), None) = (&self.connection, &self.pause) else { return false };
         !self.dispatcher.handlers.is_empty() && connection.waiting_bytes() > self.options.max_buffered_bytes / 2
     }
 
-    fn handle_answer(&mut self, answer: Answer) {
+    fn handle_answer(&mut self, answer: HandlerAnswer) {
         self.dispatcher.send_answer(answer);
         self.run_actions();
         // An answer has already waited for space in the output, so it does not count against `MAX_EXCESS_BYTES`,
@@ -302,28 +302,29 @@ impl Driver {
     fn run_actions(&mut self) {
         while let Some(action) = self.dispatcher.session.take_action() {
             match action {
-                Action::Connect { by_long_poll } => {
+                SessionAction::Connect { by_long_poll } => {
                     let options = self.options.clone();
-                    let credentials = Box::pin(async move { Credentials::ask(&options).await });
-                    self.connection = ConnectionState::Asking { credentials, by_long_poll };
+                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options).await });
+                    self.connection = DriverConnection::Asking { credentials, by_long_poll };
                     self.renewing.clear();
                 }
-                Action::Close(code, reason) => {
-                    if let ConnectionState::Open(connection) = &mut self.connection {
+                SessionAction::Close(code, reason) => {
+                    if let DriverConnection::Open(connection) = &mut self.connection {
                         connection.close(code, &reason);
                     }
                 }
-                Action::HangUp(code, reason) => {
-                    if let ConnectionState::Open(connection) = &mut self.connection {
+                SessionAction::HangUp(code, reason) => {
+                    if let DriverConnection::Open(connection) = &mut self.connection {
                         connection.close(code, reason);
                     }
-                    self.connection = ConnectionState::Down;
+                    self.connection = DriverConnection::Down;
                     self.dispatcher
                         .listeners
                         .handle_close(&ConnectionEnd { code: CloseCode::ABNORMAL, reason: reason.to_owned() });
                 }
-                Action::Release => {
-                    if let ConnectionState::Open(connection) = mem::replace(&mut self.connection, ConnectionState::Down)
+                SessionAction::Release => {
+                    if let DriverConnection::Open(connection) =
+                        mem::replace(&mut self.connection, DriverConnection::Down)
                         && self.released.len() < MAX_RELEASED
                     {
                         self.released.push(Box::pin(connection.end()));
@@ -332,15 +333,15 @@ impl Driver {
                         .listeners
                         .handle_close(&ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() });
                 }
-                Action::Send(outgoing) => {
+                SessionAction::Send(outgoing) => {
                     if let Err(error) = self.send(&outgoing) {
                         self.dispatcher.session.handle_unsent(outgoing.message_ref, error, now());
                     }
                 }
-                Action::RequestPayload { channel, join } => self.request_payload(channel, join),
-                Action::RequestCredentials => {
+                SessionAction::RequestPayload { channel, join } => self.request_payload(channel, join),
+                SessionAction::RequestCredentials => {
                     if self.renewing.len() < MAX_RENEWING {
-                        self.renewing.push(Credentials::renew(self.address.clone(), self.options.clone()));
+                        self.renewing.push(ConnectCredentials::renew(self.address.clone(), self.options.clone()));
                     }
                 }
                 action => self.dispatcher.notify(action),
@@ -361,7 +362,7 @@ impl Driver {
     }
 
     fn send(&mut self, outgoing: &OutgoingMessage) -> Result<(), PushError> {
-        let ConnectionState::Open(connection) = &mut self.connection else { return Err(PushError::Disconnected) };
+        let DriverConnection::Open(connection) = &mut self.connection else { return Err(PushError::Disconnected) };
         let join_ref = outgoing.join_ref.map_or_else(RefBuf::default, RefBuf::from_number);
         let message_ref = RefBuf::from_number(outgoing.message_ref);
         let message = wingbeat_phoenix::Message {
@@ -415,51 +416,52 @@ impl Driver {
         }
     }
 
-    fn handle_command(&mut self, command: Command, now: Instant) {
+    fn handle_command(&mut self, command: DriverCommand, now: Instant) {
         let session = &mut self.dispatcher.session;
         match command {
-            Command::Add { channel, topic, payload, state } => {
+            DriverCommand::Add { channel, topic, payload, state } => {
                 session.add(channel, topic);
                 self.dispatcher.channels.insert(
                     channel,
                     ChannelEntry { listeners: ChannelListeners::default(), payload, payload_call: None, state },
                 );
             }
-            Command::RequestHistory { channel, options } => session.request_history(channel, options),
-            Command::Join { channel, timeout, answer } => {
+            DriverCommand::RequestHistory { channel, options } => session.request_history(channel, options),
+            DriverCommand::Join { channel, timeout, answer } => {
                 session.join(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }
-            Command::Push { channel, message, answer } => session.push(channel, message, answer, now),
-            Command::Overflow(channel) => session.handle_overflow(channel, now),
-            Command::Leave { channel, timeout, answer } => {
+            DriverCommand::Push { channel, message, answer } => session.push(channel, message, answer, now),
+            DriverCommand::Overflow(channel) => session.handle_overflow(channel, now),
+            DriverCommand::Leave { channel, timeout, answer } => {
                 session.leave(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }
-            Command::Listen { channel, listener } => {
+            DriverCommand::Listen { channel, listener } => {
                 if let Some(entry) = self.dispatcher.channels.get_mut(&channel) {
                     entry.listeners.add(listener);
                     self.dispatcher.has_hooks |= entry.listeners.has_hook();
                 }
             }
-            Command::ListenToSocket(mut listener) => {
-                if let (SocketListener::Open(_, callback), ConnectionState::Open(_)) = (&mut listener, &self.connection)
+            DriverCommand::ListenToSocket(mut listener) => {
+                if let (SocketListener::Open(_, callback), DriverConnection::Open(_)) =
+                    (&mut listener, &self.connection)
                 {
                     call(callback);
                 }
                 self.dispatcher.listeners.add(listener);
             }
-            Command::Forget { channel: None, callback, .. } => self.dispatcher.listeners.forget(callback),
-            Command::Forget { channel: Some(channel), callback, event } => {
+            DriverCommand::Forget { channel: None, callback, .. } => self.dispatcher.listeners.forget(callback),
+            DriverCommand::Forget { channel: Some(channel), callback, event } => {
                 if let Some(entry) = self.dispatcher.channels.get_mut(&channel) {
                     entry.listeners.forget(callback, event.as_deref());
                 }
             }
-            Command::Ping(answer) => session.ping(Responder::Ping(answer, now)),
-            Command::Connect => {
+            DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
+            DriverCommand::Connect => {
                 session.connect(now);
                 // Ends waiting calls to `disconnect`: the connection will not stay closed.
                 self.disconnect_waiters.clear();
             }
-            Command::Disconnect { code, reason, done } => {
+            DriverCommand::Disconnect { code, reason, done } => {
                 session.disconnect(code, reason, now);
                 self.disconnect_waiters.push(done);
             }
@@ -472,7 +474,7 @@ impl Driver {
 /// Ends all waiting calls of the application, and makes later calls fail. This matters if the task ends early: because
 /// the runtime ends, or because a function of the application panics and the panic is not caught, as in
 /// `Delays::from_fn`.
-impl Drop for Driver {
+impl Drop for SocketDriver {
     fn drop(&mut self) {
         self.inbox.close();
         drop(self.inbox.take(Vec::new()));
@@ -483,19 +485,19 @@ impl Drop for Driver {
     }
 }
 
-impl ConnectionState {
+impl DriverConnection {
     /// Waits for the next event of the connection. Cancel-safe.
-    async fn progress(&mut self) -> Progress {
+    async fn progress(&mut self) -> ConnectionProgress {
         match self {
             Self::Down => std::future::pending().await,
             Self::Asking { credentials, by_long_poll } => match credentials.await {
-                Ok(credentials) => Progress::Asked { credentials, by_long_poll: *by_long_poll },
-                Err(error) => Progress::Opened(Err(error)),
+                Ok(credentials) => ConnectionProgress::Asked { credentials, by_long_poll: *by_long_poll },
+                Err(error) => ConnectionProgress::Opened(Err(error)),
             },
-            Self::Opening(connecting) => Progress::Opened(connecting.await),
+            Self::Opening(connecting) => ConnectionProgress::Opened(connecting.await),
             Self::Open(connection) => match connection.ready().await {
-                true => Progress::Received,
-                false => Progress::Ended,
+                true => ConnectionProgress::Received,
+                false => ConnectionProgress::Ended,
             },
         }
     }

@@ -72,10 +72,10 @@ impl PushError {
     #[must_use]
     pub fn reason(&self) -> Option<String> {
         #[derive(serde::Deserialize)]
-        struct Why {
+        struct ReasonField {
             reason: String,
         }
-        self.response()?.parse::<Why>().ok().map(|why| why.reason)
+        self.response()?.parse::<ReasonField>().ok().map(|why| why.reason)
     }
 }
 
@@ -101,8 +101,8 @@ pub enum ChannelError {
     /// The attempt to connect failed.
     #[error("the connection failed")]
     ConnectionFailed,
-    /// A push failed with [`PushError::BufferFull`]. The earlier pushes have ended, and the channel joins again, so that
-    /// the server's channel does not get later pushes without the failed one.
+    /// A push failed with [`PushError::BufferFull`]. The earlier pushes have ended, and the channel joins again, so
+    /// that the server's channel does not get later pushes without the failed one.
     #[error("a push was refused: too much output waits for the server")]
     BufferFull,
 }

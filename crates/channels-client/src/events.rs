@@ -14,7 +14,7 @@ use wingbeat_phoenix::{FromEvent, Name, RawEvent};
 
 use crate::channel::Channel;
 use crate::listeners::ChannelListener;
-use crate::queue::{EventError, Queue, QueueWriter};
+use crate::queue::{EventError, EventStreamQueue, QueueWriter};
 
 /// A stream of a channel's events, parsed as `T`. See [`Channel::events`].
 ///
@@ -29,7 +29,7 @@ use crate::queue::{EventError, Queue, QueueWriter};
 ///
 /// The stream keeps its channel joined.
 pub struct Events<T = RawEvent> {
-    queue: Arc<Queue>,
+    queue: Arc<EventStreamQueue>,
     _channel: Channel,
     of: PhantomData<fn() -> T>,
 }
@@ -60,7 +60,7 @@ impl Channel {
     /// ```
     #[must_use]
     pub fn events<T: FromEvent>(&self) -> Events<T> {
-        let queue = Arc::new(Queue::default());
+        let queue = Arc::new(EventStreamQueue::default());
         self.add_listener(ChannelListener::Queue(QueueWriter(queue.clone())));
         Events { queue, _channel: self.clone(), of: PhantomData }
     }

@@ -21,7 +21,7 @@ use crate::system::{Instant, now};
 /// The assumed memory of a push besides its event and payload, in bytes.
 const OVERHEAD_BYTES: usize = 128;
 
-pub(crate) enum Command {
+pub(crate) enum DriverCommand {
     Add {
         channel: ChannelId,
         topic: Topic,
@@ -70,7 +70,7 @@ pub(crate) enum Command {
     },
 }
 
-impl Command {
+impl DriverCommand {
     const fn overflowed(&self) -> Option<ChannelId> {
         if let Self::Overflow(channel) = self { Some(*channel) } else { None }
     }
@@ -95,14 +95,14 @@ impl Responder {
 
 /// Commands that wait for the socket's task, and their size.
 pub(crate) struct Inbox {
-    waiting: Mutex<Commands>,
+    waiting: Mutex<WaitingCommands>,
     arrived: Notify,
     max_bytes: usize,
 }
 
 #[derive(Default)]
-struct Commands {
-    commands: Vec<Command>,
+struct WaitingCommands {
+    commands: Vec<DriverCommand>,
     bytes: usize,
     /// Whether all handles are dropped or the task has ended. New commands are refused.
     is_closed: bool,
@@ -115,19 +115,19 @@ impl Inbox {
 
     /// Sends a command to the task. Fails pushes at once if `max_bytes` of pushes are waiting, and all pushes and joins
     /// if the inbox is closed.
-    pub(crate) fn send(&self, command: Command) {
+    pub(crate) fn send(&self, command: DriverCommand) {
         let refused = self.with(|waiting| {
             if waiting.is_closed {
                 return Some((command, PushError::Closed));
             }
-            if let Command::Push { channel, message, .. } = &command {
+            if let DriverCommand::Push { channel, message, .. } = &command {
                 let bytes = message.payload.borrow().len() + message.event.len() + OVERHEAD_BYTES;
                 if waiting.bytes > 0 && waiting.bytes + bytes > self.max_bytes {
                     // Queue an `Overflow` for the channel, unless one is already at the end of the queue. The task
                     // needs no wake-up for it: the waiting commands have already woken the task.
-                    let mut latest = waiting.commands.iter().rev().map_while(Command::overflowed);
+                    let mut latest = waiting.commands.iter().rev().map_while(DriverCommand::overflowed);
                     if !latest.any(|other| other == *channel) {
-                        waiting.commands.push(Command::Overflow(*channel));
+                        waiting.commands.push(DriverCommand::Overflow(*channel));
                     }
                     return Some((command, PushError::BufferFull));
                 }
@@ -138,7 +138,7 @@ impl Inbox {
         });
         match refused {
             None => self.arrived.notify_one(),
-            Some((Command::Push { answer, .. } | Command::Join { answer, .. }, error)) => {
+            Some((DriverCommand::Push { answer, .. } | DriverCommand::Join { answer, .. }, error)) => {
                 answer.respond(Err(error), now());
             }
             // Dropping the other commands drops their senders, which ends the calls that wait for them.
@@ -146,8 +146,8 @@ impl Inbox {
         }
     }
 
-    /// Call this when all handles are dropped, or when the task ends. A running task still carries out the commands that
-    /// are waiting.
+    /// Call this when all handles are dropped, or when the task ends. A running task still carries out the commands
+    /// that are waiting.
     pub(crate) fn close(&self) {
         self.with(|waiting| waiting.is_closed = true);
         self.arrived.notify_one();
@@ -163,7 +163,7 @@ impl Inbox {
     }
 
     /// Takes all waiting commands. `emptied` is the emptied list of the previous call, whose memory is reused.
-    pub(crate) fn take(&self, emptied: Vec<Command>) -> Vec<Command> {
+    pub(crate) fn take(&self, emptied: Vec<DriverCommand>) -> Vec<DriverCommand> {
         self.with(|waiting| {
             waiting.bytes = 0;
             std::mem::replace(&mut waiting.commands, emptied)
@@ -172,7 +172,7 @@ impl Inbox {
 
     /// `change` must not run callbacks or destructors of the application: if they send a command, they wait for this
     /// lock forever.
-    fn with<T>(&self, change: impl FnOnce(&mut Commands) -> T) -> T {
+    fn with<T>(&self, change: impl FnOnce(&mut WaitingCommands) -> T) -> T {
         change(&mut lock(&self.waiting))
     }
 }

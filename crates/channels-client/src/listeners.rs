@@ -7,8 +7,8 @@ use wingbeat_phoenix::{Incoming, Payload, RawPayload};
 use crate::callback::call;
 use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
-use crate::questions::Handler;
-use crate::queue::{Queue, QueueWriter, ReceivedEvent};
+use crate::questions::QuestionHandler;
+use crate::queue::{EventStreamQueue, QueueWriter, ReceivedEvent};
 use crate::state::ConnectionEnd;
 
 /// Identifies a callback, to remove it with [`Channel::off`](crate::Channel::off) or
@@ -17,15 +17,15 @@ use crate::state::ConnectionEnd;
 pub struct CallbackRef(pub(crate) u64);
 
 type OnEvent = Box<dyn FnMut(&ReceivedEvent<'_>) + Send>;
-type OnJoin = Box<dyn FnMut(&Result<Payload, PushError>) + Send>;
+type OnJoinResult = Box<dyn FnMut(&Result<Payload, PushError>) + Send>;
 type Hook = Box<dyn FnMut(&str, RawPayload<'_>) -> Option<Payload> + Send>;
 
 /// One callback or event queue of a channel.
 pub(crate) enum ChannelListener {
     Event(CallbackRef, Box<str>, OnEvent),
-    Question(CallbackRef, Box<str>, Handler),
+    Question(CallbackRef, Box<str>, QuestionHandler),
     Queue(QueueWriter),
-    Join(CallbackRef, OnJoin),
+    Join(CallbackRef, OnJoinResult),
     Error(CallbackRef, Box<dyn FnMut(&ChannelError) + Send>),
     History(CallbackRef, Box<dyn FnMut(HistoryState) + Send>),
     Close(CallbackRef, Box<dyn FnMut() + Send>),
@@ -74,7 +74,7 @@ impl ChannelListeners {
     }
 
     /// The handler of the question `event`.
-    pub(crate) fn handler(&mut self, event: &str) -> Option<&mut Handler> {
+    pub(crate) fn handler(&mut self, event: &str) -> Option<&mut QuestionHandler> {
         self.listeners.iter_mut().find_map(|listener| match listener {
             ChannelListener::Question(_, name, handler) if **name == *event => Some(handler),
             _ => None,
@@ -99,7 +99,7 @@ impl ChannelListeners {
 
     /// Passes an event to its callbacks and to the event queues. Adds to `full` each queue that is now full, and whose
     /// reader the socket's task should wait for.
-    pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>, full: &mut Vec<Arc<Queue>>) {
+    pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>, full: &mut Vec<Arc<EventStreamQueue>>) {
         let mut is_abandoned = false;
         for listener in &mut self.listeners {
             match listener {
@@ -133,7 +133,12 @@ impl ChannelListeners {
 
     /// Call this when the channel has reached this position in the history. `state` is set after a join, or if the
     /// server dropped messages.
-    pub(crate) fn handle_moved(&mut self, position: &str, state: Option<HistoryState>, full: &mut Vec<Arc<Queue>>) {
+    pub(crate) fn handle_moved(
+        &mut self,
+        position: &str,
+        state: Option<HistoryState>,
+        full: &mut Vec<Arc<EventStreamQueue>>,
+    ) {
         for listener in &mut self.listeners {
             match (listener, state) {
                 (ChannelListener::History(_, callback), Some(state)) => call(|| callback(state)),

@@ -1,4 +1,4 @@
-//! The questions of the server, and the handlers that work on their answers (protocol-extensions.md, "Questions").
+//! The questions of the server, and the handlers that work on their answers (protocol.md, "Questions").
 
 use std::mem;
 use std::pin::Pin;
@@ -22,18 +22,19 @@ const MAX_RUNNING: usize = 256;
 const MAX_RUNNING_BYTES: usize = 16 << 20;
 
 /// Starts the application's handler with the payload of a question.
-pub(crate) type Handler = Box<dyn FnMut(PayloadRef<'_>) -> BoxFuture<'static, Result<Box<RawValue>, BoxError>> + Send>;
+pub(crate) type QuestionHandler =
+    Box<dyn FnMut(PayloadRef<'_>) -> BoxFuture<'static, Result<Box<RawValue>, BoxError>> + Send>;
 
 /// The payload of `phx_ask`.
 #[derive(Deserialize)]
-pub(crate) struct Question<'a> {
+pub(crate) struct ServerQuestion<'a> {
     id: u64,
     pub(crate) event: String,
     #[serde(borrow)]
     payload: &'a RawValue,
 }
 
-impl<'a> Question<'a> {
+impl<'a> ServerQuestion<'a> {
     /// Parses the payload of `phx_ask`. `None` if the payload is no question, because the server uses this event name
     /// for something else.
     pub(crate) fn read(payload: RawPayload<'a>) -> Option<Self> {
@@ -42,7 +43,7 @@ impl<'a> Question<'a> {
 }
 
 /// The answer to a question of the join `join_ref`.
-pub(crate) struct Answer {
+pub(crate) struct HandlerAnswer {
     pub(crate) channel: ChannelId,
     pub(crate) join_ref: u64,
     id: u64,
@@ -58,18 +59,20 @@ struct AnswerPayload<R> {
 }
 
 #[derive(Serialize)]
-struct Failure {
+struct FailureResponse {
     reason: String,
 }
 
-impl Answer {
+impl HandlerAnswer {
     pub(crate) fn into_payload(self) -> Payload {
         let id = self.id;
         let payload = match self.response {
             Ok(response) => Payload::json(&AnswerPayload { id, status: "ok", response }),
-            Err(error) => {
-                Payload::json(&AnswerPayload { id, status: "error", response: Failure { reason: error.to_string() } })
-            }
+            Err(error) => Payload::json(&AnswerPayload {
+                id,
+                status: "error",
+                response: FailureResponse { reason: error.to_string() },
+            }),
         };
         payload.expect("numbers, text and JSON can be serialized")
     }
@@ -79,13 +82,13 @@ impl Answer {
 struct RunningHandler {
     channel: ChannelId,
     question_bytes: usize,
-    answer: BoxFuture<'static, Answer>,
+    answer: BoxFuture<'static, HandlerAnswer>,
 }
 
 impl Future for RunningHandler {
-    type Output = Answer;
+    type Output = HandlerAnswer;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<HandlerAnswer> {
         self.answer.as_mut().poll(cx)
     }
 }
@@ -103,11 +106,11 @@ impl RunningHandlers {
         &mut self,
         channel: ChannelId,
         join_ref: u64,
-        question: &Question<'_>,
-        handler: Option<&mut Handler>,
-    ) -> Option<Answer> {
+        question: &ServerQuestion<'_>,
+        handler: Option<&mut QuestionHandler>,
+    ) -> Option<HandlerAnswer> {
         let (id, question_bytes) = (question.id, question.payload.get().len());
-        let answer = move |response| Answer { channel, join_ref, id, response };
+        let answer = move |response| HandlerAnswer { channel, join_ref, id, response };
         let Some(handler) = handler else { return Some(answer(Err("no handler".into()))) };
         let bytes: usize = self.handlers.iter().map(|running| running.question_bytes).sum();
         if self.handlers.len() >= MAX_RUNNING || bytes > 0 && bytes + question_bytes > MAX_RUNNING_BYTES {
@@ -121,7 +124,8 @@ impl RunningHandlers {
         None
     }
 
-    /// Drops the handlers of `channel`, whose join has ended. Otherwise those that never return would use up the limits.
+    /// Drops the handlers of `channel`, whose join has ended. Otherwise those that never return would use up the
+    /// limits.
     pub(crate) fn cancel(&mut self, channel: ChannelId) {
         if self.handlers.iter().all(|running| running.channel != channel) {
             return;
@@ -141,7 +145,7 @@ impl RunningHandlers {
     }
 
     /// Waits for the next answer; `None` if no handler runs. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Option<Answer> {
+    pub(crate) async fn next(&mut self) -> Option<HandlerAnswer> {
         self.handlers.next().await
     }
 }

@@ -22,11 +22,11 @@ use crate::system::timeout;
 const MAX_EVENTS: usize = 16_384;
 /// With this many bytes of event names and payloads the queue is full. The last event may exceed the limit.
 const MAX_BYTES: usize = 20 << 20;
-/// A reader counts as fast enough if it frees 1/64 of a full queue within `PATIENCE`: 256 events, or 320 KiB.
+/// A reader counts as fast enough if it frees 1/64 of a full queue within `MAX_READER_WAIT`: 256 events, or 320 KiB.
 const FREED_PART: usize = 64;
 /// How long the socket's task waits for the reader of a full queue. It is short compared with the timeout of a push,
 /// because the reply to a push may wait behind the events.
-const PATIENCE: Duration = Duration::from_secs(2);
+const MAX_READER_WAIT: Duration = Duration::from_secs(2);
 
 wingbeat_base::debug_as_sentence!(EventError);
 
@@ -63,14 +63,14 @@ pub(crate) struct ReceivedEvent<'a> {
     pub(crate) position: Option<&'a str>,
 }
 
-/// The end of a [`Queue`] that belongs to the socket's task. Dropping it closes the queue, so that the application
-/// never waits for a task that has ended.
-pub(crate) struct QueueWriter(pub(crate) Arc<Queue>);
+/// The end of an [`EventStreamQueue`] that belongs to the socket's task. Dropping it closes the queue, so that the
+/// application never waits for a task that has ended.
+pub(crate) struct QueueWriter(pub(crate) Arc<EventStreamQueue>);
 
 impl Deref for QueueWriter {
-    type Target = Queue;
+    type Target = EventStreamQueue;
 
-    fn deref(&self) -> &Queue {
+    fn deref(&self) -> &EventStreamQueue {
         &self.0
     }
 }
@@ -83,7 +83,7 @@ impl Drop for QueueWriter {
 
 /// The queue between the socket's task, which adds events, and the application, which takes them.
 #[derive(Default)]
-pub(crate) struct Queue {
+pub(crate) struct EventStreamQueue {
     contents: Mutex<QueueContents>,
     /// Whether the application has dropped its [`Events`](crate::Events).
     is_abandoned: AtomicBool,
@@ -91,7 +91,7 @@ pub(crate) struct Queue {
 
 #[derive(Default)]
 struct QueueContents {
-    events: VecDeque<Event>,
+    events: VecDeque<BufferedEvent>,
     /// The position in the topic's history after the event that was taken last.
     position: Option<Box<str>>,
     bytes: usize,
@@ -104,13 +104,13 @@ struct QueueContents {
     writer: Option<Waker>,
 }
 
-struct Event {
+struct BufferedEvent {
     event: Result<RawEvent, EventError>,
     /// The position in the topic's history after this event, if known.
     position: Option<Box<str>>,
 }
 
-impl Queue {
+impl EventStreamQueue {
     /// Adds an event. Returns whether the socket's task should [wait for space](Self::space) before it adds more.
     pub(crate) fn push(&self, received: &ReceivedEvent<'_>) -> bool {
         let event = received.event.to_owned();
@@ -118,7 +118,7 @@ impl Queue {
             Ok(payload) => Ok(RawEvent { event, payload }),
             Err(error) => Err(EventError::Payload { event, error }),
         };
-        let event = Event { event, position: received.position.map(Into::into) };
+        let event = BufferedEvent { event, position: received.position.map(Into::into) };
         self.with(|contents| contents.push(event))
     }
 
@@ -128,14 +128,14 @@ impl Queue {
         let position = (position != NO_POSITION).then(|| position.into());
         self.with(|contents| {
             if matches!(state, Some(HistoryState::Gap { .. })) {
-                return contents.push(Event { event: Err(EventError::Gap), position });
+                return contents.push(BufferedEvent { event: Err(EventError::Gap), position });
             }
             *contents.events.back_mut().map_or(&mut contents.position, |last| &mut last.position) = position;
             false
         })
     }
 
-    /// Waits until the reader has made space. After `PATIENCE` it stops waiting, and records that the reader is
+    /// Waits until the reader has made space. After `MAX_READER_WAIT` it stops waiting, and records that the reader is
     /// lagging.
     pub(crate) async fn space(&self) {
         let space = poll_fn(|cx| {
@@ -146,7 +146,7 @@ impl Queue {
             contents.writer = Some(cx.waker().clone());
             Poll::Pending
         });
-        if timeout(PATIENCE, space).await.is_err() {
+        if timeout(MAX_READER_WAIT, space).await.is_err() {
             self.lock().is_lagging = true;
         }
     }
@@ -217,10 +217,10 @@ fn wake_writer(mut contents: MutexGuard<'_, QueueContents>) {
 }
 
 impl QueueContents {
-    fn push(&mut self, event: Event) -> bool {
+    fn push(&mut self, event: BufferedEvent) -> bool {
         while self.is_full() {
             self.lost += 1;
-            self.bytes -= self.events.pop_front().as_ref().map_or(0, Event::len);
+            self.bytes -= self.events.pop_front().as_ref().map_or(0, BufferedEvent::len);
         }
         self.bytes += event.len();
         self.events.push_back(event);
@@ -236,7 +236,7 @@ impl QueueContents {
     }
 }
 
-impl Event {
+impl BufferedEvent {
     fn len(&self) -> usize {
         self.event.as_ref().map_or(0, |RawEvent { event, payload }| event.len() + payload.borrow().len())
     }
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn a_slow_reader_loses_the_oldest_events_and_gets_their_number() {
-        let queue = Queue::default();
+        let queue = EventStreamQueue::default();
         let bytes = vec![0; MAX_BYTES / 2];
         let hear = |event: &str, payload: &[u8]| {
             queue.push(&ReceivedEvent {

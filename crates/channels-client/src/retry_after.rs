@@ -27,10 +27,10 @@ pub(crate) fn of_close(end: &ConnectionEnd) -> Option<Duration> {
 /// The delay in a reply such as `{"reason": "rate_limited", "retry_after_ms": 1500}`.
 pub(crate) fn of_refusal(error: &PushError) -> Option<Duration> {
     #[derive(serde::Deserialize)]
-    struct Refusal {
+    struct RetryAfterField {
         retry_after_ms: u64,
     }
-    error.response()?.parse().ok().map(|Refusal { retry_after_ms }| Duration::from_millis(retry_after_ms))
+    error.response()?.parse().ok().map(|RetryAfterField { retry_after_ms }| Duration::from_millis(retry_after_ms))
 }
 
 /// Returns a random delay between 1 and 1.5 times `retry_after`, so that clients that were refused together do not

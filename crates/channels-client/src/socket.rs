@@ -8,11 +8,11 @@ use tokio::sync::{oneshot, watch};
 use wingbeat_phoenix::{Incoming, IntoPayload, Payload, Topic};
 use wingbeat_websocket::CloseCode;
 
-use crate::address::Address;
+use crate::address::SocketUrl;
 use crate::channel::Channel;
-use crate::driver::Driver;
+use crate::driver::SocketDriver;
 use crate::error::{BoxError, InvalidSocket, PushError, SocketError};
-use crate::inbox::{Command, Inbox};
+use crate::inbox::{DriverCommand, Inbox};
 use crate::listeners::{CallbackRef, SocketListener};
 use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
@@ -55,11 +55,11 @@ impl Socket {
     /// `url` is invalid, or there is no tokio runtime. Failed attempts to connect are reported to
     /// [`on_error`](Self::on_error).
     pub fn connect(url: &str, mut options: ClientSocketOptions) -> Result<Self, InvalidSocket> {
-        let address = Address::parse(&options.take_url(url)?)?;
+        let address = SocketUrl::parse(&options.take_url(url)?)?;
         let inbox = Arc::new(Inbox::new(options.max_buffered_bytes));
         let (states, state) = watch::channel(SocketState::Connecting);
         let timeout = options.timeout;
-        system::spawn(Driver::new(address, options, inbox.clone(), states).run())?;
+        system::spawn(SocketDriver::new(address, options, inbox.clone(), states).run())?;
         Ok(Self(Arc::new(SocketInner::new(inbox, timeout, state))))
     }
 
@@ -118,7 +118,7 @@ impl Socket {
     /// There is no connection, or it was lost before the reply.
     pub async fn ping(&self) -> Result<Duration, PushError> {
         let (answer, rtt) = oneshot::channel();
-        self.0.inbox.send(Command::Ping(answer));
+        self.0.inbox.send(DriverCommand::Ping(answer));
         rtt.await.unwrap_or(Err(PushError::Closed))
     }
 
@@ -142,7 +142,7 @@ impl Socket {
     pub async fn disconnect_with(&self, code: CloseCode, reason: &str) {
         system::check_close_code(code);
         let (done, is_done) = oneshot::channel();
-        self.0.inbox.send(Command::Disconnect { code, reason: reason.to_owned(), done });
+        self.0.inbox.send(DriverCommand::Disconnect { code, reason: reason.to_owned(), done });
         // An error means that the task has ended, so there is no connection.
         let _ = is_done.await;
     }
@@ -151,7 +151,7 @@ impl Socket {
     /// [`reconnects_after_normal_close`](ClientSocketOptions::reconnects_after_normal_close) is false. It also ends
     /// the wait before a reconnect, even one for `Retry-After`. While the socket is opening or open, it does nothing.
     pub fn reconnect(&self) {
-        self.0.inbox.send(Command::Connect);
+        self.0.inbox.send(DriverCommand::Connect);
     }
 
     /// Calls `callback` each time the connection opens, and at once if it is already open.
@@ -180,12 +180,12 @@ impl Socket {
 
     /// Removes a callback of the socket.
     pub fn off(&self, callback: CallbackRef) {
-        self.0.inbox.send(Command::Forget { channel: None, callback: Some(callback.0), event: None });
+        self.0.inbox.send(DriverCommand::Forget { channel: None, callback: Some(callback.0), event: None });
     }
 
     fn add(&self, listener: impl FnOnce(CallbackRef) -> SocketListener) -> CallbackRef {
         let it = CallbackRef(self.0.next_id());
-        self.0.inbox.send(Command::ListenToSocket(listener(it)));
+        self.0.inbox.send(DriverCommand::ListenToSocket(listener(it)));
         it
     }
 }

@@ -35,23 +35,23 @@ use crate::token::TokenError;
 #[derive(Clone, Debug, Default)]
 pub struct Refusal {
     payload: Option<Payload>,
-    kind: Kind,
+    kind: RefusalKind,
     retry_after: Option<Duration>,
-    source: Option<Source>,
+    source: Option<RefusalSource>,
 }
 
 /// The error from which a refusal was created.
 #[derive(Clone, Debug)]
-struct Source(Arc<dyn Error + Send + Sync>);
+struct RefusalSource(Arc<dyn Error + Send + Sync>);
 
 // The error is never changed, so a panic cannot leave it inconsistent. Without these two impls, a closure that holds a
 // refusal could not be passed to `catch_unwind`.
-impl UnwindSafe for Source {}
-impl RefUnwindSafe for Source {}
+impl UnwindSafe for RefusalSource {}
+impl RefUnwindSafe for RefusalSource {}
 
 /// Determines the HTTP status of a refused connection.
 #[derive(Clone, Copy, Debug, Default)]
-enum Kind {
+enum RefusalKind {
     #[default]
     Forbidden,
     Unauthorized,
@@ -99,13 +99,13 @@ impl Refusal {
     /// assert_eq!(Refusal::unauthorized("log in first").status(), 401);
     /// ```
     pub fn unauthorized(reason: impl fmt::Display) -> Self {
-        Self { kind: Kind::Unauthorized, ..Self::reason(reason) }
+        Self { kind: RefusalKind::Unauthorized, ..Self::reason(reason) }
     }
 
     /// A refusal with the payload `{"reason": "rate_limited", "retry_after_ms": ..}`. A refused connection gets 429
     /// with `Retry-After`.
     pub fn rate_limited(retry_after: Duration) -> Self {
-        Self { kind: Kind::RateLimited, ..Self::reason("rate_limited") }.with_retry_after(retry_after)
+        Self { kind: RefusalKind::RateLimited, ..Self::reason("rate_limited") }.with_retry_after(retry_after)
     }
 
     /// A refusal for an error that clients must not see, as in `database.load(id).await.map_err(Refusal::internal)?`.
@@ -118,18 +118,22 @@ impl Refusal {
     /// assert_eq!(refusal.status(), 500);
     /// ```
     pub fn internal(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { kind: Kind::Internal, source: Some(Source(error.into().into())), ..Self::reason("internal error") }
+        Self {
+            kind: RefusalKind::Internal,
+            source: Some(RefusalSource(error.into().into())),
+            ..Self::reason("internal error")
+        }
     }
 
     /// As [`reason`](Self::reason), if the client cannot be checked at the moment and should try again: a connection
     /// gets 503.
     pub fn unavailable(reason: impl fmt::Display) -> Self {
-        Self { kind: Kind::Unavailable, ..Self::reason(reason) }
+        Self { kind: RefusalKind::Unavailable, ..Self::reason(reason) }
     }
 
     /// As [`reason`](Self::reason), but a refused connection gets the status 429.
     pub(crate) fn too_many(reason: impl fmt::Display) -> Self {
-        Self { kind: Kind::RateLimited, ..Self::reason(reason) }
+        Self { kind: RefusalKind::RateLimited, ..Self::reason(reason) }
     }
 
     /// Sets how long the client should wait before it tries again. A refused connection gets the time as `Retry-After`.
@@ -165,11 +169,11 @@ impl Refusal {
     /// [`internal`](Self::internal), 503 for [`unavailable`](Self::unavailable).
     pub fn status(&self) -> StatusCode {
         match self.kind {
-            Kind::Forbidden => StatusCode::FORBIDDEN,
-            Kind::Unauthorized => StatusCode::UNAUTHORIZED,
-            Kind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
-            Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
-            Kind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            RefusalKind::Forbidden => StatusCode::FORBIDDEN,
+            RefusalKind::Unauthorized => StatusCode::UNAUTHORIZED,
+            RefusalKind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
+            RefusalKind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            RefusalKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
@@ -189,8 +193,8 @@ impl Refusal {
     /// If this refusal was made from a [`PayloadError`], adds the name of the invalid field and serde's message to the
     /// payload that the client gets.
     pub(crate) fn explained(self) -> Self {
-        let error = self.source.as_ref().and_then(|Source(source)| source.downcast_ref::<PayloadError>());
-        match error.filter(|_| !matches!(self.kind, Kind::Internal)) {
+        let error = self.source.as_ref().and_then(|RefusalSource(source)| source.downcast_ref::<PayloadError>());
+        match error.filter(|_| !matches!(self.kind, RefusalKind::Internal)) {
             Some(error) => Self { payload: error.explain().into_payload().ok(), ..self },
             None => self,
         }
@@ -199,13 +203,13 @@ impl Refusal {
     /// Logs the internal error behind this refusal, if there is one. `what` is the callback that has failed, and `of`
     /// is the type that it belongs to.
     pub(crate) fn log(&self, what: &'static str, of: &'static str, topic: Option<&str>) {
-        let Some(Source(source)) = &self.source else { return };
+        let Some(RefusalSource(source)) = &self.source else { return };
         let error = match source.downcast_ref::<PayloadError>() {
             Some(error) => error.outline(),
             None => Sentence(&**source).to_string(),
         };
         match self.kind {
-            Kind::Internal => {
+            RefusalKind::Internal => {
                 tracing::error!(of, topic, error, "{what} failed; the client receives \"internal error\"");
             }
             _ => warn_throttled!(of, topic, error, "{what}: the client sent a payload of the wrong shape"),
@@ -241,7 +245,7 @@ impl From<TokenError> for Refusal {
 
 impl Error for Refusal {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.source.as_ref().map(|Source(source)| &**source as &(dyn Error + 'static))
+        self.source.as_ref().map(|RefusalSource(source)| &**source as &(dyn Error + 'static))
     }
 }
 
@@ -250,7 +254,7 @@ impl Error for Refusal {
 /// [`MountOptions::with_payload_errors`](crate::MountOptions::with_payload_errors).
 impl From<PayloadError> for Refusal {
     fn from(error: PayloadError) -> Self {
-        Self { source: Some(Source(Arc::new(error))), ..Self::reason("invalid payload") }
+        Self { source: Some(RefusalSource(Arc::new(error))), ..Self::reason("invalid payload") }
     }
 }
 

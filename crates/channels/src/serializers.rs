@@ -66,10 +66,10 @@ impl Iterator for SerializerSet {
 
 /// The serializers of one endpoint. They are added while the endpoint is built, and never removed.
 #[derive(Debug, Default)]
-pub(crate) struct Serializers([OnceLock<Numbered>; MAX_SERIALIZERS]);
+pub(crate) struct Serializers([OnceLock<NumberedSerializer>; MAX_SERIALIZERS]);
 
 #[derive(Debug)]
-struct Numbered {
+struct NumberedSerializer {
     serializer: Arc<dyn Serializer>,
     /// Whether the clients with this serializer number get each broadcast with its position in the history.
     sends_positions: bool,
@@ -102,8 +102,8 @@ impl Serializers {
         serializer: &Arc<dyn Serializer>,
         sends_positions: bool,
     ) -> Result<SerializerId, TooManySerializers> {
-        let is_known = |place: &OnceLock<Numbered>| {
-            let known = place.get_or_init(|| Numbered { serializer: serializer.clone(), sends_positions });
+        let is_known = |place: &OnceLock<NumberedSerializer>| {
+            let known = place.get_or_init(|| NumberedSerializer { serializer: serializer.clone(), sends_positions });
             known.sends_positions == sends_positions && is_same(&known.serializer, serializer)
         };
         let id = self.0.iter().position(is_known).ok_or(TooManySerializers)?;
@@ -120,7 +120,7 @@ impl Serializers {
         self.numbered(id).sends_positions
     }
 
-    fn numbered(&self, id: SerializerId) -> &Numbered {
+    fn numbered(&self, id: SerializerId) -> &NumberedSerializer {
         self.0[id.index()].get().expect("a number is only given to what is there")
     }
 }

@@ -1,5 +1,5 @@
 //! Tests topics with history: clients that reconnect get each missed message once and in order, or are told of a gap.
-//! Clients depend on the form of these messages (protocol-extensions.md).
+//! Clients depend on the form of these messages (protocol.md).
 
 mod behind;
 mod busy_workers;

@@ -1,4 +1,4 @@
-//! Tests long polling with plain HTTP requests (protocol-long-poll.md). They are the requests of phoenix.js and of
+//! Tests long polling with plain HTTP requests (protocol.md). They are the requests of phoenix.js and of
 //! older clients of this project, which must continue to work. Each row of `conformance/rows/channels.tsv` needs a test
 //! with its id in the name, such as `ch_l1`.
 

@@ -380,7 +380,9 @@ async fn ch_x6_joins_and_events_are_logged() {
     socket.join("room:3", json!({})).await.expect("the third");
     log.take();
     socket.join("room:4", json!({})).await.expect_err("one too many");
-    log.expect(&[r#"ERROR [client] a client joins more channels than it may topic="room:4" max_channels=3 unsaid=0"#]);
+    log.expect(&[
+        r#"ERROR [client] a client joins more channels than it may topic="room:4" max_channels=3 suppressed=0"#,
+    ]);
     endpoint
         .connecting::<UserSocket>()
         .at("/socket/websocket")

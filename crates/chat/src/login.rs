@@ -21,7 +21,7 @@ struct Login {
 }
 
 #[derive(Deserialize)]
-struct Session {
+struct SessionCheck {
     token: String,
 }
 
@@ -61,9 +61,9 @@ async fn login(State(endpoint): State<EndpointHandle>, body: Result<Json<Login>,
 }
 
 /// `{"token"}` → 200 `{"character": {"id", "name"}}`, or 401 with a reason.
-async fn session(State(endpoint): State<EndpointHandle>, body: Result<Json<Session>, JsonRejection>) -> Response {
+async fn session(State(endpoint): State<EndpointHandle>, body: Result<Json<SessionCheck>, JsonRejection>) -> Response {
     let token = match body {
-        Ok(Json(Session { token })) => token,
+        Ok(Json(SessionCheck { token })) => token,
         Err(rejection) => return refuse(rejection.status(), rejection.body_text()),
     };
     match Character::verify(endpoint.tokens(), &token) {

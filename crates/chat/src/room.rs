@@ -30,7 +30,7 @@ struct JoinPayload {
 /// The events that a character can push.
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-pub(crate) enum Said {
+pub(crate) enum CharacterPush {
     Broadcast { message: String },
     Typing {},
     Away { away: bool },
@@ -55,7 +55,7 @@ struct PresenceMeta<'a> {
 
 impl Channel for ChatChannel {
     type Socket = CharacterSocket;
-    type In = Said;
+    type In = CharacterPush;
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let character = cx.socket().character.clone().ok_or_else(|| Refusal::reason("character required"))?;
@@ -65,14 +65,14 @@ impl Channel for ChatChannel {
         Ok(Self { character }.into())
     }
 
-    async fn handle_in(&mut self, event: Said, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, event: CharacterPush, cx: &mut Context<Self>) -> Outcome {
         let done = match event {
-            Said::Broadcast { message } => self.broadcast(&message, cx),
-            Said::Typing {} => {
+            CharacterPush::Broadcast { message } => self.broadcast(&message, cx),
+            CharacterPush::Typing {} => {
                 typing::send(&self.character, cx);
                 Ok(())
             }
-            Said::Away { away } => {
+            CharacterPush::Away { away } => {
                 let meta = PresenceMeta { name: &self.character.name, away };
                 cx.update(self.character.id, meta).map(drop).map_err(|error| error.to_string())
             }

@@ -21,6 +21,9 @@ pub(crate) const STATUSES: &str = "Exit status:
        and 1001
   130  interrupted by Ctrl-C";
 
+/// Any error of a command that has no exit statuses of its own.
+pub(crate) type BoxError = Box<dyn std::error::Error>;
+
 /// An error message with its exit status.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {

@@ -4,7 +4,7 @@ use crate::console::{Console, Palette};
 
 /// The output format.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Form {
+pub(crate) enum OutputFormat {
     /// For pipes: only the received data, without prefixes.
     Plain,
     /// Everything in both directions, as lines of JSON.
@@ -13,7 +13,7 @@ pub(crate) enum Form {
     Terminal(Palette),
 }
 
-impl Form {
+impl OutputFormat {
     /// The format for `console`, unless the user has asked for `--json`.
     pub(crate) fn choose(is_json: bool, console: &Console) -> Self {
         match console.is_terminal() {

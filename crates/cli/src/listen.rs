@@ -7,7 +7,7 @@ use clap::Args;
 use wingbeat::transport::{Listener, Network, TlsConfig};
 use wingbeat::{Config, Running};
 
-type Failure = Box<dyn std::error::Error>;
+use crate::exit::BoxError;
 
 /// Options for listeners and trusted proxies.
 #[derive(Args, Debug)]
@@ -47,7 +47,7 @@ pub(crate) struct Listen {
 
 impl Listen {
     /// Adds the listeners to `config`.
-    pub(crate) fn apply(self, mut config: Config) -> Result<Config, Failure> {
+    pub(crate) fn apply(self, mut config: Config) -> Result<Config, BoxError> {
         let networks = self.trusted_proxy.iter().map(|text| {
             let network: Result<Network, _> = text.parse();
             network.map_err(|error| format!("--trusted-proxy: {error}"))
@@ -89,7 +89,7 @@ impl Listen {
         })
     }
 
-    fn tls(&self) -> Result<Option<TlsConfig>, Failure> {
+    fn tls(&self) -> Result<Option<TlsConfig>, BoxError> {
         match (&self.tls_cert, &self.tls_key) {
             (Some(certificates), Some(key)) => Ok(Some(TlsConfig::from_pem_files(certificates, key)?)),
             _ if self.dev_cert => dev_cert().map(Some),
@@ -100,7 +100,7 @@ impl Listen {
 
 /// Creates a self-signed certificate. Its key is only kept in memory.
 #[cfg(feature = "dev-cert")]
-fn dev_cert() -> Result<TlsConfig, Failure> {
+fn dev_cert() -> Result<TlsConfig, BoxError> {
     let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     let own = rcgen::generate_simple_self_signed(names)?;
     let key = own.signing_key.serialize_pem();
@@ -108,7 +108,7 @@ fn dev_cert() -> Result<TlsConfig, Failure> {
 }
 
 #[cfg(not(feature = "dev-cert"))]
-fn dev_cert() -> Result<TlsConfig, Failure> {
+fn dev_cert() -> Result<TlsConfig, BoxError> {
     Err(crate::features::missing("--dev-cert", "dev-cert").into())
 }
 

@@ -10,13 +10,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use source::Source;
-use templates::Kind;
+use source::DependencySource;
+use templates::ProjectKind;
 
+use crate::exit::BoxError;
 use crate::secret::random_secret;
 use crate::{client, output};
-
-type Failure = Box<dyn std::error::Error>;
 
 /// The folder of the browser client in a project with TypeScript.
 const CLIENT: &str = "vendor/wingbeat";
@@ -115,12 +114,12 @@ pub(crate) struct New {
 
 impl New {
     /// Creates the project in a new folder of the current one. After an error, no files are left.
-    pub(crate) fn run(self) -> Result<(), Failure> {
+    pub(crate) fn run(self) -> Result<(), BoxError> {
         check_name(&self.name)?;
         let source = match (&self.git, &self.path) {
-            (Some(url), _) => Source::repository(url)?,
-            (None, Some(checkout)) => Source::checkout(checkout)?,
-            (None, None) => Source::of_program(&std::env::current_exe()?)?,
+            (Some(url), _) => DependencySource::repository(url)?,
+            (None, Some(checkout)) => DependencySource::checkout(checkout)?,
+            (None, None) => DependencySource::of_program(&std::env::current_exe()?)?,
         };
         let folder = std::env::current_dir()?.join(&self.name);
         if folder.symlink_metadata().is_ok() {
@@ -128,7 +127,7 @@ impl New {
         }
         let is_nested = folder.ancestors().skip(1).any(|above| above.join("Cargo.toml").exists());
         let secret = random_secret()?;
-        let kind = if self.typescript { Kind::TypeScript } else { Kind::Plain };
+        let kind = if self.typescript { ProjectKind::TypeScript } else { ProjectKind::Plain };
         let files = kind.templates().map(|(path, template)| {
             let content = template.replace("{{name}}", &self.name).replace("{{secret}}", &secret);
             let content = if path == "Cargo.toml" { manifest(&content, kind, &source, is_nested) } else { content };
@@ -139,8 +138,8 @@ impl New {
         write(&folder, files.chain(package)).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         let name = &self.name;
         let steps = match kind {
-            Kind::Plain => "To start it and to run its tests:\n\n    cd {name}\n    cargo run\n    cargo test",
-            Kind::TypeScript => {
+            ProjectKind::Plain => "To start it and to run its tests:\n\n    cd {name}\n    cargo run\n    cargo test",
+            ProjectKind::TypeScript => {
                 "To start the server:\n\n    cd {name}\n    npm install\n    cargo run\n\n\
                  Then start the page in a second terminal, in the same folder:\n\n    npm run dev"
             }
@@ -168,8 +167,8 @@ fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn manifest(content: &str, kind: Kind, source: &Source, is_nested: bool) -> String {
-    let features = if kind == Kind::TypeScript { ", features = [\"typescript\"]" } else { "" };
+fn manifest(content: &str, kind: ProjectKind, source: &DependencySource, is_nested: bool) -> String {
+    let features = if kind == ProjectKind::TypeScript { ", features = [\"typescript\"]" } else { "" };
     let mut manifest = content
         .replace("{{wingbeat}}", &source.to_toml(features))
         .replace("{{wingbeat with testing}}", &source.to_toml(", features = [\"testing\"]"));
@@ -221,8 +220,8 @@ mod tests {
 
     #[test]
     fn what_a_project_depends_on() {
-        let (_, template) = Kind::Plain.templates().find(|(path, _)| *path == "Cargo.toml").unwrap();
-        let manifest = |is_nested| manifest(&template, Kind::Plain, &Source::Published, is_nested);
+        let (_, template) = ProjectKind::Plain.templates().find(|(path, _)| *path == "Cargo.toml").unwrap();
+        let manifest = |is_nested| manifest(&template, ProjectKind::Plain, &DependencySource::Published, is_nested);
         let line = format!("wingbeat = {{ version = {:?} }}", env!("CARGO_PKG_VERSION"));
         assert!(manifest(false).lines().any(|other| other == line), "{}", manifest(false));
         assert!(!manifest(false).contains("[workspace]") && !manifest(false).contains("{{wingbeat"));

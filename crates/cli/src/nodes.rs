@@ -20,21 +20,25 @@ type Routing = String;
 /// How to reach the other nodes.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("broker").args(["nats", "redis"]).multiple(true)))]
-pub(crate) struct Nodes {
-    /// Connects this server to others through NATS, such as nats://127.0.0.1:4222; several servers with commas between them
+pub(crate) struct BrokerArgs {
+    /// Connects this server to others through NATS, such as nats://127.0.0.1:4222; several servers with commas between
+    /// them
     #[arg(long, value_name = "URL", env = "WINGBEAT_NATS", hide_env_values = true, conflicts_with = "redis")]
     nats: Option<Secret>,
-    /// Connects this server to others through Redis or Valkey, such as redis://127.0.0.1:6379; for Sentinel add ?sentinel=NAME
+    /// Connects this server to others through Redis or Valkey, such as redis://127.0.0.1:6379; for Sentinel add
+    /// ?sentinel=NAME
     #[arg(long, value_name = "URL", env = "WINGBEAT_REDIS", hide_env_values = true)]
     redis: Option<Secret>,
-    /// Connects this server to others through PostgreSQL, and sends what SQL broadcasts; a connection string as for psql, such as postgres://user@127.0.0.1/database
+    /// Connects this server to others through PostgreSQL, and sends what SQL broadcasts; a connection string as for
+    /// psql, such as postgres://user@127.0.0.1/database
     #[arg(long, value_name = "URL", env = "WINGBEAT_POSTGRES", hide_env_values = true)]
     #[arg(conflicts_with_all = ["nats", "redis", "routing", "broker_ca", "nats_replicas"])]
     postgres: Option<Secret>,
     /// Name of the group of servers that share their clients [default: default]
     #[arg(long, value_name = "NAME", env = "WINGBEAT_CLUSTER")]
     cluster: Option<String>,
-    /// Which servers receive a broadcast: all-nodes, by-topic (those with members), or switching between the two [default: all-nodes]
+    /// Which servers receive a broadcast: all-nodes, by-topic (those with members), or switching between the two
+    /// [default: all-nodes]
     #[arg(long, value_name = "MODE", env = "WINGBEAT_ROUTING", requires = "broker")]
     routing: Option<Routing>,
     /// Trusts only the certificate authorities (CAs) in this PEM file for NATS or Redis
@@ -50,7 +54,7 @@ pub(crate) struct Nodes {
     nats_replicas: Option<u8>,
 }
 
-impl Nodes {
+impl BrokerArgs {
     /// Connects `endpoint`, if there are other nodes. Fails if this build lacks the feature for their broker.
     pub(crate) fn connect(self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
         self.warn_of_empty_variables();

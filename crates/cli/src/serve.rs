@@ -1,5 +1,5 @@
-//! `wingbeat serve`: runs the chat or the standalone server until a signal stops it. Options add metrics, the inspector,
-//! other nodes, the HTTP API and a server for Supabase's clients.
+//! `wingbeat serve`: runs the chat or the standalone server until a signal stops it. Options add metrics, the
+//! inspector, other nodes, the HTTP API and a server for Supabase's clients.
 
 use std::net::SocketAddr;
 
@@ -13,10 +13,10 @@ use wingbeat_standalone::Options as Standalone;
 use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
 use crate::metrics::{self, Exporter};
-use crate::nodes::Nodes;
+use crate::nodes::BrokerArgs;
 use crate::output;
 use crate::secret::Secret;
-use crate::supabase::{JwksFile, Realtime, Supabase};
+use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
 
 /// Serves the chat or the standalone server.
 #[derive(Args, Debug)]
@@ -56,16 +56,16 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "KEY", env = "WINGBEAT_API_KEY", hide_env_values = true, value_delimiter = ',')]
     api_key: Vec<Secret>,
     #[command(flatten)]
-    nodes: Nodes,
+    nodes: BrokerArgs,
     #[command(flatten)]
-    supabase: Supabase,
+    supabase: SupabaseArgs,
     // This field must be the last, because its heading in `--help` would also apply to the options after it.
     #[command(flatten)]
     standalone: Box<Standalone>,
 }
 
 /// The application at `/socket`.
-enum Application {
+enum ServedApplication {
     Chat,
     Standalone(Box<Standalone>),
     None,
@@ -81,9 +81,9 @@ impl Serve {
         let api_keys: Vec<&str> = self.api_key.iter().map(|Secret(key)| key.as_str()).collect();
         let config = self.listen.apply(Config::from_env()?)?;
         let (config, application) = match self.standalone {
-            options if options.are_given() => (options.configure(config)?, Application::Standalone(options)),
-            _ if self.no_chat => (config, Application::None),
-            _ => (config, Application::Chat),
+            options if options.are_given() => (options.configure(config)?, ServedApplication::Standalone(options)),
+            _ if self.no_chat => (config, ServedApplication::None),
+            _ => (config, ServedApplication::Chat),
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(serve(config, application, self.nodes, &api_keys, metrics, realtime, inspect))
@@ -92,8 +92,8 @@ impl Serve {
 
 async fn serve(
     config: Config,
-    application: Application,
-    nodes: Nodes,
+    application: ServedApplication,
+    nodes: BrokerArgs,
     api_keys: &[&str],
     metrics: Option<SocketAddr>,
     realtime: Option<Realtime>,
@@ -101,7 +101,7 @@ async fn serve(
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut reload = Signals::new([Signal::Hangup])?;
     let exporter = metrics.map(|address| Exporter::bind(address, config.transport.shared_port)).transpose()?;
-    let (transport, has_chat) = (config.transport.clone(), matches!(application, Application::Chat));
+    let (transport, has_chat) = (config.transport.clone(), matches!(application, ServedApplication::Chat));
     let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) })?;
     let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
@@ -112,13 +112,13 @@ async fn serve(
         None => endpoint,
     };
     let readiness = wingbeat_chat::readiness(endpoint.handle());
-    let has_api_listener = matches!(&application, Application::Standalone(options) if options.has_api_listener());
+    let has_api_listener = matches!(&application, ServedApplication::Standalone(options) if options.has_api_listener());
     let started = match application {
-        Application::Chat => Server::start(endpoint, api_keys),
-        Application::Standalone(options) => {
+        ServedApplication::Chat => Server::start(endpoint, api_keys),
+        ServedApplication::Standalone(options) => {
             Server::start_with(wingbeat_standalone::router(), options.mount(endpoint, api_keys)?, &[])
         }
-        Application::None => Server::start_with(Router::new(), endpoint, api_keys),
+        ServedApplication::None => Server::start_with(Router::new(), endpoint, api_keys),
     };
     let mut server = started.map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),

@@ -19,7 +19,7 @@ const SERVICE_ROLE: &str = "service_role";
 
 /// Options for Supabase clients and their tokens.
 #[derive(Args, Debug)]
-pub(crate) struct Supabase {
+pub(crate) struct SupabaseArgs {
     /// Also serves Supabase Realtime clients, at /realtime/v1: broadcast and presence in public channels
     #[arg(long)]
     supabase: bool,
@@ -60,7 +60,7 @@ pub(crate) struct ClientExample {
     key: Option<String>,
 }
 
-impl Supabase {
+impl SupabaseArgs {
     pub(crate) fn realtime(&self) -> Result<Option<Realtime>, Box<dyn std::error::Error>> {
         if !self.supabase {
             return Ok(None);

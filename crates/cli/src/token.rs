@@ -1,4 +1,5 @@
-//! `wingbeat token`: creates and verifies tokens in the format of Phoenix.Token, and signs JWTs for the standalone server.
+//! `wingbeat token`: creates and verifies tokens in the format of Phoenix.Token, and signs JWTs for the standalone
+//! server.
 
 mod jwt;
 
@@ -13,12 +14,11 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use wingbeat::token::{Dated, MAX_TOKEN_BYTES, MaxAge, SignOptions, TokenError, Tokens, VerifyOptions};
 
+use crate::exit::BoxError;
 use crate::seconds::seconds;
 use crate::secret::Secret;
 use crate::{files, output};
 use jwt::Jwt;
-
-type Failure = Box<dyn std::error::Error>;
 
 /// Prefixes of encrypted tokens: the current one, and that of plug_crypto 1.
 const ENCRYPTED: [&str; 2] = ["XCP.", "QTEyOEdDTQ."];
@@ -30,11 +30,11 @@ const MAX_INPUT_BYTES: usize = 4 * MAX_TOKEN_BYTES;
 #[derive(Args, Debug)]
 pub(crate) struct Token {
     #[command(subcommand)]
-    command: Command,
+    command: TokenSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum TokenSubcommand {
     /// Signs data, or encrypts it, and prints the token
     Sign(Sign),
     /// Verifies or decrypts a token and prints its data as JSON
@@ -53,7 +53,7 @@ enum Command {
 
 /// Options for the secret and the salt.
 #[derive(Args, Debug)]
-struct Key {
+struct SecretArgs {
     /// The secret key base, at least 20 bytes; other users of this machine can see it in the process list [env:
     /// WINGBEAT_SECRET]
     #[arg(long, value_name = "SECRET", conflicts_with = "secret_file")]
@@ -69,7 +69,7 @@ struct Key {
 #[derive(Args, Debug)]
 struct Sign {
     #[command(flatten)]
-    key: Key,
+    key: SecretArgs,
     /// How long the token is valid
     #[arg(long, value_name = "SECONDS|infinity", default_value = "86400", value_parser = max_age, allow_negative_numbers = true)]
     max_age: MaxAge,
@@ -90,7 +90,7 @@ struct Sign {
 #[derive(Args, Debug)]
 struct Verify {
     #[command(flatten)]
-    key: Key,
+    key: SecretArgs,
     /// Maximum age of the token [default: the age that was set when it was signed]
     #[arg(long, value_name = "SECONDS|infinity", value_parser = max_age, allow_negative_numbers = true)]
     max_age: Option<MaxAge>,
@@ -107,17 +107,17 @@ struct Verify {
 
 impl Token {
     /// Prints the result on standard output. Errors never contain the secret.
-    pub(crate) fn run(self) -> Result<ExitCode, Failure> {
+    pub(crate) fn run(self) -> Result<ExitCode, BoxError> {
         match self.command {
-            Command::Sign(sign) => sign.run(),
-            Command::Verify(verify) => verify.run(),
-            Command::Jwt(jwt) => jwt.run(),
+            TokenSubcommand::Sign(sign) => sign.run(),
+            TokenSubcommand::Verify(verify) => verify.run(),
+            TokenSubcommand::Jwt(jwt) => jwt.run(),
         }
     }
 }
 
-impl Key {
-    fn tokens(&self) -> Result<Tokens, Failure> {
+impl SecretArgs {
+    fn tokens(&self) -> Result<Tokens, BoxError> {
         let (source, secret) = match (&self.secret, &self.secret_file) {
             (Some(Secret(secret)), _) => ("--secret".to_owned(), secret.clone()),
             (None, Some(path)) => (format!("--secret-file {}", path.display()), read(path)?),
@@ -131,7 +131,7 @@ impl Key {
     }
 
     /// The argument, or standard input if the argument is `-`.
-    fn argument(&self, argument: String) -> Result<String, Failure> {
+    fn argument(&self, argument: String) -> Result<String, BoxError> {
         match argument.as_str() {
             "-" if self.secret_file.as_deref() == Some("-".as_ref()) => {
                 Err("standard input can be read only once, and --secret-file reads it: please use `-` only once".into())
@@ -143,7 +143,7 @@ impl Key {
 }
 
 impl Sign {
-    fn run(self) -> Result<ExitCode, Failure> {
+    fn run(self) -> Result<ExitCode, BoxError> {
         let tokens = self.key.tokens()?;
         let data = parse(&self.key.argument(self.data)?)?;
         let mut options = SignOptions::DEFAULT.with_max_age(self.max_age);
@@ -166,7 +166,7 @@ impl Sign {
 }
 
 impl Verify {
-    fn run(self) -> Result<ExitCode, Failure> {
+    fn run(self) -> Result<ExitCode, BoxError> {
         let tokens = self.key.tokens()?;
         let token =
             self.token.map(|Secret(token)| self.key.argument(token)).transpose()?.filter(|token| !token.is_empty());
@@ -179,8 +179,10 @@ impl Verify {
                 output::print(json!({ "data": good.data, "signed_at_ms": signed_at, "expires_at_ms": expires_at }))?;
             }
             Ok(good) => output::print(good.data)?,
-            Err(Refused::NotJson) => return Err("the token is valid, but its data cannot be written as JSON".into()),
-            Err(Refused::Token(error)) => {
+            Err(VerifyFailure::NotJson) => {
+                return Err("the token is valid, but its data cannot be written as JSON".into());
+            }
+            Err(VerifyFailure::Token(error)) => {
                 let (word, status) = name_and_status(error);
                 if self.json {
                     output::print(json!({ "error": word }))?;
@@ -195,13 +197,18 @@ impl Verify {
 }
 
 /// Why `token verify` cannot print a token's data.
-enum Refused {
+enum VerifyFailure {
     Token(TokenError),
     /// The token is valid, but JSON cannot represent its data, such as bytes or a map with numbers as keys.
     NotJson,
 }
 
-fn open(tokens: &Tokens, salt: &str, token: Option<&str>, options: VerifyOptions) -> Result<Dated<Value>, Refused> {
+fn open(
+    tokens: &Tokens,
+    salt: &str,
+    token: Option<&str>,
+    options: VerifyOptions,
+) -> Result<Dated<Value>, VerifyFailure> {
     let is_encrypted = token.is_some_and(|token| ENCRYPTED.iter().any(|prefix| token.starts_with(prefix)));
     let (opened, any) = if is_encrypted {
         (tokens.decrypt_dated(salt, token, options), tokens.decrypt_with::<IgnoredAny>(salt, token, options))
@@ -209,8 +216,8 @@ fn open(tokens: &Tokens, salt: &str, token: Option<&str>, options: VerifyOptions
         (tokens.verify_dated(salt, token, options), tokens.verify_with::<IgnoredAny>(salt, token, options))
     };
     match (opened, any) {
-        (Err(TokenError::Invalid), Ok(_)) => Err(Refused::NotJson),
-        (opened, _) => opened.map_err(Refused::Token),
+        (Err(TokenError::Invalid), Ok(_)) => Err(VerifyFailure::NotJson),
+        (opened, _) => opened.map_err(VerifyFailure::Token),
     }
 }
 
@@ -229,7 +236,7 @@ fn millis(time: SystemTime) -> i64 {
 }
 
 /// Parses JSON. An integer beyond 64 bits is an error, because serde_json would round it to a float.
-fn parse(data: &str) -> Result<Value, Failure> {
+fn parse(data: &str) -> Result<Value, BoxError> {
     let value = serde_json::from_str(data).map_err(|error| format!("the data is not JSON: {error}"))?;
     match numbers(data).find(|number| number.bytes().all(is_integral) && !is_64_bits(number)) {
         Some(number) => Err(format!("{number} does not fit into 64 bits, and would become a float").into()),
@@ -259,7 +266,7 @@ fn is_64_bits(number: &str) -> bool {
 }
 
 /// Reads a file, or standard input for `-`, without line breaks at the end.
-fn read(path: &std::path::Path) -> Result<String, Failure> {
+fn read(path: &std::path::Path) -> Result<String, BoxError> {
     let read = match path.to_str() {
         Some("-") => files::read(io::stdin(), MAX_INPUT_BYTES),
         _ => fs::File::open(path).and_then(|file| files::read(file, MAX_INPUT_BYTES)),

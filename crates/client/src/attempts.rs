@@ -10,13 +10,13 @@ use crate::error::ConnectError;
 
 /// Counts the attempts to connect since the last healthy connection.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Attempts {
+pub(crate) struct ConnectAttempts {
     count: u32,
     /// When the current connection opened.
     opened_at: Option<Instant>,
 }
 
-impl Attempts {
+impl ConnectAttempts {
     /// Call this when a connection has opened.
     pub(crate) fn handle_open(&mut self) {
         self.opened_at = Some(Instant::now());

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 use wingbeat_base::grace::{deadline_after, timeout};
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
-use crate::attempts::Attempts;
+use crate::attempts::ConnectAttempts;
 use crate::backoff::Backoff;
 use crate::callback::{Reason, Target};
 use crate::error::{ClientSendError, ConnectError};
@@ -45,8 +45,8 @@ pub struct PersistentWebSocket {
     target: Box<dyn FnMut() -> TargetFuture + Send>,
     target_timeout: Duration,
     backoff: Backoff,
-    attempts: Attempts,
-    state: State,
+    attempts: ConnectAttempts,
+    state: PersistentState,
     /// Whether the application has called `close`.
     is_closed: bool,
 }
@@ -64,7 +64,7 @@ pub enum WebSocketEvent {
 
 type TargetFuture = BoxFuture<'static, Result<Target, Box<dyn Error + Send + Sync>>>;
 
-enum State {
+enum PersistentState {
     /// No connection. The next attempt starts at this time, or at once.
     Waiting(Option<Instant>),
     Connecting(BoxFuture<'static, Result<WebSocket, ConnectError>>),
@@ -84,8 +84,8 @@ impl PersistentWebSocket {
             target: Box::new(move || target().map_ok(Into::into).boxed()),
             target_timeout: Duration::from_secs(10),
             backoff: Backoff::DEFAULT,
-            attempts: Attempts::default(),
-            state: State::Waiting(None),
+            attempts: ConnectAttempts::default(),
+            state: PersistentState::Waiting(None),
             is_closed: false,
         }
     }
@@ -109,22 +109,22 @@ impl PersistentWebSocket {
     pub async fn recv(&mut self) -> Option<WebSocketEvent> {
         let reason = loop {
             match &mut self.state {
-                State::Waiting(_) if self.is_closed => return None,
-                State::Waiting(until) => {
+                PersistentState::Waiting(_) if self.is_closed => return None,
+                PersistentState::Waiting(until) => {
                     if let Some(until) = until {
                         sleep_until(*until).await;
                     }
-                    self.state = State::Connecting(connect((self.target)(), self.target_timeout).boxed());
+                    self.state = PersistentState::Connecting(connect((self.target)(), self.target_timeout).boxed());
                 }
-                State::Connecting(connecting) => match connecting.await {
+                PersistentState::Connecting(connecting) => match connecting.await {
                     Ok(socket) => {
                         self.attempts.handle_open();
-                        self.state = State::Open(Box::new(socket));
+                        self.state = PersistentState::Open(Box::new(socket));
                         return Some(WebSocketEvent::Connected);
                     }
                     Err(error) => break Reason::Failed(error.into()),
                 },
-                State::Open(socket) => match socket.recv().await {
+                PersistentState::Open(socket) => match socket.recv().await {
                     Some(message) => return Some(WebSocketEvent::Message(message)),
                     None => break Reason::Closed(socket.closed().await.clone()),
                 },
@@ -132,7 +132,7 @@ impl PersistentWebSocket {
         };
         let delay = self.attempts.handle_end(self.backoff, reason.connect_error());
         tracing::debug!(%reason, attempt = self.attempts.count(), "no connection");
-        self.state = State::Waiting(Some(deadline_after(Instant::now(), delay)));
+        self.state = PersistentState::Waiting(Some(deadline_after(Instant::now(), delay)));
         Some(WebSocketEvent::Disconnected(reason))
     }
 
@@ -144,7 +144,7 @@ impl PersistentWebSocket {
     /// [`close`](Self::close), and the other errors of [`WebSocket::send`].
     pub async fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         match &mut self.state {
-            State::Open(socket) if socket.state.can_send() => socket.send(message).await,
+            PersistentState::Open(socket) if socket.state.can_send() => socket.send(message).await,
             _ if self.is_closed => Err(ClientSendError::Closed),
             _ => Err(ClientSendError::Opening),
         }
@@ -174,7 +174,7 @@ impl PersistentWebSocket {
     /// # }
     /// ```
     pub fn reconnect(&mut self, code: CloseCode, reason: &str) {
-        if let State::Open(socket) = &mut self.state
+        if let PersistentState::Open(socket) = &mut self.state
             && !self.is_closed
         {
             socket.abandon(code, reason);
@@ -186,8 +186,8 @@ impl PersistentWebSocket {
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.is_closed = true;
         match &mut self.state {
-            State::Open(socket) => socket.close(code, reason),
-            state => *state = State::Waiting(None),
+            PersistentState::Open(socket) => socket.close(code, reason),
+            state => *state = PersistentState::Waiting(None),
         }
     }
 }
@@ -200,7 +200,7 @@ async fn connect(target: TargetFuture, limit: Duration) -> Result<WebSocket, Con
 
 impl fmt::Debug for PersistentWebSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let socket = if let State::Open(socket) = &self.state { Some(socket) } else { None };
+        let socket = if let PersistentState::Open(socket) = &self.state { Some(socket) } else { None };
         let mut persistent = f.debug_struct("PersistentWebSocket");
         persistent.field("socket", &socket).field("is_closed", &self.is_closed).finish_non_exhaustive()
     }

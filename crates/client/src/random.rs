@@ -7,13 +7,13 @@ use wingbeat_base::random_bytes;
 
 const POOL_BYTES: usize = 512;
 
-struct Pool {
+struct RandomPool {
     bytes: [u8; POOL_BYTES],
     used: usize,
 }
 
 thread_local! {
-    static POOL: RefCell<Pool> = const { RefCell::new(Pool { bytes: [0; POOL_BYTES], used: POOL_BYTES }) };
+    static POOL: RefCell<RandomPool> = const { RefCell::new(RandomPool { bytes: [0; POOL_BYTES], used: POOL_BYTES }) };
 }
 
 /// Unpredictable random bytes. No byte is used twice.

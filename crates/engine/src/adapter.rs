@@ -1,5 +1,5 @@
-//! The [`Adapter`] of NATS, Redis and PostgreSQL. It keeps the settings until the endpoint needs the broker, then creates
-//! a [`Link`], and forwards each call to that link.
+//! The [`Adapter`] of NATS, Redis and PostgreSQL. It keeps the settings until the endpoint needs the broker, then
+//! creates a [`Link`], and forwards each call to that link.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -58,11 +58,11 @@ pub struct BrokerAdapter<B: Broker> {
     pub settings: Settings,
     /// The settings of this kind of broker. Changing them has no effect once the adapter has created its `Link`.
     pub broker: B,
-    linked: OnceLock<Linked<B::Engine>>,
+    linked: OnceLock<LinkedParts<B::Engine>>,
 }
 
 /// The parts of an adapter that are created from its settings.
-struct Linked<E: Engine> {
+struct LinkedParts<E: Engine> {
     link: Arc<Link<E>>,
     bridge: Option<Box<dyn Bridge>>,
 }
@@ -83,12 +83,12 @@ impl<B: Broker> BrokerAdapter<B> {
 
     /// Returns the link, and creates it at the first call. If the settings are wrong, [`Adapter::start`] reports the
     /// error.
-    fn linked(&self) -> Result<&Linked<B::Engine>, Fault> {
+    fn linked(&self) -> Result<&LinkedParts<B::Engine>, Fault> {
         if let Some(linked) = self.linked.get() {
             return Ok(linked);
         }
         let link = Arc::new(Link::new(self.broker.engine(&self.settings)?, self.settings.queue));
-        Ok(self.linked.get_or_init(|| Linked { bridge: B::bridge(&link), link }))
+        Ok(self.linked.get_or_init(|| LinkedParts { bridge: B::bridge(&link), link }))
     }
 
     /// Returns the link, and creates it if needed, so that it can record a subscription before the start. An adapter

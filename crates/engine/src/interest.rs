@@ -12,8 +12,8 @@ use crate::routing::{TopicChanges, TopicKey};
 
 /// The topics that one node uses, and the state of their subscriptions at the broker.
 #[derive(Debug, Default)]
-pub(crate) struct Interest {
-    topics: HashMap<TopicKey, Topic>,
+pub(crate) struct TopicInterest {
+    topics: HashMap<TopicKey, TopicUsage>,
     /// The topics that the next round must change: those with users but no subscription, and those with a subscription
     /// but no users. A topic that the broker has refused is left out.
     changed: HashSet<TopicKey>,
@@ -30,7 +30,7 @@ pub(crate) struct Interest {
 }
 
 #[derive(Debug, Default)]
-struct Topic {
+struct TopicUsage {
     users: usize,
     /// The round of changes that has subscribed to the topic. `None` if the topic is not subscribed.
     round: Option<u64>,
@@ -38,7 +38,7 @@ struct Topic {
     refused_in: Option<u64>,
 }
 
-impl Interest {
+impl TopicInterest {
     /// Adds a member or subscriber of a topic. Returns the round of changes that will subscribe to the topic, or `None`
     /// if there is no need to wait.
     pub(crate) fn add(&mut self, key: TopicKey) -> Option<u64> {
@@ -194,8 +194,8 @@ mod tests {
 
     const KEY: TopicKey = TopicKey(1);
 
-    fn connected() -> Interest {
-        let mut interest = Interest::default();
+    fn connected() -> TopicInterest {
+        let mut interest = TopicInterest::default();
         interest.handle_connected();
         interest
     }
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_refused_topic_waits_for_a_retry_or_a_new_user() {
         let mut interest = connected();
-        let refuse = |interest: &mut Interest| {
+        let refuse = |interest: &mut TopicInterest| {
             assert_eq!(interest.begin_round().added, [KEY]);
             interest.handle_refused(KEY);
             interest.end_round();
@@ -256,7 +256,7 @@ mod tests {
     /// A broker that carries out each round at its end.
     #[derive(Default)]
     struct Model {
-        interest: Interest,
+        interest: TopicInterest,
         subscribed: HashSet<TopicKey>,
         running: Option<TopicChanges>,
         /// Whether the broker refuses new subscriptions.

@@ -15,10 +15,10 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Inbound, SharedLog};
 
 use crate::Engine;
 use crate::ordered_log::OrderedLog;
-use crate::outbox::{NotConnected, Outbox, OutboxReceiver, QueueLimits, State};
+use crate::outbox::{NotConnected, Outbox, OutboxReceiver, OutboxState, QueueLimits};
 use crate::packet::Outgoing;
 use crate::routing::{Routing, TopicKey};
-use crate::session::{Driver, Fault, Outage};
+use crate::session::{Fault, LinkDriver, LinkOutage};
 use crate::subscriptions::Subscriptions;
 
 /// The connection of one node to its broker. A thread of its own maintains it. Dropping the link closes it.
@@ -90,8 +90,9 @@ impl<E: Engine> Link<E> {
     /// The link was started or closed before, or the thread cannot be created.
     pub fn start(&self, inbound: Inbound, patience: Duration) -> Result<(), AdapterError> {
         let receiver = self.receiver.lock().take();
-        let receiver = receiver.filter(|_| self.shared.outbox.state() != State::Closed).ok_or(AdapterError::Closed)?;
-        let driver = Driver { shared: self.shared.clone(), receiver, inbound, outage: Outage::default() };
+        let receiver =
+            receiver.filter(|_| self.shared.outbox.state() != OutboxState::Closed).ok_or(AdapterError::Closed)?;
+        let driver = LinkDriver { shared: self.shared.clone(), receiver, inbound, outage: LinkOutage::default() };
         let (attempted, first) = mpsc::sync_channel(1);
         let attempted = move || {
             let _ = attempted.try_send(());
@@ -179,7 +180,7 @@ impl<E: Engine> Link<E> {
     #[must_use]
     pub fn is_connected(&self) -> bool {
         // Both checks are needed, because `set_current` sets the connection before it opens the queue.
-        self.shared.outbox.state() != State::Disconnected && self.shared.current.borrow().is_some()
+        self.shared.outbox.state() != OutboxState::Disconnected && self.shared.current.borrow().is_some()
     }
 
     /// Closes the link: it accepts and delivers no more broadcasts. It still sends its queue, for up to two seconds.
@@ -247,7 +248,7 @@ impl<E: Engine> Calls<E> {
         let mut changes = self.0.current.subscribe();
         let current = changes.borrow_and_update().clone();
         let no_connection = || match self.0.outbox.state() {
-            State::Closed => AdapterError::Closed,
+            OutboxState::Closed => AdapterError::Closed,
             _ => AdapterError::Engine(Box::new(NotConnected(E::NAME))),
         };
         let OpenConnection { connection, runtime } = current.ok_or_else(no_connection)?;

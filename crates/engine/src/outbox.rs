@@ -35,7 +35,7 @@ impl Default for QueueLimits {
 /// Whether the queue accepts broadcasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum State {
+pub(crate) enum OutboxState {
     /// The broker cannot be reached.
     Disconnected,
     Open,
@@ -46,7 +46,7 @@ pub(crate) enum State {
 /// The sending half of the queue, for workers.
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    queue: mpsc::UnboundedSender<Item>,
+    queue: mpsc::UnboundedSender<OutboxItem>,
     limits: QueueLimits,
     usage: Arc<QueueUsage>,
     state: AtomicU8,
@@ -67,7 +67,7 @@ impl QueueUsage {
 }
 
 #[derive(Debug)]
-enum Item {
+enum OutboxItem {
     /// A broadcast. With a key, it is only for the nodes that have subscribed to that key.
     Message(Option<TopicKey>, Outgoing),
     /// A packet for servers of another kind, such as Phoenix.
@@ -81,28 +81,32 @@ enum Item {
 impl Outbox {
     pub(crate) fn new(limits: QueueLimits) -> (Self, OutboxReceiver) {
         let (queue, items) = mpsc::unbounded_channel();
-        let (usage, state) = (Arc::<QueueUsage>::default(), AtomicU8::new(State::Disconnected as u8));
+        let (usage, state) = (Arc::<QueueUsage>::default(), AtomicU8::new(OutboxState::Disconnected as u8));
         (Self { queue, limits, usage: usage.clone(), state }, OutboxReceiver { items, left_over: None, usage })
     }
 
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> OutboxState {
         match self.state.load(Ordering::Acquire) {
-            state if state == State::Disconnected as u8 => State::Disconnected,
-            state if state == State::Open as u8 => State::Open,
-            _ => State::Closed,
+            state if state == OutboxState::Disconnected as u8 => OutboxState::Disconnected,
+            state if state == OutboxState::Open as u8 => OutboxState::Open,
+            _ => OutboxState::Closed,
         }
     }
 
     /// Opens the queue, or refuses broadcasts while the broker cannot be reached. A closed queue stays closed.
     pub(crate) fn set_open(&self, is_open: bool) {
-        let [from, to] = if is_open { [State::Disconnected, State::Open] } else { [State::Open, State::Disconnected] };
+        let [from, to] = if is_open {
+            [OutboxState::Disconnected, OutboxState::Open]
+        } else {
+            [OutboxState::Open, OutboxState::Disconnected]
+        };
         let _ = self.state.compare_exchange(from as u8, to as u8, Ordering::AcqRel, Ordering::Relaxed);
     }
 
     /// Refuses new broadcasts for good. The broadcasts in the queue can still be sent.
     pub(crate) fn close(&self) {
-        if self.state.swap(State::Closed as u8, Ordering::AcqRel) != State::Closed as u8 {
-            let _ = self.queue.send(Item::End);
+        if self.state.swap(OutboxState::Closed as u8, Ordering::AcqRel) != OutboxState::Closed as u8 {
+            let _ = self.queue.send(OutboxItem::End);
         }
     }
 
@@ -113,19 +117,19 @@ impl Outbox {
         message: Outgoing,
         broker: &'static str,
     ) -> Result<(), AdapterError> {
-        self.push_item(message.envelope.len(), Item::Message(key, message), broker)
+        self.push_item(message.envelope.len(), OutboxItem::Message(key, message), broker)
     }
 
     /// Queues a packet for servers of another kind. Never blocks.
     pub(crate) fn push_foreign(&self, packet: Bytes, broker: &'static str) -> Result<(), AdapterError> {
-        self.push_item(packet.len(), Item::Foreign(packet), broker)
+        self.push_item(packet.len(), OutboxItem::Foreign(packet), broker)
     }
 
-    fn push_item(&self, size: usize, item: Item, broker: &'static str) -> Result<(), AdapterError> {
+    fn push_item(&self, size: usize, item: OutboxItem, broker: &'static str) -> Result<(), AdapterError> {
         match self.state() {
-            State::Open => {}
-            State::Disconnected => return Err(AdapterError::Engine(Box::new(NotConnected(broker)))),
-            State::Closed => return Err(AdapterError::Closed),
+            OutboxState::Open => {}
+            OutboxState::Disconnected => return Err(AdapterError::Engine(Box::new(NotConnected(broker)))),
+            OutboxState::Closed => return Err(AdapterError::Closed),
         }
         // The counters are raised before the check. Otherwise several threads could pass the check at once, and exceed
         // the limits together.
@@ -142,7 +146,7 @@ impl Outbox {
     /// The caller must then wait for the end of the connection, which first sends the last messages.
     pub(crate) fn flush(&self) -> Option<oneshot::Receiver<()>> {
         let (sender, flushed) = oneshot::channel();
-        self.queue.send(Item::Flush(sender)).ok()?;
+        self.queue.send(OutboxItem::Flush(sender)).ok()?;
         Some(flushed)
     }
 }
@@ -150,16 +154,16 @@ impl Outbox {
 /// The receiving half of the queue, for the link's thread.
 #[derive(Debug)]
 pub(crate) struct OutboxReceiver {
-    items: mpsc::UnboundedReceiver<Item>,
+    items: mpsc::UnboundedReceiver<OutboxItem>,
     /// The message that did not fit into the last batch.
-    left_over: Option<Item>,
+    left_over: Option<OutboxItem>,
     usage: Arc<QueueUsage>,
 }
 
 /// Messages that are sent together. Drop the batch only after sending it: the drop frees its space in the queue, and
 /// completes the flushes that wait for it.
 #[derive(Debug)]
-pub(crate) struct Batch {
+pub(crate) struct OutboxBatch {
     pub(crate) messages: Vec<Outgoing>,
     /// The routing key of each message in `messages`. `None` for a message that is not routed by topic.
     keys: Vec<Option<TopicKey>>,
@@ -174,13 +178,13 @@ pub(crate) struct Batch {
     usage: Arc<QueueUsage>,
 }
 
-impl Drop for Batch {
+impl Drop for OutboxBatch {
     fn drop(&mut self) {
         self.usage.release(self.messages.len() + self.foreign.len(), self.bytes);
     }
 }
 
-impl Batch {
+impl OutboxBatch {
     /// Packs the messages, and keeps their order: only neighbours with the same key share a packet.
     pub(crate) fn pack_by_topic(&self, max_bytes: usize) -> Vec<(Option<TopicKey>, Packet)> {
         let (mut packets, mut rest) = (Vec::new(), &self.messages[..]);
@@ -203,7 +207,7 @@ impl Batch {
     }
 }
 
-impl Item {
+impl OutboxItem {
     fn bytes(&self) -> usize {
         match self {
             Self::Message(_, message) => message.envelope.len(),
@@ -216,11 +220,11 @@ impl Item {
 impl OutboxReceiver {
     /// Waits for a message, and takes the queued messages behind it, up to [`BATCH_BYTES`]. Cancel-safe, because it
     /// waits only for the first item. The link cancels it when a connection ends.
-    pub(crate) async fn next_batch(&mut self) -> Batch {
+    pub(crate) async fn next_batch(&mut self) -> OutboxBatch {
         let mut next = if self.left_over.is_some() { self.left_over.take() } else { self.items.recv().await };
         let (is_last, usage) = (next.is_none(), self.usage.clone());
         let (messages, keys, foreign) = Default::default();
-        let mut batch = Batch { messages, keys, foreign, bytes: 0, flushed: Vec::new(), is_last, usage };
+        let mut batch = OutboxBatch { messages, keys, foreign, bytes: 0, flushed: Vec::new(), is_last, usage };
         while let Some(item) = next {
             if batch.bytes > 0 && batch.bytes + item.bytes() > BATCH_BYTES {
                 self.left_over = Some(item);
@@ -228,15 +232,15 @@ impl OutboxReceiver {
             }
             batch.bytes += item.bytes();
             match item {
-                Item::Message(key, message) => {
+                OutboxItem::Message(key, message) => {
                     batch.messages.push(message);
                     batch.keys.push(key);
                 }
-                Item::Foreign(packet) => batch.foreign.push(packet),
-                Item::Flush(sender) => batch.flushed.push(sender),
+                OutboxItem::Foreign(packet) => batch.foreign.push(packet),
+                OutboxItem::Flush(sender) => batch.flushed.push(sender),
                 // Another thread may have seen the queue open, and add its broadcast only now. Closing the channel
                 // leaves two cases: that `push` fails, or `recv` returns the broadcast before `None`.
-                Item::End => self.items.close(),
+                OutboxItem::End => self.items.close(),
             }
             next = self.items.try_recv().ok();
         }
@@ -326,7 +330,7 @@ mod tests {
         let (outbox, mut receiver) = open(10, 100);
         outbox.close();
         // Imitates the second half of a `push` that has seen the queue open just before `close`.
-        let push = || outbox.queue.send(Item::Message(None, message(1)));
+        let push = || outbox.queue.send(OutboxItem::Message(None, message(1)));
         push().unwrap();
         assert_eq!(receiver.next_batch().await.messages.len(), 1);
         push().unwrap_err();

@@ -70,16 +70,16 @@ fn encode(messages: &[Outgoing]) -> Bytes {
 /// The payload of a packet is malformed, or a newer version has written it.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a packet of version {VERSION}, found other data")]
-pub(crate) struct Malformed;
+pub(crate) struct MalformedPacket;
 
 /// Returns the envelopes of a packet. An error is the last item.
-pub(crate) fn unpack(payload: &[u8]) -> impl Iterator<Item = Result<&[u8], Malformed>> {
-    let mut rest = payload.strip_prefix(&[VERSION]).ok_or(Malformed);
+pub(crate) fn unpack(payload: &[u8]) -> impl Iterator<Item = Result<&[u8], MalformedPacket>> {
+    let mut rest = payload.strip_prefix(&[VERSION]).ok_or(MalformedPacket);
     std::iter::from_fn(move || {
         let next = match rest {
             Ok([]) => return None,
-            Ok(data) => split_envelope(data).ok_or(Malformed),
-            Err(Malformed) => Err(Malformed),
+            Ok(data) => split_envelope(data).ok_or(MalformedPacket),
+            Err(MalformedPacket) => Err(MalformedPacket),
         };
         rest = Ok(next.as_ref().map_or(&[], |(_, later)| later));
         Some(next.map(|(envelope, _)| envelope))
@@ -127,7 +127,7 @@ mod tests {
             let bytes: usize = unpacked.iter().flatten().map(|envelope| 4 + envelope.len()).sum();
             let errors = unpacked.iter().filter(|envelope| envelope.is_err()).count();
             prop_assert_eq!(errors, usize::from(data.first() != Some(&VERSION) || bytes + 1 < data.len()));
-            prop_assert!(errors == 0 || unpacked.last() == Some(&Err(Malformed)));
+            prop_assert!(errors == 0 || unpacked.last() == Some(&Err(MalformedPacket)));
         }
     }
 

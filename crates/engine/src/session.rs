@@ -17,7 +17,7 @@ use wingbeat_channels::pubsub::Inbound;
 use crate::Engine;
 use crate::backoff;
 use crate::link::{LinkState, OpenConnection};
-use crate::outbox::{Batch, OutboxReceiver, State};
+use crate::outbox::{OutboxBatch, OutboxReceiver, OutboxState};
 use crate::packet::{pack, unpack};
 use crate::routing::TopicKey;
 use crate::subscriptions::Subscriptions;
@@ -99,8 +99,8 @@ impl Session {
         }
     }
 
-    /// Reports topics of the running [`Engine::subscribe`] that the broker has no space for. Their joins are refused. If
-    /// the node still needs a topic, the link tries again later.
+    /// Reports topics of the running [`Engine::subscribe`] that the broker has no space for. Their joins are refused.
+    /// If the node still needs a topic, the link tries again later.
     pub fn handle_refused(&self, keys: &[TopicKey]) {
         if let Some(subscriptions) = &self.subscriptions {
             subscriptions.handle_refused(keys);
@@ -126,24 +126,24 @@ impl Session {
 }
 
 /// The loop of a link's thread. It ends when the link is closed.
-pub(crate) struct Driver<E: Engine> {
+pub(crate) struct LinkDriver<E: Engine> {
     pub(crate) shared: Arc<LinkState<E>>,
     pub(crate) receiver: OutboxReceiver,
     pub(crate) inbound: Inbound,
-    pub(crate) outage: Outage,
+    pub(crate) outage: LinkOutage,
 }
 
-impl<E: Engine> Driver<E> {
+impl<E: Engine> LinkDriver<E> {
     /// Connects and sends until the link is closed. `attempted` is called after each attempt to connect. After a
     /// successful attempt, the queue is already open at that call, so the endpoint may broadcast as soon as
     /// [`Link::start`](crate::Link::start) returns.
     pub(crate) fn run(mut self, attempted: impl Fn()) {
-        while self.shared.outbox.state() != State::Closed {
+        while self.shared.outbox.state() != OutboxState::Closed {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             match runtime {
                 Ok(runtime) => {
                     runtime.block_on(self.connect_once(&attempted));
-                    while self.shared.engine.keeps_runtime() && self.shared.outbox.state() != State::Closed {
+                    while self.shared.engine.keeps_runtime() && self.shared.outbox.state() != OutboxState::Closed {
                         runtime.block_on(self.connect_once(&attempted));
                     }
                     runtime.shutdown_background();
@@ -162,7 +162,7 @@ impl<E: Engine> Driver<E> {
             let _ = timeout(delay, closed.wait_for(|is_closed| *is_closed)).await;
         }
         let shared = self.shared.clone();
-        let is_closed = move || shared.outbox.state() == State::Closed;
+        let is_closed = move || shared.outbox.state() == OutboxState::Closed;
         let session = Session {
             inbound: self.inbound.clone(),
             is_closed: Arc::new(is_closed),
@@ -209,8 +209,8 @@ impl<E: Engine> Driver<E> {
         Ok(connection)
     }
 
-    /// Sends the queue and the changes of subscriptions. Returns the reason if the connection is lost. Returns `None` if
-    /// the link was closed, and the queue is empty or [`CLOSE_TIMEOUT`] is over.
+    /// Sends the queue and the changes of subscriptions. Returns the reason if the connection is lost. Returns `None`
+    /// if the link was closed, and the queue is empty or [`CLOSE_TIMEOUT`] is over.
     async fn serve(&mut self, session: &Session, connection: &E::Connection) -> Option<ConnectError> {
         let mut closed = self.shared.closed.subscribe();
         let shared = self.shared.clone();
@@ -248,7 +248,7 @@ impl<E: Engine> Driver<E> {
     }
 }
 
-async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &Batch) -> Result<(), Fault> {
+async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &OutboxBatch) -> Result<(), Fault> {
     let max_bytes = engine.max_packet_bytes(connection);
     if batch.has_keys() {
         engine.send_by_topic(connection, &batch.pack_by_topic(max_bytes)).await?;
@@ -262,7 +262,7 @@ async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &B
 }
 
 /// Closes the queue if the link's thread panics. Nothing would send further broadcasts, so they must be refused.
-impl<E: Engine> Drop for Driver<E> {
+impl<E: Engine> Drop for LinkDriver<E> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             tracing::error!("the connection to {} ended with a panic; other nodes get no broadcasts", E::NAME);
@@ -275,7 +275,7 @@ impl<E: Engine> Drop for Driver<E> {
 /// The state between two connections. An outage writes one log line when it begins, one for each other cause that
 /// lasts, and one when it ends.
 #[derive(Debug, Default)]
-pub(crate) struct Outage {
+pub(crate) struct LinkOutage {
     since: Option<Instant>,
     unreachable: OutageCauses,
     /// The causes of refusals. They are separate from `unreachable`, so that the first refusal is logged at once: a
@@ -286,7 +286,7 @@ pub(crate) struct Outage {
     connected_at: Option<Instant>,
 }
 
-impl Outage {
+impl LinkOutage {
     fn begin<E: Engine>(&mut self, error: &ConnectError) {
         if !self.handle_error(error, Instant::now()) {
             return;
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn an_outage_logs_its_first_refusal_at_once_and_each_cause_that_lasts() {
-        let (mut outage, start) = (Outage::default(), Instant::now());
+        let (mut outage, start) = (LinkOutage::default(), Instant::now());
         for (seconds, error, is_logged) in [
             (0, Unreachable("closed".into()), true),
             (1, Unreachable("too many connections".into()), false),

@@ -47,11 +47,11 @@ const RECONNECT_ROUND_TRIPS: u32 = 16;
 /// Estimates the round trip to the broker as the time of the fastest answer in the last seconds. Slower answers also
 /// include time in a queue.
 #[derive(Debug, Default)]
-pub struct RoundTrip(Mutex<[Option<Period>; 3]>);
+pub struct RoundTrip(Mutex<[Option<FastestAnswer>; 3]>);
 
 /// The fastest answer of the broker within one [`CHECK_INTERVAL`].
 #[derive(Clone, Copy, Debug)]
-struct Period {
+struct FastestAnswer {
     began_at: Instant,
     fastest: Duration,
 }
@@ -67,7 +67,7 @@ impl RoundTrip {
             }
             _ => {
                 periods.rotate_right(1);
-                periods[0] = Some(Period { began_at: now, fastest: now - sent_at });
+                periods[0] = Some(FastestAnswer { began_at: now, fastest: now - sent_at });
             }
         }
     }

@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture};
 
-use crate::interest::Interest;
+use crate::interest::TopicInterest;
 use crate::routing::{TopicChanges, TopicKey};
 use crate::{ConnectError, Engine};
 
@@ -26,7 +26,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The subscriptions of a link that does not receive all broadcasts.
 #[derive(Debug)]
 pub(crate) struct Subscriptions {
-    interest: Mutex<Interest>,
+    interest: Mutex<TopicInterest>,
     changed: Notify,
     /// The number of the latest round of subscription changes that has ended.
     ended: watch::Sender<u64>,
@@ -37,18 +37,18 @@ pub(crate) struct Subscriptions {
 
 /// A guard for one subscriber's wait until the broker has its subscription. If the guard is dropped before that, later
 /// broadcasts wait for the subscription instead.
-struct Waiting {
+struct SubscriptionWait {
     subscriptions: Weak<Subscriptions>,
     round: u64,
 }
 
-impl Waiting {
+impl SubscriptionWait {
     fn is_refused(&self, key: TopicKey) -> bool {
         self.subscriptions.upgrade().is_some_and(|subscriptions| subscriptions.lock().is_refused(key, self.round))
     }
 }
 
-impl Drop for Waiting {
+impl Drop for SubscriptionWait {
     fn drop(&mut self) {
         if let Some(subscriptions) = self.subscriptions.upgrade() {
             subscriptions.unawaited.fetch_max(self.round, Ordering::Relaxed);
@@ -58,7 +58,7 @@ impl Drop for Waiting {
 
 impl Subscriptions {
     pub(crate) fn new() -> Self {
-        let mut interest = Interest::default();
+        let mut interest = TopicInterest::default();
         interest.add(PROBE);
         let (ended, unawaited) = (watch::Sender::new(0), AtomicU64::new(0));
         Self { interest: Mutex::new(interest), changed: Notify::new(), ended, unawaited }
@@ -67,7 +67,7 @@ impl Subscriptions {
     /// Adds a user of a topic. The future ends when the broker has the subscription, refuses it, or is unreachable.
     pub(crate) fn add(self: &Arc<Self>, key: TopicKey) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         let round = self.change(|interest| interest.add(key))?;
-        let (ended, waiting) = (self.wait_for(round), Waiting { subscriptions: Arc::downgrade(self), round });
+        let (ended, waiting) = (self.wait_for(round), SubscriptionWait { subscriptions: Arc::downgrade(self), round });
         Some(Box::pin(async move {
             ended.await;
             if waiting.is_refused(key) {
@@ -126,7 +126,7 @@ impl Subscriptions {
             }
             let changes = self.lock().begin_round();
             engine.subscribe(connection, &changes).await?;
-            self.end_round(Interest::end_round);
+            self.end_round(TopicInterest::end_round);
         }
         Ok(())
     }
@@ -168,22 +168,22 @@ impl Subscriptions {
             {
                 return error;
             }
-            self.end_round(Interest::end_round);
+            self.end_round(TopicInterest::end_round);
         }
     }
 
     /// Lets all joins go on without their subscriptions, until the next [`restore`](Self::restore).
     pub(crate) fn handle_disconnected(&self) {
-        self.end_round(Interest::handle_disconnected);
+        self.end_round(TopicInterest::handle_disconnected);
     }
 
-    fn end_round(&self, end: fn(&mut Interest) -> u64) {
+    fn end_round(&self, end: fn(&mut TopicInterest) -> u64) {
         let round = end(&mut self.lock());
         self.ended.send_replace(round);
     }
 
     /// Applies `change` to the topics in use. Wakes the link's thread if the broker's subscriptions now need an update.
-    fn change<T>(&self, change: impl FnOnce(&mut Interest) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut TopicInterest) -> T) -> T {
         let mut interest = self.lock();
         let had_changes = interest.has_changes();
         let result = change(&mut interest);
@@ -203,7 +203,7 @@ impl Subscriptions {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Interest> {
+    fn lock(&self) -> MutexGuard<'_, TopicInterest> {
         self.interest.lock()
     }
 }

@@ -18,7 +18,7 @@ const MAX_LEEWAY_SECONDS: u64 = u32::MAX as u64;
 const SHOWN_CHARACTERS: usize = 200;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Expected {
+pub(crate) struct ExpectedClaims {
     /// The accepted values of `iss`. If the list is empty, any issuer is accepted.
     pub(crate) issuers: Vec<String>,
     /// The accepted audiences. If the list is empty, only tokens without an audience are accepted.
@@ -30,7 +30,7 @@ pub(crate) struct Expected {
     leeway: Duration,
 }
 
-impl Expected {
+impl ExpectedClaims {
     pub(crate) fn new() -> Self {
         Self {
             issuers: Vec::new(),
@@ -127,7 +127,7 @@ mod tests {
 
         #[test]
         fn a_token_is_refused_from_the_very_time_that_it_expires_at(exp in 1e3..1e13f64, leeway_ms in 0..200_000u64) {
-            let mut expected = Expected::new();
+            let mut expected = ExpectedClaims::new();
             expected.set_leeway(Duration::from_millis(leeway_ms));
             let claims = Map::from_iter([("exp".to_owned(), json!(exp))]);
             let end = expected.check(&claims, UNIX_EPOCH).unwrap();

@@ -10,14 +10,14 @@ use crate::key::Key;
 use crate::signature;
 
 /// The decoded parts of a token that is not verified yet.
-pub(crate) struct Parts<'a> {
+pub(crate) struct TokenParts<'a> {
     /// The header and the claims, as they were signed.
     signed: &'a str,
     claims: Vec<u8>,
     signature: Vec<u8>,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> TokenParts<'a> {
     /// Splits and decodes a token. Returns `None` unless the header is followed by two parts in base64url.
     pub(crate) fn split(token: &'a str) -> Option<Self> {
         let (signed, signature) = token.rsplit_once('.')?;

@@ -10,13 +10,13 @@ use wingbeat_phoenix::shorten;
 use crate::error::Cause;
 use crate::key::Key;
 use crate::kind;
-use crate::parts::Parts;
+use crate::parts::TokenParts;
 
 /// A token that is not verified yet.
-pub(crate) struct Token<'a> {
+pub(crate) struct UnverifiedToken<'a> {
     algorithm: Algorithm,
     kid: Option<String>,
-    pub(crate) parts: Parts<'a>,
+    pub(crate) parts: TokenParts<'a>,
 }
 
 /// Which keys may have signed a token that has no `kid`.
@@ -28,7 +28,7 @@ pub(crate) enum WithoutKid {
     AllKeys,
 }
 
-impl<'a> Token<'a> {
+impl<'a> UnverifiedToken<'a> {
     pub(crate) fn parse(token: &'a str) -> Result<Self, Cause> {
         let malformed = |why: &str| Cause::Malformed(why.to_owned());
         check_form(token).map_err(Cause::Malformed)?;
@@ -45,7 +45,8 @@ impl<'a> Token<'a> {
             "Ed25519" => Algorithm::EdDSA, // the name in RFC 9864
             name => name.parse().map_err(|_| Cause::UnknownAlgorithm(shorten(name).to_owned()))?,
         };
-        let parts = Parts::split(token).ok_or_else(|| malformed("expected base64url without padding in its parts"))?;
+        let parts =
+            TokenParts::split(token).ok_or_else(|| malformed("expected base64url without padding in its parts"))?;
         Ok(Self { algorithm, kid: text("kid").map(str::to_owned), parts })
     }
 

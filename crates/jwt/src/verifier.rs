@@ -13,12 +13,12 @@ use wingbeat_channels::token::MAX_TOKEN_BYTES;
 use wingbeat_phoenix::{PayloadError, from_json};
 
 use crate::error::{Cause, SetupError, VerifyError};
-use crate::expected::Expected;
+use crate::expected::ExpectedClaims;
 use crate::key::{Key, MIN_SECRET_BYTES};
 use crate::pem;
 #[cfg(feature = "jwks")]
 use crate::provider::{Jwks, Provider};
-use crate::token::{Token, WithoutKid};
+use crate::token::{UnverifiedToken, WithoutKid};
 
 /// Verifies JSON Web Tokens. Create one at the start of the program; clones share its keys.
 ///
@@ -41,8 +41,8 @@ use crate::token::{Token, WithoutKid};
 /// ```
 #[derive(Clone)]
 pub struct Verifier {
-    keys: Keys,
-    expected: Expected,
+    keys: KeySource,
+    expected: ExpectedClaims,
     /// A log throttle for each cause of a refusal, so that a flood of one cause does not hide the others.
     throttles: Arc<LogThrottles<Discriminant<Cause>>>,
 }
@@ -50,7 +50,7 @@ pub struct Verifier {
 wingbeat_base::unwind_safe!(Verifier);
 
 #[derive(Clone)]
-enum Keys {
+enum KeySource {
     Fixed(Arc<[Key]>),
     #[cfg(feature = "jwks")]
     Fetched(Arc<Provider>),
@@ -86,7 +86,7 @@ impl Verifier {
         if issuer.is_empty() || audience.is_empty() {
             return Err(SetupError(format!("expected an issuer and an audience, found {issuer:?} and {audience:?}")));
         }
-        Ok(Self::new(Keys::Fetched(Arc::new(Provider::start(jwks)?))).with_issuer(issuer).with_audience(audience))
+        Ok(Self::new(KeySource::Fetched(Arc::new(Provider::start(jwks)?))).with_issuer(issuer).with_audience(audience))
     }
 
     /// Accepts tokens whose signature matches a public key in `pem`: RSA, P-256, P-384 or Ed25519.
@@ -106,7 +106,7 @@ impl Verifier {
     /// # Errors
     /// `pem` has no public key, or one that is damaged or not supported.
     pub fn from_pem(pem: impl AsRef<[u8]>) -> Result<Self, SetupError> {
-        Ok(Self::new(Keys::Fixed(pem::read(pem.as_ref()).map_err(SetupError)?.into())))
+        Ok(Self::new(KeySource::Fixed(pem::read(pem.as_ref()).map_err(SetupError)?.into())))
     }
 
     /// Accepts tokens that are signed with `secret` (HS256, HS384, HS512).
@@ -126,11 +126,11 @@ impl Verifier {
         if keys.is_empty() {
             return Err(SetupError("expected a secret, found none".to_owned()));
         }
-        Ok(Self::new(Keys::Fixed(keys)))
+        Ok(Self::new(KeySource::Fixed(keys)))
     }
 
-    fn new(keys: Keys) -> Self {
-        Self { keys, expected: Expected::new(), throttles: Arc::new(LogThrottles::new(Duration::from_secs(1))) }
+    fn new(keys: KeySource) -> Self {
+        Self { keys, expected: ExpectedClaims::new(), throttles: Arc::new(LogThrottles::new(Duration::from_secs(1))) }
     }
 
     /// Adds an accepted value of `iss`, which must match exactly. Default: `iss` is not checked.
@@ -193,11 +193,11 @@ impl Verifier {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Cause::Malformed(format!("expected at most {MAX_TOKEN_BYTES} bytes, found {}", token.len())));
         }
-        let token = Token::parse(token)?;
+        let token = UnverifiedToken::parse(token)?;
         let Verified { expires_at, .. } = match &self.keys {
-            Keys::Fixed(_) => self.check_with_known_keys(&token)?,
+            KeySource::Fixed(_) => self.check_with_known_keys(&token)?,
             #[cfg(feature = "jwks")]
-            Keys::Fetched(provider) => self.check_with_provider(provider, &token).await?,
+            KeySource::Fetched(provider) => self.check_with_provider(provider, &token).await?,
         };
         // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
         // data.
@@ -208,11 +208,11 @@ impl Verifier {
 
     /// Verifies a token with the keys that the verifier has now, without a fetch. It checks the signature before it
     /// reads any claim.
-    fn check_with_known_keys(&self, token: &Token<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
+    fn check_with_known_keys(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
         match &self.keys {
-            Keys::Fixed(keys) => token.check_signature(keys, WithoutKid::UnnamedKeys)?,
+            KeySource::Fixed(keys) => token.check_signature(keys, WithoutKid::UnnamedKeys)?,
             #[cfg(feature = "jwks")]
-            Keys::Fetched(provider) => token.check_signature(&provider.keys(), WithoutKid::AllKeys)?,
+            KeySource::Fetched(provider) => token.check_signature(&provider.keys(), WithoutKid::AllKeys)?,
         }
         self.check_claims(token)
     }
@@ -221,7 +221,7 @@ impl Verifier {
     async fn check_with_provider(
         &self,
         provider: &Provider,
-        token: &Token<'_>,
+        token: &UnverifiedToken<'_>,
     ) -> Result<Verified<Map<String, Value>>, Cause> {
         let check_signature = |keys: &[Key]| token.check_signature(keys, WithoutKid::AllKeys);
         let keys = provider.keys();
@@ -237,7 +237,7 @@ impl Verifier {
         self.check_claims(token)
     }
 
-    fn check_claims(&self, token: &Token<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
+    fn check_claims(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
         let claims = token.parts.claims().ok_or_else(|| Cause::Claims("expected a JSON object".to_owned()))?;
         Ok(Verified { expires_at: self.expires_at(&claims)?, claims })
     }
@@ -256,7 +256,7 @@ impl Verifier {
 impl Verifier {
     /// Accepts tokens for any audience that are signed with one of `keys`, and have a string as `required_claim`.
     pub fn from_keys(keys: impl IntoIterator<Item = Key>, required_claim: &'static str) -> Self {
-        let mut verifier = Self::new(Keys::Fixed(keys.into_iter().collect()));
+        let mut verifier = Self::new(KeySource::Fixed(keys.into_iter().collect()));
         verifier.expected.audience_claim = None;
         verifier.expected.text_claim = Some(required_claim);
         verifier
@@ -268,7 +268,7 @@ impl Verifier {
     /// # Errors
     /// The token is invalid.
     pub fn verify_now(&self, token: &str) -> Result<Verified<Map<String, Value>>, Cause> {
-        self.check_with_known_keys(&Token::parse(token)?)
+        self.check_with_known_keys(&UnverifiedToken::parse(token)?)
     }
 
     /// Checks claims whose signature was verified before, and returns the time from which they are refused.

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session};
 
-use crate::dial::{Directory, Server};
+use crate::dial::{NatsServer, ServerDirectory};
 use crate::pings::Pings;
 use crate::subjects::Subjects;
 
@@ -27,31 +27,31 @@ const READ_BYTES: u16 = 16 << 10;
 
 /// All that a client needs to connect to one server.
 #[derive(Clone)]
-pub(crate) struct Target {
-    pub(crate) server: Server,
+pub(crate) struct ClientSettings {
+    pub(crate) server: NatsServer,
     pub(crate) options: ConnectOptions,
     pub(crate) subjects: Subjects,
     /// The JetStream domain.
     pub(crate) domain: Option<String>,
-    pub(crate) directory: Arc<Directory>,
+    pub(crate) directory: Arc<ServerDirectory>,
 }
 
 /// The NATS client of one connection, with its pings and its JetStream context. Clones share the connection. See the
 /// [module](self).
 #[derive(Clone, Debug)]
-pub(crate) struct Client {
+pub(crate) struct NatsClient {
     pub(crate) nats: async_nats::Client,
     pub(crate) jetstream: jetstream::Context,
     pub(crate) pings: Arc<Pings>,
-    server: Server,
-    directory: Arc<Directory>,
-    end: watch::Sender<Option<End>>,
-    refusals: Arc<Refusals>,
+    server: NatsServer,
+    directory: Arc<ServerDirectory>,
+    end: watch::Sender<Option<ClientFailure>>,
+    refusals: Arc<RefusedSubscriptions>,
 }
 
 /// The subscriptions of one connection that NATS has refused because of `max_subscriptions`. NATS does not name them.
 #[derive(Debug, Default)]
-struct Refusals {
+struct RefusedSubscriptions {
     /// Whether a refused subscription is only counted. Until the node subscribes to topics, it needs each of its
     /// subscriptions, so a refusal ends the connection instead.
     are_counted: AtomicBool,
@@ -60,19 +60,19 @@ struct Refusals {
 
 /// Why a connection has ended.
 #[derive(Clone, Debug)]
-enum End {
+enum ClientFailure {
     Lost,
     /// The connection is open, but the node cannot go on with it.
     Unusable(String),
 }
 
-impl Client {
-    pub(crate) async fn connect(target: Target) -> Result<Self, ConnectError> {
-        let Target { server, options, subjects, domain, directory } = target;
+impl NatsClient {
+    pub(crate) async fn connect(target: ClientSettings) -> Result<Self, ConnectError> {
+        let ClientSettings { server, options, subjects, domain, directory } = target;
         // The server may require TLS even if the URL does not.
         wingbeat_engine::prepare_tls();
-        let (end, refusals) = (watch::Sender::new(None), Arc::<Refusals>::default());
-        let events = Events {
+        let (end, refusals) = (watch::Sender::new(None), Arc::<RefusedSubscriptions>::default());
+        let events = ClientEventHandler {
             end: end.clone(),
             refusals: refusals.clone(),
             own_subject: format!("\"{subjects}."),
@@ -109,8 +109,8 @@ impl Client {
         Ok(Self { nats, jetstream, pings, server, directory, end, refusals })
     }
 
-    /// Ends `session` when this connection is lost or unusable, or has been silent for `limit`. Until then, the directory
-    /// learns the other servers of the NATS cluster.
+    /// Ends `session` when this connection is lost or unusable, or has been silent for `limit`. Until then, the
+    /// directory learns the other servers of the NATS cluster.
     pub(crate) async fn watch(self, session: Session, limit: impl Fn() -> Duration) {
         let keep_learning = async {
             loop {
@@ -147,38 +147,38 @@ impl Client {
     /// Waits until the connection is lost or unusable, and returns the reason.
     pub(crate) async fn lost(&self) -> ConnectError {
         match self.end.subscribe().wait_for(Option::is_some).await.as_deref() {
-            Ok(Some(End::Unusable(reason))) => ConnectError::Refused(reason.as_str().into()),
+            Ok(Some(ClientFailure::Unusable(reason))) => ConnectError::Refused(reason.as_str().into()),
             _ => ConnectError::Unreachable("the connection was lost".into()),
         }
     }
 }
 
 /// Handles the events of the NATS client: logs errors, and reports when the connection is lost or unusable.
-struct Events {
-    end: watch::Sender<Option<End>>,
-    refusals: Arc<Refusals>,
+struct ClientEventHandler {
+    end: watch::Sender<Option<ClientFailure>>,
+    refusals: Arc<RefusedSubscriptions>,
     /// The text that shows that an error of NATS names a subject of this cluster: an opening quote and the prefix of
     /// the subjects.
     own_subject: String,
     is_slow: AtomicBool,
 }
 
-impl Events {
+impl ClientEventHandler {
     fn handle(&self, event: Event) {
         let end = match event {
-            Event::Disconnected => End::Lost,
-            Event::LameDuckMode => End::Unusable("the server shuts down".to_owned()),
+            Event::Disconnected => ClientFailure::Lost,
+            Event::LameDuckMode => ClientFailure::Unusable("the server shuts down".to_owned()),
             // A node that may not use the subjects of its cluster cannot exchange broadcasts, so the connection is
             // unusable. A node that only lacks the permissions for JetStream can still exchange them.
             Event::ServerError(error) if error.to_string().contains(&self.own_subject) => {
-                End::Unusable(error.to_string())
+                ClientFailure::Unusable(error.to_string())
             }
             Event::ServerError(error) if error.to_string().to_lowercase().contains("maximum subscriptions") => {
                 if self.refusals.are_counted.load(Ordering::Relaxed) {
                     self.refusals.count.fetch_add(1, Ordering::Relaxed);
                     return;
                 }
-                End::Unusable(format!("{error}; raise max_subscriptions"))
+                ClientFailure::Unusable(format!("{error}; raise max_subscriptions"))
             }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
                 return wingbeat_base::warn_throttled!(%error, "NATS does not allow all that histories or rooms need");

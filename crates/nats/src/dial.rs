@@ -21,7 +21,7 @@ const REPEATS: usize = 2;
 
 /// One server of a NATS cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Server {
+pub(crate) struct NatsServer {
     pub(crate) address: ServerAddr,
     /// The name that the server's certificate must have, if that name is not the host in `address`.
     tls_name: Option<String>,
@@ -29,12 +29,12 @@ pub(crate) struct Server {
 
 /// The servers that a node knows.
 #[derive(Debug)]
-pub(crate) struct Directory {
-    given: Vec<Server>,
-    learnt: Mutex<Vec<Server>>,
+pub(crate) struct ServerDirectory {
+    given: Vec<NatsServer>,
+    learnt: Mutex<Vec<NatsServer>>,
 }
 
-impl Server {
+impl NatsServer {
     /// Adds to `options` what only this server needs.
     pub(crate) fn apply(&self, options: ConnectOptions) -> ConnectOptions {
         self.tls_name.iter().fold(options, ConnectOptions::tls_server_name)
@@ -55,23 +55,25 @@ impl Server {
     }
 }
 
-impl Directory {
+impl ServerDirectory {
     pub(crate) fn new(addresses: &[ServerAddr]) -> Self {
-        let given = addresses.iter().map(|address| Server { address: address.clone(), tls_name: None }).collect();
+        let given = addresses.iter().map(|address| NatsServer { address: address.clone(), tls_name: None }).collect();
         Self { given, learnt: Mutex::default() }
     }
 
     /// Replaces the learnt servers by those in `pool`: the servers that the NATS client knows from its connection to
     /// `reporter`.
-    pub(crate) fn learn(&self, reporter: &Server, pool: Vec<async_nats::Server>) {
+    pub(crate) fn learn(&self, reporter: &NatsServer, pool: Vec<async_nats::Server>) {
         let listed = Vec::from_iter(pool.into_iter().filter(|server| server.is_discovered));
         // An empty list does not replace the learnt servers: with TLS, NATS before 2.12 lists its servers only when
         // they change.
         if listed.is_empty() {
             return;
         }
-        let is_new = |Server { address: new, .. }: &Server| {
-            self.given.iter().all(|Server { address, .. }| (address.host(), address.port()) != (new.host(), new.port()))
+        let is_new = |NatsServer { address: new, .. }: &NatsServer| {
+            self.given
+                .iter()
+                .all(|NatsServer { address, .. }| (address.host(), address.port()) != (new.host(), new.port()))
         };
         let peers = listed.into_iter().filter_map(|server| reporter.peer(server.addr));
         *self.learnt.lock() = peers.chain([reporter.clone()]).filter(is_new).collect();
@@ -81,18 +83,18 @@ impl Directory {
     /// the reason for each server. It is `ConnectError::Refused` if any server has refused the node.
     pub(crate) async fn find<T>(
         &self,
-        connect: impl AsyncFn(&Server) -> Result<T, ConnectError>,
-    ) -> Result<(Server, T), ConnectError> {
+        connect: impl AsyncFn(&NatsServer) -> Result<T, ConnectError>,
+    ) -> Result<(NatsServer, T), ConnectError> {
         let mut servers = [&self.given[..], &self.learnt.lock()].concat();
         servers.sort_by_cached_key(|_| random_u64());
-        let attempt = async |server: Server| (connect(&server).await, server);
+        let attempt = async |server: NatsServer| (connect(&server).await, server);
         let (mut attempts, mut reasons, mut is_refused) = (FuturesUnordered::new(), Vec::new(), false);
         let mut repeats = self.given.iter().cycle().take(REPEATS);
         loop {
             attempts.extend(servers.pop().map(attempt));
             match timeout(HEAD_START, attempts.next()).await {
                 Ok(Some((Ok(client), server))) => return Ok((server, client)),
-                Ok(Some((Err(error), Server { address, .. }))) => {
+                Ok(Some((Err(error), NatsServer { address, .. }))) => {
                     is_refused |= matches!(error, ConnectError::Refused(_));
                     reasons.push(format!("{}:{}: {error}", address.host(), address.port()));
                 }
@@ -116,8 +118,8 @@ mod tests {
 
     use super::*;
 
-    fn server(url: &str) -> Server {
-        Server { address: url.parse().unwrap(), tls_name: None }
+    fn server(url: &str) -> NatsServer {
+        NatsServer { address: url.parse().unwrap(), tls_name: None }
     }
 
     #[test]
@@ -136,10 +138,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_frozen_server_delays_the_next_one_only_for_its_head_start() {
-        let directory = Directory::new(&["frozen", "down", "up"].map(|host| server(host).address));
+        let directory = ServerDirectory::new(&["frozen", "down", "up"].map(|host| server(host).address));
         for _ in 0..50 {
             let began_at = Instant::now();
-            let found = directory.find(async |server: &Server| match server.address.host() {
+            let found = directory.find(async |server: &NatsServer| match server.address.host() {
                 "frozen" => std::future::pending().await,
                 "down" => Err(ConnectError::Unreachable("closed".into())),
                 _ => Ok(()),
@@ -151,10 +153,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_address_gets_two_more_attempts_while_the_earlier_ones_hang() {
-        let directory = Directory::new(&[server("balancer").address]);
+        let directory = ServerDirectory::new(&[server("balancer").address]);
         for (frozen, expected) in [(1, Some(250)), (2, Some(500)), (3, None)] {
             let (began_at, attempts) = (Instant::now(), std::cell::Cell::new(0));
-            let found = directory.find(async |_: &Server| {
+            let found = directory.find(async |_: &NatsServer| {
                 let is_frozen = attempts.replace(attempts.get() + 1) < frozen;
                 if is_frozen { std::future::pending().await } else { Ok(began_at.elapsed().as_millis()) }
             });

@@ -14,19 +14,19 @@ use parking_lot::Mutex;
 use tokio::task::unconstrained;
 
 /// Handles the messages of subscriptions.
-pub(crate) type Handler = Arc<dyn Fn(Message) + Send + Sync>;
+pub(crate) type MessageHandler = Arc<dyn Fn(Message) + Send + Sync>;
 
 /// A subscription whose messages go to a handler. Dropping it unsubscribes.
-pub(crate) struct Feed(Arc<Queue>);
+pub(crate) struct OrderedSubscription(Arc<SubscriptionWaker>);
 
-struct Queue {
+struct SubscriptionWaker {
     subscriber: Mutex<Option<Subscriber>>,
-    handle: Handler,
+    handle: MessageHandler,
 }
 
-impl Feed {
-    pub(crate) fn new(subscriber: Subscriber, handle: Handler) -> Self {
-        let queue = Arc::new(Queue { subscriber: Mutex::new(Some(subscriber)), handle });
+impl OrderedSubscription {
+    pub(crate) fn new(subscriber: Subscriber, handle: MessageHandler) -> Self {
+        let queue = Arc::new(SubscriptionWaker { subscriber: Mutex::new(Some(subscriber)), handle });
         queue.wake_by_ref();
         Self(queue)
     }
@@ -45,13 +45,13 @@ impl Feed {
 }
 
 /// The subscriber holds the waker, and the waker holds the subscriber. This ends the cycle.
-impl Drop for Feed {
+impl Drop for OrderedSubscription {
     fn drop(&mut self) {
         self.take();
     }
 }
 
-impl Wake for Queue {
+impl Wake for SubscriptionWaker {
     fn wake(self: Arc<Self>) {
         // Only a caller further up on this thread can have the lock, and that caller reads until the queue is empty.
         let Some(mut subscriber) = self.subscriber.try_lock() else { return };

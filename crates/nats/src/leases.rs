@@ -9,38 +9,38 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{Calls, Fault, Session, TopicKey};
 
-use crate::client::{Client, Target};
-use crate::ledger::{Ledger, Local};
-use crate::records::{Records, is_missing_stream};
-use crate::server::Servers;
+use crate::client::{ClientSettings, NatsClient};
+use crate::ledger::{LeaseLedger, LocalLeaseState};
+use crate::records::{LeaseStream, is_missing_stream};
+use crate::server::BrokerEngine;
 
 /// A NATS client only for the leases. On the connection of the broadcasts, a renewal would wait behind all that the
 /// node sends and receives. Both connections use the same address, but a load balancer may give them different servers
 /// of the NATS cluster.
 pub(crate) struct LeaseClient {
-    target: Target,
+    target: ClientSettings,
     /// The client of the broadcasts. The leases use it if their own connection cannot be opened.
-    shared: Client,
+    shared: NatsClient,
     session: Session,
-    records: OnceCell<Records>,
+    records: OnceCell<LeaseStream>,
 }
 
 impl LeaseClient {
-    pub(crate) fn new(target: Target, shared: Client, session: Session) -> Self {
+    pub(crate) fn new(target: ClientSettings, shared: NatsClient, session: Session) -> Self {
         Self { target, shared, session, records: OnceCell::new() }
     }
 
     /// Returns the access to the stream of the leases. The first call uses the connected client in `open`, or connects
     /// a new client if that is `None`. Later calls ignore `open`.
-    pub(crate) async fn records(&self, open: Option<Client>) -> Records {
+    pub(crate) async fn records(&self, open: Option<NatsClient>) -> LeaseStream {
         self.records.get_or_init(|| self.connect(open)).await.clone()
     }
 
-    async fn connect(&self, open: Option<Client>) -> Records {
+    async fn connect(&self, open: Option<NatsClient>) -> LeaseStream {
         let round_trip = Arc::<RoundTrip>::default();
         let client = match open {
             Some(client) => Ok(client),
-            None => Client::connect(self.target.clone()).await,
+            None => NatsClient::connect(self.target.clone()).await,
         };
         let jetstream = match client {
             Ok(client) => {
@@ -55,7 +55,7 @@ impl LeaseClient {
                 self.shared.jetstream.clone()
             }
         };
-        Records::new(jetstream, &self.target.subjects, round_trip)
+        LeaseStream::new(jetstream, &self.target.subjects, round_trip)
     }
 }
 
@@ -67,14 +67,14 @@ impl std::fmt::Debug for LeaseClient {
 }
 
 /// One node's access to the leases.
-pub(crate) struct JetStreamLeases {
-    calls: Calls<Servers>,
-    local: Arc<Local>,
+pub(crate) struct BrokerLeases {
+    calls: Calls<BrokerEngine>,
+    local: Arc<LocalLeaseState>,
 }
 
-impl JetStreamLeases {
-    pub(crate) fn new(calls: Calls<Servers>, duration: Duration, replicas: usize) -> Self {
-        let local = Local::new(calls.engine().subjects.clone(), duration, replicas);
+impl BrokerLeases {
+    pub(crate) fn new(calls: Calls<BrokerEngine>, duration: Duration, replicas: usize) -> Self {
+        let local = LocalLeaseState::new(calls.engine().subjects.clone(), duration, replicas);
         Self { calls, local: Arc::new(local) }
     }
 
@@ -83,12 +83,12 @@ impl JetStreamLeases {
     fn call<T: Send + 'static, F: Future<Output = Result<T, Fault>> + Send + 'static>(
         &self,
         lost: Option<T>,
-        call: impl FnOnce(Ledger) -> F + Send + 'static,
+        call: impl FnOnce(LeaseLedger) -> F + Send + 'static,
     ) -> BoxFuture<'_, Result<T, AdapterError>> {
         let local = self.local.clone();
         Box::pin(self.calls.call(move |connection| async move {
             let records = connection.leases.records(None).await;
-            match timeout(TIMEOUT, call(Ledger { records, local })).await {
+            match timeout(TIMEOUT, call(LeaseLedger { records, local })).await {
                 Ok(Err(error)) if is_missing_stream(&error) => lost.ok_or(error),
                 Ok(answer) => answer,
                 Err(_) => Err(format!("JetStream has not answered a request for leases within {TIMEOUT:?}").into()),
@@ -97,7 +97,7 @@ impl JetStreamLeases {
     }
 }
 
-impl Leases for JetStreamLeases {
+impl Leases for BrokerLeases {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
         let node = self.calls.engine().node.clone();
         self.call(None, move |ledger| ledger.begin(lease, node))

@@ -28,8 +28,8 @@ use tokio::sync::OnceCell;
 use wingbeat_channels::pubsub::Claim;
 use wingbeat_engine::{Fault, TopicKey};
 
-use crate::own_lease::{Grant, Lease, OwnLease, Written};
-use crate::records::{Clock, Record, Records, is_missing_stream};
+use crate::own_lease::{Grant, LeaseRecord, OwnLease, RecordStamp};
+use crate::records::{LeaseStream, NatsClock, StreamRecord, is_missing_stream};
 use crate::subjects::Subjects;
 use crate::sweep::Sweeper;
 
@@ -48,29 +48,29 @@ const TRUST_LIVE: Duration = Duration::from_millis(50);
 const TRUST_WRITE: Duration = Duration::from_millis(1_500);
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Owner {
+pub(crate) struct OwnerRecord {
     pub(crate) lease: u64,
 }
 
 /// The cached result of reading a lease: the name of its node and the time of the read, or `None` if the lease has
 /// ended. Concurrent callers share one request to NATS.
-type Holder = Arc<OnceCell<Option<(String, Instant)>>>;
+type CachedHolder = Arc<OnceCell<Option<(String, Instant)>>>;
 
 /// The state that a node keeps from one connection to the next.
-pub(crate) struct Local {
+pub(crate) struct LocalLeaseState {
     pub(crate) duration: Duration,
     pub(crate) sweeper: Sweeper,
     subjects: Subjects,
     replicas: usize,
-    clock: Clock,
+    clock: NatsClock,
     own: Mutex<HashMap<u64, Arc<OwnLease>>>,
-    holders: Mutex<HashMap<u64, Holder>>,
+    holders: Mutex<HashMap<u64, CachedHolder>>,
     /// Whether the topic of the last claim already had a record. Consecutive claims tend to be alike in this, so the
     /// next claim then reads the record first, instead of trying a write that would fail.
     expects_record: AtomicBool,
 }
 
-impl Local {
+impl LocalLeaseState {
     pub(crate) fn new(subjects: Subjects, duration: Duration, replicas: usize) -> Self {
         let (sweeper, clock, own, holders, expects_record) = Default::default();
         Self { duration, sweeper, subjects, replicas, clock, own, holders, expects_record }
@@ -99,24 +99,24 @@ impl Local {
 
 /// Begins, renews and ends leases, and claims and releases topics, over one connection to NATS.
 #[derive(Clone)]
-pub(crate) struct Ledger {
-    pub(crate) records: Records,
-    pub(crate) local: Arc<Local>,
+pub(crate) struct LeaseLedger {
+    pub(crate) records: LeaseStream,
+    pub(crate) local: Arc<LocalLeaseState>,
 }
 
-impl Ledger {
+impl LeaseLedger {
     pub(crate) async fn begin(self, lease: u64, node: String) -> Result<u64, Fault> {
         self.wait_for_leader().await;
         self.records.ensure(self.local.replicas).await?;
         let (subject, epoch) = (self.local.subjects.lease(lease), self.epoch(lease).await?);
-        let value = Lease { node, epoch, duration_micros: self.local.duration.as_micros().try_into()? };
+        let value = LeaseRecord { node, epoch, duration_micros: self.local.duration.as_micros().try_into()? };
         loop {
             // An earlier attempt may have left a record.
             let (old, sent_at) = (self.records.read(&subject).await?.map(|old| old.sequence), Instant::now());
             if let Some(sequence) = self.records.replace(&subject, old, &value).await? {
                 let micros = self.records.time(&subject, sequence).await?;
                 self.local.clock.set(micros);
-                let own = OwnLease::new(subject, value, Written { sequence, micros }, sent_at);
+                let own = OwnLease::new(subject, value, RecordStamp { sequence, micros }, sent_at);
                 self.local.own.lock().insert(lease, Arc::new(own));
                 return Ok(epoch);
             }
@@ -137,7 +137,7 @@ impl Ledger {
         let new = random ^ SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
         loop {
             let old = self.records.read(&subject).await?;
-            let epoch = old.as_ref().map_or(Ok(new), Record::parse)?;
+            let epoch = old.as_ref().map_or(Ok(new), StreamRecord::parse)?;
             if self.records.replace(&subject, old.map(|old| old.sequence), &epoch).await?.is_some() {
                 return Ok(epoch);
             }
@@ -160,9 +160,9 @@ impl Ledger {
         let subject = self.local.subjects.leases("epoch");
         let (written, epoch) =
             tokio::try_join!(own.extend(&self.records, Instant::now()), self.records.read_unless_lost(&subject))?;
-        let Some(Written { sequence, micros }) = written else { return Ok(false) };
+        let Some(RecordStamp { sequence, micros }) = written else { return Ok(false) };
         self.local.clock.set(micros);
-        let has_epoch = epoch.as_ref().map(Record::parse::<u64>).transpose()? == Some(own.value.epoch);
+        let has_epoch = epoch.as_ref().map(StreamRecord::parse::<u64>).transpose()? == Some(own.value.epoch);
         if has_epoch {
             self.local.sweeper.handle_renewed(self, sequence);
         }
@@ -180,16 +180,17 @@ impl Ledger {
         let mut old = if expects_record.load(Ordering::Relaxed) { self.records.read(&subject).await? } else { None };
         loop {
             expects_record.store(old.is_some(), Ordering::Relaxed);
-            if let Some(owner) = old.as_ref().map(Record::parse::<Owner>).transpose()?
+            if let Some(owner) = old.as_ref().map(StreamRecord::parse::<OwnerRecord>).transpose()?
                 && owner.lease != lease
                 && let Some(node) = self.holder(owner.lease).await?
             {
                 return Ok(Claim::Held { node });
             }
             let sent_at = Instant::now();
-            let written = self.records.replace(&subject, old.map(|old| old.sequence), &Owner { lease }).await?;
+            let written = self.records.replace(&subject, old.map(|old| old.sequence), &OwnerRecord { lease }).await?;
             if let Some(sequence) = written {
-                let Some(Written { micros: generation, .. }) = own.extend(&self.records, Instant::now()).await? else {
+                let Some(RecordStamp { micros: generation, .. }) = own.extend(&self.records, Instant::now()).await?
+                else {
                     return Ok(Claim::NoLease);
                 };
                 // If NATS has lost the topic's record before the write of the lease, that write still succeeds. So if
@@ -211,7 +212,7 @@ impl Ledger {
         // another node. A recent write of the lease proves that NATS has not lost the claim.
         let since = Instant::now().checked_sub(TRUST_WRITE).unwrap_or_else(Instant::now);
         while own.extend(&self.records, since).await?.is_some()
-            && self.records.replace(&subject, Some(sequence), &Owner { lease: NOBODY }).await?.is_none()
+            && self.records.replace(&subject, Some(sequence), &OwnerRecord { lease: NOBODY }).await?.is_none()
             && self.has_record(&subject, sequence, lease).await?
         {}
         if let Entry::Occupied(grant) = own.grants().entry(key)
@@ -225,7 +226,7 @@ impl Ledger {
 
     async fn has_record(&self, subject: &str, sequence: u64, lease: u64) -> Result<bool, Fault> {
         match self.records.read(subject).await? {
-            Some(record) if record.sequence == sequence => Ok(record.parse::<Owner>()?.lease == lease),
+            Some(record) if record.sequence == sequence => Ok(record.parse::<OwnerRecord>()?.lease == lease),
             _ => Ok(false),
         }
     }
@@ -240,7 +241,7 @@ impl Ledger {
             let mut holders = self.local.holders.lock();
             let holder = holders.entry(lease).or_default();
             if matches!(holder.get(), Some(Some((_, read_at))) if read_at.elapsed() > TRUST_LIVE) {
-                *holder = Holder::default();
+                *holder = CachedHolder::default();
             }
             holder.clone()
         };
@@ -258,11 +259,11 @@ impl Ledger {
 
     /// Ends the lease if it has expired at `micros`, a time on the clock of NATS. Returns the lease if it is still
     /// live.
-    async fn end_if_over(&self, lease: u64, micros: u64) -> Result<Option<Lease>, Fault> {
+    async fn end_if_over(&self, lease: u64, micros: u64) -> Result<Option<LeaseRecord>, Fault> {
         let subject = self.local.subjects.lease(lease);
         loop {
             let old = match self.records.read(&subject).await? {
-                Some(record) => match record.parse::<Option<Lease>>()? {
+                Some(record) => match record.parse::<Option<LeaseRecord>>()? {
                     Some(lease) if micros.saturating_sub(record.micros) > lease.duration_micros => {
                         Some(record.sequence)
                     }
@@ -272,7 +273,7 @@ impl Ledger {
                 // the node writes `null` in this case, too.
                 None => None,
             };
-            if self.records.replace(&subject, old, &None::<Lease>).await?.is_some() {
+            if self.records.replace(&subject, old, &None::<LeaseRecord>).await?.is_some() {
                 return Ok(None);
             }
         }

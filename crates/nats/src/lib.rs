@@ -41,11 +41,11 @@ use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Leases, Log
 pub use wingbeat_engine::Routing;
 use wingbeat_engine::{Broker, BrokerAdapter, Calls, Cluster, Fault, QueueLimits, Settings};
 
-use crate::dial::Directory;
-use crate::leases::JetStreamLeases;
-use crate::log::JetStreamLog;
+use crate::dial::ServerDirectory;
+use crate::leases::BrokerLeases;
+use crate::log::BrokerLog;
 use crate::login::LoginFiles;
-use crate::server::Servers;
+use crate::server::BrokerEngine;
 use crate::subjects::Subjects;
 use crate::urls::Urls;
 
@@ -73,10 +73,10 @@ const MAX_ENVELOPE_BYTES: usize = DEFAULT_MAX_ENVELOPE_BYTES - OVERHEAD_BYTES;
 /// [history](wingbeat_channels::Endpoint::with_history) return an error.
 ///
 /// # Servers
-/// A node learns the other servers of a NATS cluster, and moves to one of them when its server fails, is silent for 5 s,
-/// or enters lame duck mode. With TLS, it learns them reliably only from NATS 2.12 or later, and only if its URL has a host name that
-/// is in the certificates of all servers. The link to NATS must carry the largest broadcast within 5 s: 2 Mbit/s for
-/// 1 MiB.
+/// A node learns the other servers of a NATS cluster, and moves to one of them when its server fails, is silent for 5
+/// s, or enters lame duck mode. With TLS, it learns them reliably only from NATS 2.12 or later, and only if its URL has
+/// a host name that is in the certificates of all servers. The link to NATS must carry the largest broadcast within 5
+/// s: 2 Mbit/s for 1 MiB.
 ///
 /// # The shared log of histories
 /// The first node creates the JetStream stream `wingbeat-CLUSTER`. Nodes set its `max_age` and `max_bytes` to what the
@@ -272,13 +272,13 @@ impl AdapterWrapper for Nats {
 }
 
 impl Broker for Options {
-    type Engine = Servers;
+    type Engine = BrokerEngine;
 
-    fn engine(&self, settings: &Settings) -> Result<Servers, Fault> {
+    fn engine(&self, settings: &Settings) -> Result<BrokerEngine, Fault> {
         let cluster = Cluster::parse(&settings.cluster)?;
         let urls = Urls::parse(&self.servers, self.connect.clone())?;
-        Ok(Servers {
-            directory: Arc::new(Directory::new(&urls.addresses)),
+        Ok(BrokerEngine {
+            directory: Arc::new(ServerDirectory::new(&urls.addresses)),
             urls,
             files: self.files.clone(),
             subjects: Subjects::new(&cluster),
@@ -288,11 +288,11 @@ impl Broker for Options {
         })
     }
 
-    fn log(&self, calls: Calls<Servers>, limits: LogLimits) -> Arc<dyn SharedLog> {
-        Arc::new(JetStreamLog::new(calls, limits, self.log_replicas))
+    fn log(&self, calls: Calls<BrokerEngine>, limits: LogLimits) -> Arc<dyn SharedLog> {
+        Arc::new(BrokerLog::new(calls, limits, self.log_replicas))
     }
 
-    fn leases(&self, calls: Calls<Servers>, duration: Duration) -> Arc<dyn Leases> {
-        Arc::new(JetStreamLeases::new(calls, duration, self.log_replicas))
+    fn leases(&self, calls: Calls<BrokerEngine>, duration: Duration) -> Arc<dyn Leases> {
+        Arc::new(BrokerLeases::new(calls, duration, self.log_replicas))
     }
 }

@@ -14,9 +14,9 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, Lo
 use wingbeat_engine::Calls;
 
 use crate::lost_files::{self, LostFiles};
-use crate::reader::Reader;
-use crate::server::{Connection, Servers};
-use crate::stream::Stream;
+use crate::reader::JetStreamReader;
+use crate::server::{BrokerConnection, BrokerEngine};
+use crate::stream::LogStream;
 
 /// How long the node waits for an entry that the stream reports as stored. After that, it checks whether NATS can still
 /// read the entry.
@@ -24,27 +24,27 @@ const MAX_DELIVERY: Duration = Duration::from_secs(1);
 
 /// One node's access to the shared log.
 #[derive(Debug)]
-pub(crate) struct JetStreamLog {
-    calls: Calls<Servers>,
-    stream: Arc<Stream>,
+pub(crate) struct BrokerLog {
+    calls: Calls<BrokerEngine>,
+    stream: Arc<LogStream>,
     lost: Arc<LostFiles>,
 }
 
-impl JetStreamLog {
-    pub(crate) fn new(calls: Calls<Servers>, limits: LogLimits, replicas: usize) -> Self {
-        let stream = Arc::new(Stream::new(&calls.engine().subjects, limits, replicas));
+impl BrokerLog {
+    pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits, replicas: usize) -> Self {
+        let stream = Arc::new(LogStream::new(&calls.engine().subjects, limits, replicas));
         Self { calls, stream, lost: Arc::default() }
     }
 }
 
-impl SharedLog for JetStreamLog {
+impl SharedLog for BrokerLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(async move { self.append_new(id, entry).await.map(drop) })
     }
 
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
         let (stream, lost) = (self.stream.clone(), self.lost.clone());
-        Box::pin(self.calls.call(move |Connection { jetstream, .. }| async move {
+        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
             lost.check(stream.name())?;
             if stream.is_outdated() {
                 stream.ensure(&jetstream).await?;
@@ -61,7 +61,7 @@ impl SharedLog for JetStreamLog {
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         let (stream, lost) = (self.stream.clone(), self.lost.clone());
-        Box::pin(self.calls.call(move |Connection { jetstream, .. }| async move {
+        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
             let state = stream.ensure(&jetstream).await?;
             let first = if state.messages == 0 { state.last_sequence + 1 } else { state.first_sequence };
             lost.forget_if(|offset| !(first..=state.last_sequence).contains(&offset));
@@ -74,7 +74,7 @@ impl SharedLog for JetStreamLog {
         Box::pin(self.calls.call(move |connection| async move {
             let mut reader = match connection.take_reader().filter(|reader| reader.after() == after) {
                 Some(reader) => reader,
-                None => Reader::new(&connection.jetstream, stream.name(), after).await?,
+                None => JetStreamReader::new(&connection.jetstream, stream.name(), after).await?,
             };
             let mut entries = reader.next_entries().await?;
             if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
@@ -101,7 +101,7 @@ impl SharedLog for JetStreamLog {
 }
 
 /// Appends an entry. Returns `false` if NATS has ignored the entry, because it has recently stored one with this `id`.
-async fn append(jetstream: &Context, stream: &Stream, id: u64, entry: Bytes) -> Result<bool, PublishError> {
+async fn append(jetstream: &Context, stream: &LogStream, id: u64, entry: Bytes) -> Result<bool, PublishError> {
     let message = PublishMessage::build().payload(entry).message_id(format!("{id:x}")).expected_stream(stream.name());
     let sent_at = Instant::now();
     let ack = jetstream.send_publish(stream.subject(), message).await?.await?;

@@ -25,7 +25,7 @@ pub(crate) struct LoginFiles {
 }
 
 /// Certificates and a key, as strict PEM.
-struct Tls {
+struct StrictPem {
     roots: Option<String>,
     identity: Option<(String, String)>,
 }
@@ -53,7 +53,7 @@ impl LoginFiles {
             options = options.credentials(&credentials).map_err(unreadable)?;
         }
         if !is_strict {
-            return Ok(options.tls_client_config(Tls { roots, identity }.config()?));
+            return Ok(options.tls_client_config(StrictPem { roots, identity }.config()?));
         }
         if let Some(path) = self.root_certificates.clone() {
             options = options.add_root_certificates(path);
@@ -75,7 +75,7 @@ fn is_read_alike(file: &[u8], strict: &str) -> bool {
     }
 }
 
-impl Tls {
+impl StrictPem {
     fn config(&self) -> Result<ClientConfig, Fault> {
         let parse = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
         let mut roots = RootCertStore::empty();

@@ -34,7 +34,7 @@ const HEARTBEAT: Duration = silence::TIMEOUT;
 const CONSUMER_LIFE: Duration = Duration::from_secs(60);
 
 /// One reader of the log, on one connection.
-pub(crate) struct Reader {
+pub(crate) struct JetStreamReader {
     consumer: PullConsumer,
     max_piece_bytes: usize,
     /// The messages of the small, overlapping requests. `None` until the reader is near the end of the log.
@@ -47,13 +47,13 @@ pub(crate) struct Reader {
     after: u64,
 }
 
-impl fmt::Debug for Reader {
+impl fmt::Debug for JetStreamReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reader").field("after", &self.after).finish_non_exhaustive()
     }
 }
 
-impl Reader {
+impl JetStreamReader {
     /// Creates a reader that starts after the offset `after`.
     pub(crate) async fn new(jetstream: &Context, stream: &str, after: u64) -> Result<Self, Fault> {
         let config = pull::Config {

@@ -33,7 +33,7 @@ use crate::subjects::Subjects;
 const REPEAT_AFTER: Duration = CHECK_INTERVAL.checked_div(2).unwrap();
 
 /// A message of the stream.
-pub(crate) struct Record {
+pub(crate) struct StreamRecord {
     pub(crate) subject: String,
     pub(crate) sequence: u64,
     /// When NATS stored the record, in microseconds since 1970.
@@ -41,7 +41,7 @@ pub(crate) struct Record {
     payload: Bytes,
 }
 
-impl Record {
+impl StreamRecord {
     pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<T, Fault> {
         serde_json::from_slice(&self.payload)
             .map_err(|error| format!("expected a record of Wingbeat in {}: {error}", self.subject).into())
@@ -51,9 +51,9 @@ impl Record {
 /// Estimates the clock of NATS. It keeps a recent timestamp of NATS in microseconds, and the local instant at which the
 /// node learnt that timestamp.
 #[derive(Default)]
-pub(crate) struct Clock(Mutex<Option<(u64, Instant)>>);
+pub(crate) struct NatsClock(Mutex<Option<(u64, Instant)>>);
 
-impl Clock {
+impl NatsClock {
     /// The time of NATS, or a little less. It is 0 until this node has written a record.
     pub(crate) fn micros(&self) -> u64 {
         let known = *self.0.lock();
@@ -67,7 +67,7 @@ impl Clock {
 
 /// Reads and writes the records in the stream of the leases, over one connection to NATS.
 #[derive(Clone)]
-pub(crate) struct Records {
+pub(crate) struct LeaseStream {
     jetstream: Context,
     stream: String,
     /// The wildcard for the subjects of all records.
@@ -76,7 +76,7 @@ pub(crate) struct Records {
     round_trip: Arc<RoundTrip>,
 }
 
-impl Records {
+impl LeaseStream {
     pub(crate) fn new(jetstream: Context, subjects: &Subjects, round_trip: Arc<RoundTrip>) -> Self {
         let (stream, all) = (subjects.leases_stream(), subjects.leases(">"));
         Self { jetstream, stream, all, is_known_readable: Arc::default(), round_trip }
@@ -121,7 +121,7 @@ impl Records {
         }
     }
 
-    pub(crate) async fn read(&self, subject: &str) -> Result<Option<Record>, Fault> {
+    pub(crate) async fn read(&self, subject: &str) -> Result<Option<StreamRecord>, Fault> {
         self.message(json!({ "last_by_subj": subject })).await
     }
 
@@ -130,7 +130,7 @@ impl Records {
     ///
     /// Until a frozen leader is replaced, requests get no answer at all. The failure therefore means that there is a
     /// leader again, and that the caller can retry without waiting for its timeout.
-    pub(crate) async fn read_unless_lost(&self, subject: &str) -> Result<Option<Record>, Fault> {
+    pub(crate) async fn read_unless_lost(&self, subject: &str) -> Result<Option<StreamRecord>, Fault> {
         let repeat = async {
             sleep(REPEAT_AFTER).await;
             while timeout(REPEAT_AFTER, self.read(subject)).await.is_err() {}
@@ -152,7 +152,7 @@ impl Records {
     }
 
     /// Returns the first record after the sequence number `after`.
-    pub(crate) async fn next(&self, after: u64) -> Result<Option<Record>, Fault> {
+    pub(crate) async fn next(&self, after: u64) -> Result<Option<StreamRecord>, Fault> {
         self.message(json!({ "seq": after + 1, "next_by_subj": self.all })).await
     }
 
@@ -190,12 +190,12 @@ impl Records {
 
     /// Removes a record without a trace, unless it was replaced. A removal by the sequence number alone could hit
     /// another subject, in a stream that was created again.
-    pub(crate) async fn remove(&self, record: &Record) -> Result<(), Fault> {
+    pub(crate) async fn remove(&self, record: &StreamRecord) -> Result<(), Fault> {
         let request = json!({ "filter": record.subject, "seq": record.sequence + 1 });
         self.request::<IgnoredAny>("PURGE", &request).await.map(drop)
     }
 
-    async fn message(&self, request: Value) -> Result<Option<Record>, Fault> {
+    async fn message(&self, request: Value) -> Result<Option<StreamRecord>, Fault> {
         #[derive(Deserialize)]
         struct Found {
             message: RawMessage,
@@ -210,7 +210,7 @@ impl Records {
             Err(error) => return Err(error),
         };
         let micros = SystemTime::from(time).duration_since(SystemTime::UNIX_EPOCH)?.as_micros() as u64;
-        Ok(Some(Record { subject: subject.to_string(), sequence, micros, payload }))
+        Ok(Some(StreamRecord { subject: subject.to_string(), sequence, micros, payload }))
     }
 
     /// Whether a read is safe: NATS before 2.9.15 can crash at a read while it creates the stream. `false` also means

@@ -15,20 +15,20 @@ use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;
-use crate::client::{Client, Target};
-use crate::dial::{Directory, Server};
-use crate::feed::Feed;
+use crate::client::{ClientSettings, NatsClient};
+use crate::dial::{NatsServer, ServerDirectory};
+use crate::feed::OrderedSubscription;
 use crate::leases::LeaseClient;
 use crate::login::LoginFiles;
-use crate::reader::Reader;
+use crate::reader::JetStreamReader;
 use crate::subjects::Subjects;
-use crate::topics::Topics;
+use crate::topics::TopicSubscriptions;
 use crate::urls::Urls;
 
 /// The servers of one cluster, and how to log in.
-pub(crate) struct Servers {
+pub(crate) struct BrokerEngine {
     pub(crate) urls: Urls,
-    pub(crate) directory: Arc<Directory>,
+    pub(crate) directory: Arc<ServerDirectory>,
     pub(crate) files: LoginFiles,
     pub(crate) subjects: Subjects,
     pub(crate) node: String,
@@ -37,7 +37,7 @@ pub(crate) struct Servers {
 }
 
 /// Prints no credentials.
-impl fmt::Debug for Servers {
+impl fmt::Debug for BrokerEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Servers").field("addresses", &self.urls.addresses).finish_non_exhaustive()
     }
@@ -45,46 +45,46 @@ impl fmt::Debug for Servers {
 
 /// The connection to one of the servers.
 #[derive(Clone, Debug)]
-pub(crate) struct Connection {
-    client: Client,
+pub(crate) struct BrokerConnection {
+    client: NatsClient,
     session: Session,
-    topics: Topics,
+    topics: TopicSubscriptions,
     pub(crate) jetstream: jetstream::Context,
     pub(crate) leases: Arc<LeaseClient>,
     /// The reader of the log, while no read is running.
-    reader: Arc<Mutex<Option<Reader>>>,
+    reader: Arc<Mutex<Option<JetStreamReader>>>,
 }
 
-impl Connection {
-    pub(crate) fn take_reader(&self) -> Option<Reader> {
+impl BrokerConnection {
+    pub(crate) fn take_reader(&self) -> Option<JetStreamReader> {
         self.reader.lock().take()
     }
 
     /// Stores the reader for the next read.
-    pub(crate) fn keep_reader(&self, reader: Reader) {
+    pub(crate) fn keep_reader(&self, reader: JetStreamReader) {
         *self.reader.lock() = Some(reader);
     }
 }
 
-impl Engine for Servers {
+impl Engine for BrokerEngine {
     const NAME: &'static str = "NATS";
 
-    type Connection = Connection;
+    type Connection = BrokerConnection;
 
-    async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
+    async fn connect(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
         let options = self.files.apply(self.urls.options.clone()).map_err(ConnectError::Refused)?;
-        let target = |server: &Server, purpose: &str| Target {
+        let target = |server: &NatsServer, purpose: &str| ClientSettings {
             server: server.clone(),
             options: options.clone().name(format!("wingbeat {}{purpose}", self.node)),
             subjects: self.subjects.clone(),
             domain: self.urls.domain.clone(),
             directory: self.directory.clone(),
         };
-        let connect = async |server: &Server| {
+        let connect = async |server: &NatsServer| {
             let for_leases = async {
-                if session.has_leases() { Client::connect(target(server, " leases")).await.ok() } else { None }
+                if session.has_leases() { NatsClient::connect(target(server, " leases")).await.ok() } else { None }
             };
-            match tokio::join!(Client::connect(target(server, "")), for_leases) {
+            match tokio::join!(NatsClient::connect(target(server, "")), for_leases) {
                 // With `max_connections`, NATS may have accepted only the connection for the leases. That connection
                 // then carries the broadcasts, too.
                 (Err(_), Some(only)) => Ok((only, None)),
@@ -106,10 +106,10 @@ impl Engine for Servers {
             return Err(ConnectError::Refused(error.into()));
         }
         self.listen(&client.nats, session.clone()).await.map_err(ConnectError::Unreachable)?;
-        let connection = Connection {
+        let connection = BrokerConnection {
             client,
             session: session.clone(),
-            topics: Topics::new(&session),
+            topics: TopicSubscriptions::new(&session),
             jetstream,
             leases,
             reader: Arc::default(),
@@ -131,15 +131,15 @@ impl Engine for Servers {
         }
     }
 
-    fn max_packet_bytes(&self, Connection { client, .. }: &Connection) -> usize {
+    fn max_packet_bytes(&self, BrokerConnection { client, .. }: &BrokerConnection) -> usize {
         client.nats.max_payload()
     }
 
-    async fn send(&self, Connection { client, .. }: &Connection, packets: &[Packet]) -> Result<(), Fault> {
+    async fn send(&self, BrokerConnection { client, .. }: &BrokerConnection, packets: &[Packet]) -> Result<(), Fault> {
         self.publish(client, packets.iter().map(|packet| (None, packet))).await
     }
 
-    async fn confirm(&self, Connection { client, .. }: &Connection) -> Result<(), Fault> {
+    async fn confirm(&self, BrokerConnection { client, .. }: &BrokerConnection) -> Result<(), Fault> {
         let answer = client.nats.request(self.subjects.flush_probe(), Default::default()).await;
         match answer.map_err(|error| (error.kind(), error)) {
             Ok(_) | Err((RequestErrorKind::NoResponders, _)) => Ok(()),
@@ -153,13 +153,13 @@ impl Engine for Servers {
 
     async fn send_by_topic(
         &self,
-        connection: &Connection,
+        connection: &BrokerConnection,
         packets: &[(Option<TopicKey>, Packet)],
     ) -> Result<(), Fault> {
         self.publish(&connection.client, packets.iter().map(|(key, packet)| (*key, packet))).await
     }
 
-    async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
+    async fn subscribe(&self, connection: &BrokerConnection, changes: &TopicChanges) -> Result<(), ConnectError> {
         tokio::select! {
             biased;
             error = connection.client.lost() => Err(error),
@@ -168,9 +168,9 @@ impl Engine for Servers {
     }
 }
 
-impl Servers {
+impl BrokerEngine {
     /// Waits until the client has handled the errors that NATS reports for the commands so far.
-    async fn wait_for_errors(&self, connection: &Connection) -> Result<(), Fault> {
+    async fn wait_for_errors(&self, connection: &BrokerConnection) -> Result<(), Fault> {
         self.confirm(connection).await?;
         // The client handles reported errors in the background. When the second answer arrives, it has handled all
         // errors from before the first.
@@ -182,8 +182,8 @@ impl Servers {
     ///
     /// NATS does not say which subscription it refuses. So after a refusal the node unsubscribes from the whole batch,
     /// and tries a smaller batch.
-    async fn change_topics(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), Fault> {
-        let Connection { client, session, topics, .. } = connection;
+    async fn change_topics(&self, connection: &BrokerConnection, changes: &TopicChanges) -> Result<(), Fault> {
+        let BrokerConnection { client, session, topics, .. } = connection;
         topics.remove(&changes.removed).await?;
         if changes.added.is_empty() {
             return self.confirm(connection).await;
@@ -222,8 +222,9 @@ impl Servers {
             tokio::spawn(tokio::task::unconstrained(deliver(subscriber, handle, session)));
             return Ok(());
         }
-        // Through a `Feed`, the messages of this subscription stay in order with those of the subscriptions to topics.
-        let feed = Feed::new(subscriber, Arc::new(handle));
+        // Through an `OrderedSubscription`, the messages of this subscription stay in order with those of the
+        // subscriptions to topics.
+        let feed = OrderedSubscription::new(subscriber, Arc::new(handle));
         tokio::spawn(async move {
             session.ended().await;
             drop(feed);
@@ -235,7 +236,7 @@ impl Servers {
 
     async fn publish(
         &self,
-        Client { nats, pings, .. }: &Client,
+        NatsClient { nats, pings, .. }: &NatsClient,
         packets: impl Iterator<Item = (Option<TopicKey>, &Packet)>,
     ) -> Result<(), Fault> {
         let all_nodes = Subject::from(self.subjects.all_nodes());
@@ -252,8 +253,8 @@ impl Servers {
     }
 }
 
-/// Measures the delay of NATS for the metrics, until the session ends. NATS answers no broadcast, and its client does not
-/// report the answers to pings, so this sends requests to `probe`, which has no subscribers.
+/// Measures the delay of NATS for the metrics, until the session ends. NATS answers no broadcast, and its client does
+/// not report the answers to pings, so this sends requests to `probe`, which has no subscribers.
 async fn measure_delays(nats: async_nats::Client, probe: String, session: Session) {
     let measure = async {
         loop {

@@ -26,16 +26,16 @@ const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 /// The longest age that a stream can have: NATS counts nanoseconds in an `i64`.
 const MAX_AGE: Duration = Duration::from_nanos(i64::MAX as u64);
 
-/// How long a node waits before it creates a deleted stream again. NATS reports a stream as missing before it has removed
-/// its folder, and would remove the files of the new stream with it.
+/// How long a node waits before it creates a deleted stream again. NATS reports a stream as missing before it has
+/// removed its folder, and would remove the files of the new stream with it.
 const DELETION_TIME: Duration = Duration::from_secs(1);
 
 /// Creates and updates the JetStream stream that stores the shared log.
 #[derive(Debug)]
-pub(crate) struct Stream {
+pub(crate) struct LogStream {
     /// The settings with which this node creates the stream, without the limits.
     settings: Config,
-    limits: Mutex<Limits>,
+    limits: Mutex<StreamLimits>,
     subject: async_nats::Subject,
     /// What the last warning said, so that a node does not repeat it whenever it looks at the stream.
     warned: Mutex<Vec<String>>,
@@ -44,7 +44,7 @@ pub(crate) struct Stream {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Limits {
+struct StreamLimits {
     wanted: LogLimits,
     /// Whether the node may lower the limits of the stream. It may only if `wanted` also covers the histories of the
     /// other nodes.
@@ -53,7 +53,7 @@ struct Limits {
     applied: LogLimits,
 }
 
-impl Stream {
+impl LogStream {
     pub(crate) fn new(subjects: &Subjects, limits: LogLimits, replicas: usize) -> Self {
         let settings = Config {
             name: subjects.stream(),
@@ -66,7 +66,7 @@ impl Stream {
         };
         Self {
             settings,
-            limits: Mutex::new(Limits { wanted: limits, may_lower: true, applied: limits }),
+            limits: Mutex::new(StreamLimits { wanted: limits, may_lower: true, applied: limits }),
             subject: subjects.log().into(),
             warned: Mutex::default(),
             create_at: Mutex::new(Some(Instant::now())),
@@ -229,9 +229,9 @@ mod tests {
 
     use super::*;
 
-    fn stream(hours: u64, replicas: usize) -> Stream {
+    fn stream(hours: u64, replicas: usize) -> LogStream {
         let limits = LogLimits::new(Duration::from_secs(hours * 3_600), 4_000);
-        Stream::new(&Subjects::new(&Cluster::parse("shop").unwrap()), limits, replicas)
+        LogStream::new(&Subjects::new(&Cluster::parse("shop").unwrap()), limits, replicas)
     }
 
     #[test]

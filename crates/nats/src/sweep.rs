@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use wingbeat_engine::Fault;
 
-use crate::ledger::{Ledger, NOBODY, Owner};
+use crate::ledger::{LeaseLedger, NOBODY, OwnerRecord};
 
 /// How many records of live leases a sweep reads within the duration of a lease.
 const SWEEP_RECORDS: u32 = 100;
@@ -41,7 +41,7 @@ impl Sweeper {
 
     /// Starts two tasks: the removal of released topics, and a sweep of the records before the sequence number `end`. A
     /// task does not start while its previous run continues.
-    pub(crate) fn handle_renewed(&self, ledger: &Ledger, end: u64) {
+    pub(crate) fn handle_renewed(&self, ledger: &LeaseLedger, end: u64) {
         let (remover, sweeper) = (ledger.clone(), ledger.clone());
         start(&self.removal, async move {
             if let Err(error) = remove_released(&remover).await {
@@ -59,7 +59,7 @@ impl Sweeper {
 
 /// Removes the records of the topics that this node released at least the duration of a lease ago. If the node was
 /// draining, other nodes have usually claimed its topics by then, so those records need no removal.
-async fn remove_released(Ledger { records, local }: &Ledger) -> Result<(), Fault> {
+async fn remove_released(LeaseLedger { records, local }: &LeaseLedger) -> Result<(), Fault> {
     let next = || {
         let mut released = local.sweeper.released.lock();
         released.front().filter(|(since, _)| since.elapsed() >= local.duration)?;
@@ -67,7 +67,7 @@ async fn remove_released(Ledger { records, local }: &Ledger) -> Result<(), Fault
     };
     while let Some((_, subject)) = next() {
         if let Some(record) = records.read(&subject).await?
-            && record.parse::<Owner>()?.lease == NOBODY
+            && record.parse::<OwnerRecord>()?.lease == NOBODY
         {
             records.remove(&record).await?;
         }
@@ -77,14 +77,14 @@ async fn remove_released(Ledger { records, local }: &Ledger) -> Result<(), Fault
 
 /// Removes the records of ended leases and of their topics. It pauses after each record that stays, so more rooms make
 /// it take longer, but cause no more requests a second.
-async fn sweep(ledger: &Ledger, end: u64) -> Result<(), Fault> {
+async fn sweep(ledger: &LeaseLedger, end: u64) -> Result<(), Fault> {
     ledger.forget_holders();
     let mut after = 0;
     while let Some(record) = ledger.records.next(after).await?.filter(|record| record.sequence < end) {
         after = record.sequence;
         let mut tokens = record.subject.rsplit('.');
         let lease = match (tokens.next(), tokens.next()) {
-            (_, Some("topic")) => record.parse::<Owner>()?.lease,
+            (_, Some("topic")) => record.parse::<OwnerRecord>()?.lease,
             (Some(digits), Some("lease")) => u64::from_str_radix(digits, 16)?,
             _ => continue,
         };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use wingbeat_engine::{Fault, Session, TopicKey};
 
-use crate::feed::{Feed, Handler};
+use crate::feed::{MessageHandler, OrderedSubscription};
 use crate::subjects::Subjects;
 
 /// How many of the server's `max_subscriptions` the topics must leave free: one for the reader of the shared log, and
@@ -16,18 +16,18 @@ const SPARE_SUBSCRIPTIONS: usize = 2;
 
 /// One subscription for each topic.
 #[derive(Clone)]
-pub(crate) struct Topics {
-    feeds: Arc<Mutex<HashMap<TopicKey, Feed>>>,
-    deliver: Handler,
+pub(crate) struct TopicSubscriptions {
+    feeds: Arc<Mutex<HashMap<TopicKey, OrderedSubscription>>>,
+    deliver: MessageHandler,
 }
 
-impl fmt::Debug for Topics {
+impl fmt::Debug for TopicSubscriptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Topics").finish_non_exhaustive()
     }
 }
 
-impl Topics {
+impl TopicSubscriptions {
     pub(crate) fn new(session: &Session) -> Self {
         let receiver = session.clone();
         Self { feeds: Arc::default(), deliver: Arc::new(move |message| receiver.deliver(&message.payload)) }
@@ -42,7 +42,7 @@ impl Topics {
         keys: &[TopicKey],
     ) -> Result<(), Fault> {
         for key in keys {
-            let feed = Feed::new(client.subscribe(subjects.members(*key)).await?, self.deliver.clone());
+            let feed = OrderedSubscription::new(client.subscribe(subjects.members(*key)).await?, self.deliver.clone());
             self.feeds().insert(*key, feed);
         }
         let mut spares = Vec::new();
@@ -68,7 +68,7 @@ impl Topics {
         Ok(())
     }
 
-    fn feeds(&self) -> MutexGuard<'_, HashMap<TopicKey, Feed>> {
+    fn feeds(&self) -> MutexGuard<'_, HashMap<TopicKey, OrderedSubscription>> {
         self.feeds.lock()
     }
 }

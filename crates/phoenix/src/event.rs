@@ -166,7 +166,7 @@ impl RawEvent {
     /// serde cannot serialize `event`, or does not write it as `{"event": .., "payload": ..}`.
     pub fn new<E: Serialize>(event: E) -> Result<Self, PayloadError> {
         let json = to_json(&event).map_err(PayloadError::Json)?;
-        let Ok(Tagged { event, payload }) = serde_json::from_str(json.get()) else {
+        let Ok(TaggedEvent { event, payload }) = serde_json::from_str(json.get()) else {
             let name = core::any::type_name::<E>();
             return Err(PayloadError::Json(ser::Error::custom(format_args!("{name} is not an event: {UNTAGGED}"))));
         };
@@ -177,7 +177,7 @@ impl RawEvent {
 /// An event as serde writes it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Tagged {
+struct TaggedEvent {
     event: String,
     #[serde(default, deserialize_with = "keep_null")]
     payload: Option<Box<RawValue>>,
@@ -205,7 +205,7 @@ fn text<'a>(event: &'a Name<'_>) -> Result<&'a str, PayloadError> {
 }
 
 /// A payload that serde can read, either at the first attempt ([`FirstReading`]) or at the second ([`SecondReading`]).
-trait Text<'de> {
+trait ReadablePayload<'de> {
     fn read<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, serde_json::Error>;
 }
 
@@ -218,7 +218,7 @@ enum FirstReading<'a> {
     Binary(&'a [u8]),
 }
 
-impl<'de> Text<'de> for FirstReading<'de> {
+impl<'de> ReadablePayload<'de> for FirstReading<'de> {
     fn read<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, serde_json::Error> {
         let mut deserializer = match self {
             Self::Json(text) | Self::Unchecked(text, _) => serde_json::Deserializer::from_str(text),
@@ -233,7 +233,7 @@ impl<'de> Text<'de> for FirstReading<'de> {
     }
 }
 
-impl<'de> Text<'de> for &SecondReading<'de> {
+impl<'de> ReadablePayload<'de> for &SecondReading<'de> {
     fn read<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, serde_json::Error> {
         SecondReading::read(self, seed)
     }
@@ -279,11 +279,11 @@ struct EventDeserializer<'a, T> {
     payload: Option<T>,
 }
 
-impl<'de, T: Text<'de>> Deserializer<'de> for EventDeserializer<'de, T> {
+impl<'de, T: ReadablePayload<'de>> Deserializer<'de> for EventDeserializer<'de, T> {
     type Error = serde_json::Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, serde_json::Error> {
-        visitor.visit_map(Entries { event: Some(self.event), payload: self.payload })
+        visitor.visit_map(EventEntries { event: Some(self.event), payload: self.payload })
     }
 
     forward_to_deserialize_any! {
@@ -292,12 +292,12 @@ impl<'de, T: Text<'de>> Deserializer<'de> for EventDeserializer<'de, T> {
     }
 }
 
-struct Entries<'a, T> {
+struct EventEntries<'a, T> {
     event: Option<&'a str>,
     payload: Option<T>,
 }
 
-impl<'de, T: Text<'de>> MapAccess<'de> for Entries<'de, T> {
+impl<'de, T: ReadablePayload<'de>> MapAccess<'de> for EventEntries<'de, T> {
     type Error = serde_json::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, serde_json::Error> {

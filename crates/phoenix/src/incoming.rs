@@ -38,7 +38,7 @@ impl<'a> Incoming<'a> {
     /// payload.
     #[must_use]
     pub fn head<'t>(&self, text: &'t str) -> Option<&'t str> {
-        let Repr::Json(payload) = self.payload.0 else { return None };
+        let PayloadRepr::Json(payload) = self.payload.0 else { return None };
         let at = offset_within(payload, text)?;
         let is_last = at + payload.len() + 1 == text.len();
         (is_last && self.status.is_none()).then(|| &text[..at])
@@ -73,10 +73,10 @@ pub(crate) fn offset_within(part: &str, whole: &str) -> Option<usize> {
 /// The payload of a message from a server, unparsed and unchecked. Invalid JSON is an error only when the application
 /// reads the payload.
 #[derive(Clone, Copy)]
-pub struct RawPayload<'a>(Repr<'a>);
+pub struct RawPayload<'a>(PayloadRepr<'a>);
 
 #[derive(Clone, Copy)]
-enum Repr<'a> {
+enum PayloadRepr<'a> {
     /// One JSON value. A comma and more values may follow: additional items of the array, which are ignored.
     Json(&'a str),
     Binary(&'a [u8]),
@@ -84,7 +84,7 @@ enum Repr<'a> {
 
 impl<'a> RawPayload<'a> {
     pub(crate) fn from_text(text: &'a str) -> Self {
-        Self(Repr::Json(text))
+        Self(PayloadRepr::Json(text))
     }
 
     /// The payload of the frame `text`, if it begins with this [head](Incoming::head) of an earlier frame.
@@ -92,7 +92,7 @@ impl<'a> RawPayload<'a> {
     #[inline]
     pub fn behind(head: &str, text: &'a str) -> Option<Self> {
         let payload = text.strip_prefix(head)?.strip_suffix(']')?;
-        (!payload.is_empty()).then_some(Self(Repr::Json(payload)))
+        (!payload.is_empty()).then_some(Self(PayloadRepr::Json(payload)))
     }
 
     /// Parses the payload into a `T`, which may borrow from it.
@@ -101,8 +101,8 @@ impl<'a> RawPayload<'a> {
     /// The payload is bytes, invalid JSON, or does not match `T`.
     pub fn parse<T: Deserialize<'a>>(self) -> Result<T, PayloadError> {
         let text = match self.0 {
-            Repr::Json(text) => text,
-            Repr::Binary(bytes) => return Err(PayloadError::Binary(bytes.len())),
+            PayloadRepr::Json(text) => text,
+            PayloadRepr::Binary(bytes) => return Err(PayloadError::Binary(bytes.len())),
         };
         from_json(text).or_else(|error| match first_of_many(text) {
             Some(first) => from_json(first).map_err(PayloadError::Json),
@@ -116,8 +116,8 @@ impl<'a> RawPayload<'a> {
     /// The payload is invalid JSON.
     pub fn check(self) -> Result<PayloadRef<'a>, PayloadError> {
         match self.0 {
-            Repr::Json(_) => self.parse::<&RawValue>().map(PayloadRef::Json),
-            Repr::Binary(bytes) => Ok(PayloadRef::Binary(bytes)),
+            PayloadRepr::Json(_) => self.parse::<&RawValue>().map(PayloadRef::Json),
+            PayloadRepr::Binary(bytes) => Ok(PayloadRef::Binary(bytes)),
         }
     }
 
@@ -132,8 +132,8 @@ impl<'a> RawPayload<'a> {
     /// The bytes of a binary payload; `None` for JSON.
     pub fn as_binary(self) -> Option<&'a [u8]> {
         match self.0 {
-            Repr::Json(_) => None,
-            Repr::Binary(bytes) => Some(bytes),
+            PayloadRepr::Json(_) => None,
+            PayloadRepr::Binary(bytes) => Some(bytes),
         }
     }
 
@@ -141,8 +141,8 @@ impl<'a> RawPayload<'a> {
     #[allow(clippy::len_without_is_empty, reason = "JSON is never empty")]
     pub fn len(self) -> usize {
         match self.0 {
-            Repr::Json(text) => text.len(),
-            Repr::Binary(bytes) => bytes.len(),
+            PayloadRepr::Json(text) => text.len(),
+            PayloadRepr::Binary(bytes) => bytes.len(),
         }
     }
 }
@@ -157,8 +157,8 @@ fn first_of_many(text: &str) -> Option<&str> {
 impl<'a> From<PayloadRef<'a>> for RawPayload<'a> {
     fn from(payload: PayloadRef<'a>) -> Self {
         Self(match payload {
-            PayloadRef::Json(json) => Repr::Json(json.get()),
-            PayloadRef::Binary(bytes) => Repr::Binary(bytes),
+            PayloadRef::Json(json) => PayloadRepr::Json(json.get()),
+            PayloadRef::Binary(bytes) => PayloadRepr::Binary(bytes),
         })
     }
 }
@@ -166,8 +166,8 @@ impl<'a> From<PayloadRef<'a>> for RawPayload<'a> {
 impl fmt::Debug for RawPayload<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
-            Repr::Json(text) => f.write_str(text),
-            Repr::Binary(bytes) => bytes.fmt(f),
+            PayloadRepr::Json(text) => f.write_str(text),
+            PayloadRepr::Binary(bytes) => bytes.fmt(f),
         }
     }
 }

@@ -75,7 +75,7 @@ impl<'a> SecondReading<'a> {
     /// Parses the text with `seed`.
     pub(crate) fn read<S: DeserializeSeed<'a>>(&self, seed: S) -> Result<S::Value, Error> {
         let mut from = serde_json::Deserializer::from_str(&self.repaired);
-        let value = seed.deserialize(Read { inner: &mut from, text: self })?;
+        let value = seed.deserialize(RepairingAdapter { inner: &mut from, text: self })?;
         from.end().map(|()| value)
     }
 
@@ -95,14 +95,14 @@ impl<'a> SecondReading<'a> {
 
 /// Wraps a deserializer, visitor or seed of serde. serde parses the repaired text, but strings that the caller borrows
 /// come from the original one.
-struct Read<'a, 'm, T> {
+struct RepairingAdapter<'a, 'm, T> {
     inner: T,
     text: &'m SecondReading<'a>,
 }
 
-impl<'a, 'm, T> Read<'a, 'm, T> {
-    fn with<U>(&self, inner: U) -> Read<'a, 'm, U> {
-        Read { inner, text: self.text }
+impl<'a, 'm, T> RepairingAdapter<'a, 'm, T> {
+    fn with<U>(&self, inner: U) -> RepairingAdapter<'a, 'm, U> {
+        RepairingAdapter { inner, text: self.text }
     }
 }
 
@@ -116,7 +116,7 @@ macro_rules! pass_on {
     )*};
 }
 
-impl<'a, 'm, D: Deserializer<'m>> Deserializer<'a> for Read<'a, 'm, D> {
+impl<'a, 'm, D: Deserializer<'m>> Deserializer<'a> for RepairingAdapter<'a, 'm, D> {
     type Error = D::Error;
 
     pass_on! {
@@ -143,13 +143,13 @@ macro_rules! visit {
 macro_rules! visit_parts {
     ($($method:ident: $trait:ident),*) => {$(
         fn $method<A: de::$trait<'m>>(self, parts: A) -> Result<V::Value, A::Error> {
-            let parts = Parts { inner: parts, text: self.text, count: 0, key: None };
+            let parts = RepairingAccess { inner: parts, text: self.text, count: 0, key: None };
             self.inner.$method(parts)
         }
     )*};
 }
 
-impl<'a, 'm, V: Visitor<'a>> Visitor<'m> for Read<'a, 'm, V> {
+impl<'a, 'm, V: Visitor<'a>> Visitor<'m> for RepairingAdapter<'a, 'm, V> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -203,7 +203,7 @@ impl<'a, 'm, V: Visitor<'a>> Visitor<'m> for Read<'a, 'm, V> {
     }
 }
 
-impl<'a, 'm, S: DeserializeSeed<'a>> DeserializeSeed<'m> for Read<'a, 'm, S> {
+impl<'a, 'm, S: DeserializeSeed<'a>> DeserializeSeed<'m> for RepairingAdapter<'a, 'm, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'m>>(self, from: D) -> Result<S::Value, D::Error> {
@@ -212,17 +212,17 @@ impl<'a, 'm, S: DeserializeSeed<'a>> DeserializeSeed<'m> for Read<'a, 'm, S> {
     }
 }
 
-impl<'a, 'm, A: de::EnumAccess<'m>> de::EnumAccess<'a> for Read<'a, 'm, A> {
+impl<'a, 'm, A: de::EnumAccess<'m>> de::EnumAccess<'a> for RepairingAdapter<'a, 'm, A> {
     type Error = A::Error;
-    type Variant = Read<'a, 'm, A::Variant>;
+    type Variant = RepairingAdapter<'a, 'm, A::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'a>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
         let (seed, text) = (self.with(seed), self.text);
-        self.inner.variant_seed(seed).map(|(value, inner)| (value, Read { inner, text }))
+        self.inner.variant_seed(seed).map(|(value, inner)| (value, RepairingAdapter { inner, text }))
     }
 }
 
-impl<'a, 'm, A: de::VariantAccess<'m>> de::VariantAccess<'a> for Read<'a, 'm, A> {
+impl<'a, 'm, A: de::VariantAccess<'m>> de::VariantAccess<'a> for RepairingAdapter<'a, 'm, A> {
     type Error = A::Error;
 
     fn unit_variant(self) -> Result<(), A::Error> {
@@ -238,7 +238,7 @@ impl<'a, 'm, A: de::VariantAccess<'m>> de::VariantAccess<'a> for Read<'a, 'm, A>
 }
 
 /// The items of an array, or the entries of an object.
-struct Parts<'a, 'm, A> {
+struct RepairingAccess<'a, 'm, A> {
     inner: A,
     text: &'m SecondReading<'a>,
     /// The number of items parsed so far.
@@ -247,11 +247,11 @@ struct Parts<'a, 'm, A> {
     key: Option<&'a str>,
 }
 
-impl<'a, 'm, A: de::SeqAccess<'m>> de::SeqAccess<'a> for Parts<'a, 'm, A> {
+impl<'a, 'm, A: de::SeqAccess<'m>> de::SeqAccess<'a> for RepairingAccess<'a, 'm, A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        let element = self.inner.next_element_seed(Read { inner: seed, text: self.text });
+        let element = self.inner.next_element_seed(RepairingAdapter { inner: seed, text: self.text });
         if element.is_err() {
             self.text.note(format_args!("[{}]", self.count));
         }
@@ -264,18 +264,18 @@ impl<'a, 'm, A: de::SeqAccess<'m>> de::SeqAccess<'a> for Parts<'a, 'm, A> {
     }
 }
 
-impl<'a, 'm, A: de::MapAccess<'m>> de::MapAccess<'a> for Parts<'a, 'm, A> {
+impl<'a, 'm, A: de::MapAccess<'m>> de::MapAccess<'a> for RepairingAccess<'a, 'm, A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         self.text.last.set(None);
-        let key = self.inner.next_key_seed(Read { inner: seed, text: self.text });
+        let key = self.inner.next_key_seed(RepairingAdapter { inner: seed, text: self.text });
         self.key = self.text.last.take();
         key
     }
 
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        let value = self.inner.next_value_seed(Read { inner: seed, text: self.text });
+        let value = self.inner.next_value_seed(RepairingAdapter { inner: seed, text: self.text });
         if value.is_err() {
             self.text.note(format_args!("{}", self.key.map_or("?", shorten)));
         }

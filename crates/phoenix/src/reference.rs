@@ -76,15 +76,15 @@ impl<'a> Ref<'a> {
     pub fn to_buf(&self) -> RefBuf {
         let json = self.as_json();
         if self.is_null() {
-            return RefBuf(Repr::Null);
+            return RefBuf(RefStorage::Null);
         }
         let mut bytes = [0; MAX_INLINE_BYTES];
         match bytes.get_mut(..json.len()) {
             Some(start) => {
                 start.copy_from_slice(json.as_bytes());
-                RefBuf(Repr::Inline(json.len() as u8, bytes))
+                RefBuf(RefStorage::Inline(json.len() as u8, bytes))
             }
-            None => RefBuf(Repr::Heap(json.into())),
+            None => RefBuf(RefStorage::Heap(json.into())),
         }
     }
 }
@@ -95,10 +95,10 @@ const MAX_INLINE_BYTES: usize = 22;
 /// An owned [`Ref`]. It has 24 bytes and rarely needs an allocation, because clients use short refs: phoenix.js numbers
 /// its messages.
 #[derive(Clone, Debug, Default)]
-pub struct RefBuf(Repr);
+pub struct RefBuf(RefStorage);
 
 #[derive(Clone, Debug, Default)]
-enum Repr {
+enum RefStorage {
     #[default]
     Null,
     Inline(u8, [u8; MAX_INLINE_BYTES]),
@@ -120,24 +120,24 @@ impl RefBuf {
         }
         start -= 1;
         bytes.copy_within(start.., 0);
-        Self(Repr::Inline((MAX_INLINE_BYTES - start) as u8, bytes))
+        Self(RefStorage::Inline((MAX_INLINE_BYTES - start) as u8, bytes))
     }
 
     /// Borrows the ref.
     pub fn as_ref(&self) -> Ref<'_> {
         match &self.0 {
-            Repr::Null => Ref::NULL,
+            RefStorage::Null => Ref::NULL,
             // The bytes are always valid UTF-8, because they are copied from a complete `str`.
-            Repr::Inline(len, bytes) => {
+            RefStorage::Inline(len, bytes) => {
                 Ref::from_json(core::str::from_utf8(&bytes[..usize::from(*len)]).unwrap_or("null"))
             }
-            Repr::Heap(json) => Ref::from_json(json),
+            RefStorage::Heap(json) => Ref::from_json(json),
         }
     }
 
     /// Whether the ref is `null`.
     pub fn is_null(&self) -> bool {
-        matches!(self.0, Repr::Null)
+        matches!(self.0, RefStorage::Null)
     }
 
     /// The same as [`Ref::is_same`].
@@ -148,9 +148,9 @@ impl RefBuf {
     /// The JSON text as bytes, without a check for UTF-8.
     fn as_bytes(&self) -> &[u8] {
         match &self.0 {
-            Repr::Null => b"null",
-            Repr::Inline(len, bytes) => &bytes[..usize::from(*len)],
-            Repr::Heap(json) => json.as_bytes(),
+            RefStorage::Null => b"null",
+            RefStorage::Inline(len, bytes) => &bytes[..usize::from(*len)],
+            RefStorage::Heap(json) => json.as_bytes(),
         }
     }
 }

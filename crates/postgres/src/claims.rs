@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use wingbeat_channels::pubsub::Claim;
 use wingbeat_engine::Fault;
 
-use crate::connection::Connection;
+use crate::connection::SqlConnection;
 
 const MAX_BATCH: usize = 256;
 
@@ -22,26 +22,30 @@ const CLAIM_PAUSE: Duration = Duration::from_secs(2);
 
 /// The queues of claims and of releases of one session.
 #[derive(Debug)]
-pub(crate) struct Claims {
-    claims: mpsc::Sender<Request<Claim>>,
-    releases: mpsc::Sender<Request<()>>,
+pub(crate) struct ClaimQueues {
+    claims: mpsc::Sender<BatchRequest<Claim>>,
+    releases: mpsc::Sender<BatchRequest<()>>,
 }
 
 /// For each lease of this node, the generation of its last granted claim.
 #[derive(Debug, Default)]
-pub(crate) struct Granted(Mutex<HashMap<u64, u64>>);
+pub(crate) struct LastGenerations(Mutex<HashMap<u64, u64>>);
 
-struct Request<T> {
+struct BatchRequest<T> {
     key: Vec<u8>,
     /// The lease of a claim, or the generation of a release.
     number: u64,
     answer: oneshot::Sender<Result<T, String>>,
 }
 
-impl Claims {
+impl ClaimQueues {
     /// Starts the tasks that send claims and releases. `restarted_for` is how long ago PostgreSQL restarted, if it
     /// still had live leases then. Claims wait until `CLAIM_PAUSE` after that restart.
-    pub(crate) fn start(connection: Connection, granted: Arc<Granted>, restarted_for: Option<Duration>) -> Self {
+    pub(crate) fn start(
+        connection: SqlConnection,
+        granted: Arc<LastGenerations>,
+        restarted_for: Option<Duration>,
+    ) -> Self {
         let ((claims, claim_queue), (releases, release_queue)) = (mpsc::channel(MAX_BATCH), mpsc::channel(MAX_BATCH));
         tokio::spawn(send_releases(connection.clone(), release_queue));
         tokio::spawn(async move {
@@ -60,7 +64,7 @@ impl Claims {
     }
 }
 
-impl Granted {
+impl LastGenerations {
     pub(crate) fn last(&self, lease: u64) -> u64 {
         self.0.lock().get(&lease).copied().unwrap_or(0)
     }
@@ -70,17 +74,21 @@ impl Granted {
     }
 }
 
-async fn ask<T: Send + 'static>(queue: &mpsc::Sender<Request<T>>, key: Vec<u8>, number: u64) -> Result<T, Fault> {
+async fn ask<T: Send + 'static>(queue: &mpsc::Sender<BatchRequest<T>>, key: Vec<u8>, number: u64) -> Result<T, Fault> {
     let (answer, answered) = oneshot::channel();
-    queue.send(Request { key, number, answer }).await?;
+    queue.send(BatchRequest { key, number, answer }).await?;
     Ok(answered.await??)
 }
 
-async fn send_claims(connection: &Connection, granted: &Granted, mut queue: mpsc::Receiver<Request<Claim>>) {
+async fn send_claims(
+    connection: &SqlConnection,
+    granted: &LastGenerations,
+    mut queue: mpsc::Receiver<BatchRequest<Claim>>,
+) {
     let mut waiting = Vec::new();
     while queue.recv_many(&mut waiting, MAX_BATCH).await > 0 {
         waiting.retain(|request| !request.answer.is_closed());
-        while let Some(&Request { number: lease, .. }) = waiting.first() {
+        while let Some(&BatchRequest { number: lease, .. }) = waiting.first() {
             let batch = waiting.extract_if(.., |request| request.number == lease);
             let (keys, answers): (_, Vec<_>) = batch.map(|request| (request.key, request.answer)).unzip();
             let mut claims = claim_all(connection, granted, lease, keys).await.map(Vec::into_iter);
@@ -95,8 +103,8 @@ async fn send_claims(connection: &Connection, granted: &Granted, mut queue: mpsc
 /// Claims the topics with these `keys` in one statement. Returns the result for each key, or an empty list if the lease
 /// has ended.
 async fn claim_all(
-    connection: &Connection,
-    granted: &Granted,
+    connection: &SqlConnection,
+    granted: &LastGenerations,
     lease: u64,
     keys: Vec<Vec<u8>>,
 ) -> Result<Vec<Claim>, Fault> {
@@ -116,7 +124,7 @@ async fn claim_all(
     Ok(claims)
 }
 
-async fn send_releases(connection: Connection, mut queue: mpsc::Receiver<Request<()>>) {
+async fn send_releases(connection: SqlConnection, mut queue: mpsc::Receiver<BatchRequest<()>>) {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, MAX_BATCH).await > 0 {
         let (keys, generations, answers): (Vec<_>, Vec<_>, Vec<_>) =

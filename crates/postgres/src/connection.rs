@@ -22,7 +22,7 @@ use crate::schema::Schema;
 /// A run of the server: the time from its last start, crash or promotion. Each request sends `began_at` and a deadline
 /// on the server's clock, which `check_request` in `schema/session.sql` checks.
 #[derive(Debug)]
-pub(crate) struct Run {
+pub(crate) struct ServerRun {
     pub(crate) schema: Schema,
     pub(crate) began_at: SystemTime,
     /// When the node last asked for the server's time, and the answer.
@@ -35,17 +35,17 @@ pub(crate) struct Run {
 /// One connection to the server, with one statement running at a time. Clones share the connection. See the
 /// [module](self).
 #[derive(Clone, Debug)]
-pub(crate) struct Connection {
+pub(crate) struct SqlConnection {
     client: Arc<tokio::sync::Mutex<Client>>,
-    run: Arc<Run>,
+    run: Arc<ServerRun>,
     session: Session,
     is_for_leases: bool,
 }
 
 /// The rows that a function has returned.
-pub(crate) struct Answer(pub(crate) Vec<Row>);
+pub(crate) struct SqlRows(pub(crate) Vec<Row>);
 
-impl Answer {
+impl SqlRows {
     /// Returns the value of `column` in the first row.
     pub(crate) fn get<'a, T: FromSql<'a>>(&'a self, column: &str) -> Result<T, Fault> {
         let row = self.0.first().ok_or_else(|| format!("expected a row with {column}, got none"))?;
@@ -87,8 +87,8 @@ impl From<Duration> for Argument {
     }
 }
 
-impl Connection {
-    pub(crate) fn new(client: Client, run: Arc<Run>, session: Session) -> Self {
+impl SqlConnection {
+    pub(crate) fn new(client: Client, run: Arc<ServerRun>, session: Session) -> Self {
         Self { client: Arc::new(client.into()), run, session, is_for_leases: false }
     }
 
@@ -102,24 +102,24 @@ impl Connection {
         self.client.clone().lock_owned().await
     }
 
-    pub(crate) fn run(&self) -> &Run {
+    pub(crate) fn run(&self) -> &ServerRun {
         &self.run
     }
 
     /// Calls a function of the schema that does not take the lock for writers (`take_turn` in `schema/session.sql`).
-    pub(crate) async fn call(&self, function: &str, arguments: Vec<Argument>) -> Result<Answer, Fault> {
+    pub(crate) async fn call(&self, function: &str, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         self.query(format!("SELECT * FROM {}.{function}", self.run.schema), arguments).await
     }
 
     /// Calls a function of the schema that takes the lock for writers. The call goes through the procedure
     /// `commit_FUNCTION`, which commits and so releases the lock at once. See `take_turn` in `schema/session.sql`.
-    pub(crate) async fn commit(&self, function: &str, arguments: Vec<Argument>) -> Result<Answer, Fault> {
+    pub(crate) async fn commit(&self, function: &str, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         self.query(format!("CALL {}.commit_{function}", self.run.schema), arguments).await
     }
 
     /// Runs the statement `call`, after the statements that already wait for the connection. Before `arguments`, it
     /// passes the start time of the server's run and the deadline of this request.
-    async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<Answer, Fault> {
+    async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
         let statement = format!("{call}({})", places.join(", "));
         let (client, session) = (self.take().await, self.session.clone());
@@ -135,7 +135,7 @@ impl Connection {
             let answer = in_time(limit, client.query_typed(&statement, &arguments)).await;
             let answer = answer.inspect_err(|error| session.end(error))?;
             run.round_trip.handle_answer(sent_at);
-            answer.map(Answer).map_err(|error| describe(&error))
+            answer.map(SqlRows).map_err(|error| describe(&error))
         });
         answer.await?
     }

@@ -8,15 +8,15 @@ use sha2::{Digest as _, Sha256};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::Calls;
 
-use crate::server::Database;
+use crate::server::BrokerEngine;
 
 /// One node's access to the leases.
-pub(crate) struct PostgresLeases {
-    pub(crate) calls: Calls<Database>,
+pub(crate) struct BrokerLeases {
+    pub(crate) calls: Calls<BrokerEngine>,
     pub(crate) duration: Duration,
 }
 
-impl Leases for PostgresLeases {
+impl Leases for BrokerLeases {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
         let arguments = vec![lease.into(), self.duration.into(), self.calls.engine().node.clone().into()];
         Box::pin(self.calls.call(async move |open| {

@@ -40,10 +40,10 @@ use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, Shared
 use wingbeat_engine::{Broker, BrokerAdapter, Calls, Fault, QueueLimits, Settings};
 
 use crate::dial::Dialer;
-use crate::leases::PostgresLeases;
-use crate::log::PostgresLog;
+use crate::leases::BrokerLeases;
+use crate::log::BrokerLog;
 use crate::schema::Schema;
-use crate::server::Database;
+use crate::server::BrokerEngine;
 
 /// An [`Adapter`] that connects nodes through PostgreSQL 13 or later, directly or through a pooler such as PgBouncer.
 ///
@@ -133,8 +133,8 @@ impl Postgres {
         self
     }
 
-    /// The SQL that creates the schema of this cluster or upgrades an earlier version, for your own migrations. It is one
-    /// statement, and can run twice. `wingbeat postgres schema` prints the same. This does not connect.
+    /// The SQL that creates the schema of this cluster or upgrades an earlier version, for your own migrations. It is
+    /// one statement, and can run twice. `wingbeat postgres schema` prints the same. This does not connect.
     ///
     /// ```
     /// # use wingbeat_postgres::*;
@@ -169,19 +169,19 @@ impl AdapterWrapper for Postgres {
 }
 
 impl Broker for Options {
-    type Engine = Database;
+    type Engine = BrokerEngine;
 
     const HAS_MESSAGES_IN_LOG: bool = true;
 
-    fn engine(&self, settings: &Settings) -> Result<Database, Fault> {
-        Ok(Database::new(Dialer::parse(&self.connection_string)?, Schema::of(&settings.cluster)?, &settings.node))
+    fn engine(&self, settings: &Settings) -> Result<BrokerEngine, Fault> {
+        Ok(BrokerEngine::new(Dialer::parse(&self.connection_string)?, Schema::of(&settings.cluster)?, &settings.node))
     }
 
-    fn log(&self, calls: Calls<Database>, limits: LogLimits) -> Arc<dyn SharedLog> {
-        Arc::new(PostgresLog::new(calls, limits))
+    fn log(&self, calls: Calls<BrokerEngine>, limits: LogLimits) -> Arc<dyn SharedLog> {
+        Arc::new(BrokerLog::new(calls, limits))
     }
 
-    fn leases(&self, calls: Calls<Database>, duration: Duration) -> Arc<dyn Leases> {
-        Arc::new(PostgresLeases { calls, duration })
+    fn leases(&self, calls: Calls<BrokerEngine>, duration: Duration) -> Arc<dyn Leases> {
+        Arc::new(BrokerLeases { calls, duration })
     }
 }

@@ -15,7 +15,7 @@ use crate::schema::Schema;
 
 /// Receives PostgreSQL's notifications from other nodes, and wakes the task that polls. See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub(crate) struct NotificationListener {
     node: Vec<u8>,
     /// The ids of the server processes behind this node's two connections, so that the node can ignore its own
     /// notifications. Set once `LISTEN` has succeeded.
@@ -26,7 +26,7 @@ pub(crate) struct Listener {
     for_this_node: Notify,
 }
 
-impl Listener {
+impl NotificationListener {
     pub(crate) fn new(node: Vec<u8>) -> Self {
         Self { node, own_processes: OnceLock::new(), for_all_nodes: Notify::new(), for_this_node: Notify::new() }
     }

@@ -15,9 +15,9 @@ use wingbeat_channels::hooks::log_entry;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 use wingbeat_engine::{Calls, Fault};
 
-use crate::connection::{Answer, Argument, Connection};
-use crate::mover::{Mover, Reporter};
-use crate::server::Database;
+use crate::connection::{Argument, SqlConnection, SqlRows};
+use crate::mover::{MoveSchedule, ReportSchedule};
+use crate::server::BrokerEngine;
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -36,22 +36,22 @@ const OF_NODE: i32 = 0;
 const OF_OUTBOX: i32 = 1;
 
 /// One node's access to the shared log.
-pub(crate) struct PostgresLog {
-    calls: Calls<Database>,
+pub(crate) struct BrokerLog {
+    calls: Calls<BrokerEngine>,
     limits: Mutex<LogLimits>,
     /// How many bytes the next read asks for.
     read_bytes: AtomicU64,
     /// The offset and the time of the last entry that was read.
     newest: Mutex<Option<(u64, SystemTime)>>,
-    reporter: Arc<Mutex<Reporter>>,
+    reporter: Arc<Mutex<ReportSchedule>>,
 }
 
 /// The connection for the log, and what the node has learned since it connected.
 #[derive(Debug)]
 pub(crate) struct LogSession {
-    connection: Connection,
-    news: watch::Sender<News>,
-    mover: Mutex<Mover>,
+    connection: SqlConnection,
+    news: watch::Sender<LogActivity>,
+    mover: Mutex<MoveSchedule>,
     /// The id of the next entry that this node moves from the outbox. The ids are consecutive, because an entry's mark
     /// (the number by which nodes check a client's position) comes from its id, and nodes need little memory for
     /// consecutive marks.
@@ -60,20 +60,20 @@ pub(crate) struct LogSession {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct News {
+struct LogActivity {
     last_entry: i64,
     /// The number of polls that have found messages in the outbox.
     finds: u64,
 }
 
-impl PostgresLog {
-    pub(crate) fn new(calls: Calls<Database>, limits: LogLimits) -> Self {
-        let (newest, reporter) = (Mutex::default(), Arc::new(Reporter::new().into()));
+impl BrokerLog {
+    pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
+        let (newest, reporter) = (Mutex::default(), Arc::new(ReportSchedule::new().into()));
         Self { calls, limits: limits.into(), read_bytes: MIN_READ_BYTES.into(), newest, reporter }
     }
 }
 
-impl SharedLog for PostgresLog {
+impl SharedLog for BrokerLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(async move { self.append_new(id, entry).await.map(drop) })
     }
@@ -102,7 +102,7 @@ impl SharedLog for PostgresLog {
                 open.log.wait_for_entry(after, limits, &reporter).await?;
                 let (last, begun) = (open.log.news.borrow().last_entry.cast_unsigned(), Instant::now());
                 let arguments = vec![after.into(), known.map(|(_, time)| time).into(), bytes.into()];
-                let Answer(rows) = open.log.connection.call("read_log", arguments).await?;
+                let SqlRows(rows) = open.log.connection.call("read_log", arguments).await?;
                 let entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
                 let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
                 reporter.lock().handle_read(entries.iter().map(|(entry, _)| entry.entry.len()).sum(), is_behind);
@@ -124,8 +124,8 @@ impl SharedLog for PostgresLog {
 }
 
 impl LogSession {
-    pub(crate) fn new(connection: Connection) -> Self {
-        let (news, mover) = (watch::Sender::default(), Mover::new(Instant::now()).into());
+    pub(crate) fn new(connection: SqlConnection) -> Self {
+        let (news, mover) = (watch::Sender::default(), MoveSchedule::new(Instant::now()).into());
         Self { connection, news, mover, move_id: random_u64().into(), nodes: 1.into() }
     }
 
@@ -140,14 +140,19 @@ impl LogSession {
     pub(crate) fn handle_poll(&self, last_entry: i64, has_messages: bool) -> bool {
         let has_grown = last_entry > self.news.borrow().last_entry;
         self.news.send_if_modified(|news| {
-            let next = News { last_entry, finds: news.finds + u64::from(has_messages) };
+            let next = LogActivity { last_entry, finds: news.finds + u64::from(has_messages) };
             std::mem::replace(news, next) != next
         });
         has_grown
     }
 
     /// Moves messages from the outbox until the log has an entry after `after`, at most for [`READ_TIMEOUT`].
-    async fn wait_for_entry(&self, after: u64, limits: LogLimits, reporter: &Mutex<Reporter>) -> Result<(), Fault> {
+    async fn wait_for_entry(
+        &self,
+        after: u64,
+        limits: LogLimits,
+        reporter: &Mutex<ReportSchedule>,
+    ) -> Result<(), Fault> {
         let (mut news, end) = (self.news.subscribe(), Instant::now() + READ_TIMEOUT);
         let next_move = || {
             let (for_messages, for_report) =
@@ -165,7 +170,7 @@ impl LogSession {
         }
     }
 
-    async fn move_outbox(&self, after: u64, limits: LogLimits, reporter: &Mutex<Reporter>) -> Result<(), Fault> {
+    async fn move_outbox(&self, after: u64, limits: LogLimits, reporter: &Mutex<ReportSchedule>) -> Result<(), Fault> {
         let (id, finds) = (self.move_id.fetch_add(1, Ordering::Relaxed), self.news.borrow().finds);
         let (reader, read) = reporter.lock().report(after, Instant::now()).unzip();
         let answer = self.write("move_outbox", limits, vec![id.into(), reader.into(), read.flatten().into()]).await?;
@@ -185,7 +190,7 @@ impl LogSession {
     }
 
     /// Calls a function that may add an entry. All nodes then read this entry without waiting for a poll.
-    async fn write(&self, function: &str, limits: LogLimits, mut arguments: Vec<Argument>) -> Result<Answer, Fault> {
+    async fn write(&self, function: &str, limits: LogLimits, mut arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         arguments.splice(..0, [limits.max_age.into(), i64::try_from(limits.max_bytes).unwrap_or(i64::MAX).into()]);
         let answer = self.connection.commit(function, arguments).await?;
         if let Some(added) = answer.get("last_entry")? {

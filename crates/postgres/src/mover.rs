@@ -27,7 +27,7 @@ const COUNTED_FOR: Duration = Duration::from_secs(6);
 
 /// Decides when a node next moves messages from the outbox to the shared log. Each session has its own.
 #[derive(Debug)]
-pub(crate) struct Mover {
+pub(crate) struct MoveSchedule {
     connected_at: Instant,
     moved_at: Instant,
     /// The offset of the entry that this node's last move has added to the log, or 0 if that move has added none.
@@ -40,14 +40,14 @@ pub(crate) struct Mover {
 
 /// Decides when a node reports how far it has read the shared log. It outlasts the node's sessions.
 #[derive(Debug)]
-pub(crate) struct Reporter {
+pub(crate) struct ReportSchedule {
     reader: i64,
     has_reported: bool,
     due: Instant,
     bytes: usize,
 }
 
-impl Mover {
+impl MoveSchedule {
     pub(crate) fn new(now: Instant) -> Self {
         Self { connected_at: now, moved_at: now, entry: 0, has_more: false, finds: 0 }
     }
@@ -75,7 +75,7 @@ impl Mover {
     }
 }
 
-impl Reporter {
+impl ReportSchedule {
     pub(crate) fn new() -> Self {
         Self { reader: random_u64().cast_signed(), has_reported: false, due: Instant::now(), bytes: 0 }
     }

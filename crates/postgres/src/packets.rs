@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use wingbeat_engine::{Fault, Packet};
 
-use crate::connection::Connection;
+use crate::connection::SqlConnection;
 
 /// The last packet that a node has read.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl PacketCursor {
 }
 
 /// Adds `packets` to the table, and deletes the table's old packets.
-pub(crate) async fn send(connection: &Connection, node: &[u8], packets: &[Packet]) -> Result<(), Fault> {
+pub(crate) async fn send(connection: &SqlConnection, node: &[u8], packets: &[Packet]) -> Result<(), Fault> {
     let receivers = Vec::from_iter(packets.iter().map(|packet| packet.node.as_deref().map(Vec::from)));
     let bodies = Vec::from_iter(packets.iter().map(|packet| packet.payload.to_vec()));
     connection.commit("send_packets", vec![node.to_vec().into(), receivers.into(), bodies.into()]).await.map(drop)

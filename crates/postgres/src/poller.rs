@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout};
 use wingbeat_base::warn_throttled;
 use wingbeat_engine::{Fault, Session};
 
-use crate::connection::Connection;
-use crate::listener::Listener;
+use crate::connection::SqlConnection;
+use crate::listener::NotificationListener;
 use crate::log::LogSession;
 use crate::packets::PacketCursor;
 
@@ -33,24 +33,24 @@ const MAX_GAP: Duration = Duration::from_millis(20);
 
 /// The task that polls the server for packets, new entries of the shared log, and messages in the outbox. See the
 /// [module](self).
-pub(crate) struct Poller {
-    pub(crate) connection: Connection,
+pub(crate) struct DatabasePoller {
+    pub(crate) connection: SqlConnection,
     pub(crate) session: Session,
-    pub(crate) listener: Arc<Listener>,
+    pub(crate) listener: Arc<NotificationListener>,
     pub(crate) node: Vec<u8>,
     pub(crate) cursor: Arc<Mutex<PacketCursor>>,
     pub(crate) log: Arc<LogSession>,
 }
 
 /// How much a poll has brought from other nodes.
-enum Polled {
+enum PollOutcome {
     None,
     All,
     /// The poll has brought only some of the packets. More are waiting on the server.
     Part,
 }
 
-impl Poller {
+impl DatabasePoller {
     /// Waits for `listening`, polls until a poll fails, and then ends the session.
     pub(crate) async fn run(mut self, listening: impl Future<Output = Result<(), Fault>>) {
         let Err(error) = self.keep_polling(listening).await;
@@ -64,9 +64,9 @@ impl Poller {
         loop {
             let polled_at = Instant::now();
             match self.poll().await? {
-                Polled::Part => continue,
-                Polled::All => wait = shortest_wait,
-                Polled::None => {}
+                PollOutcome::Part => continue,
+                PollOutcome::All => wait = shortest_wait,
+                PollOutcome::None => {}
             }
             let gap = MAX_GAP.min(GAP_PER_NODE * self.log.nodes().saturating_sub(2));
             let was_woken = timeout(wait.max(gap), self.listener.wait(polled_at + gap)).await.is_ok();
@@ -74,7 +74,7 @@ impl Poller {
         }
     }
 
-    async fn poll(&mut self) -> Result<Polled, Fault> {
+    async fn poll(&mut self) -> Result<PollOutcome, Fault> {
         let (after, asked_at) = (self.cursor.lock().after, Instant::now());
         let arguments = vec![self.node.clone().into(), after.into(), String::new().into()];
         let answer = self.connection.call("poll", arguments).await?;
@@ -89,9 +89,9 @@ impl Poller {
         self.cursor.lock().handle_poll(read_up_to, clock);
         bodies.iter().for_each(|body| self.session.deliver(body));
         Ok(match bodies[..] {
-            _ if read_up_to < answer.get("last_packet")? => Polled::Part,
-            [] if !has_entries => Polled::None,
-            _ => Polled::All,
+            _ if read_up_to < answer.get("last_packet")? => PollOutcome::Part,
+            [] if !has_entries => PollOutcome::None,
+            _ => PollOutcome::All,
         })
     }
 }

@@ -10,13 +10,13 @@ use tokio_postgres::{Client, Error};
 use wingbeat_engine::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
-use crate::claims::{Claims, Granted};
-use crate::connection::{Connection, Run, classify, in_time, open};
+use crate::claims::{ClaimQueues, LastGenerations};
+use crate::connection::{ServerRun, SqlConnection, classify, in_time, open};
 use crate::dial::Dialer;
-use crate::listener::Listener;
+use crate::listener::NotificationListener;
 use crate::log::LogSession;
 use crate::packets::{self, PacketCursor};
-use crate::poller::Poller;
+use crate::poller::DatabasePoller;
 use crate::schema::{Installer, Schema, VERSION};
 
 /// The least time between two statements that send packets is this interval times half the number of nodes, up to
@@ -26,42 +26,42 @@ const MAX_SEND_INTERVAL: Duration = Duration::from_millis(4);
 
 /// The database of a cluster, and what a node keeps from one session to the next.
 #[derive(Debug)]
-pub(crate) struct Database {
+pub(crate) struct BrokerEngine {
     dialer: Dialer,
     schema: Schema,
     installer: Installer,
     pub(crate) node: Vec<u8>,
-    pub(crate) granted: Arc<Granted>,
+    pub(crate) granted: Arc<LastGenerations>,
     cursor: Arc<Mutex<PacketCursor>>,
 }
 
 /// The connections of one session. They are separate because writes to the shared log wait for the disk, and must not
 /// delay packets. Neither those writes nor packets may delay the renewal of a lease.
 #[derive(Debug)]
-pub(crate) struct Connections {
-    packets: Connection,
+pub(crate) struct BrokerConnection {
+    packets: SqlConnection,
     pub(crate) log: Arc<LogSession>,
-    pub(crate) leases: Connection,
-    pub(crate) claims: Claims,
-    listener: Arc<Listener>,
+    pub(crate) leases: SqlConnection,
+    pub(crate) claims: ClaimQueues,
+    listener: Arc<NotificationListener>,
 }
 
 /// The answer of `begin_session`.
-struct Beginning {
-    run: Run,
+struct SessionStart {
+    run: ServerRun,
     old_packet: i64,
     last_packet: i64,
     /// How long ago the server restarted or was promoted, if it still had live leases then.
     restarted_for: Option<Duration>,
 }
 
-impl Database {
+impl BrokerEngine {
     pub(crate) fn new(dialer: Dialer, schema: Schema, node: &str) -> Self {
         let (granted, cursor) = Default::default();
         Self { dialer, installer: Installer::new(schema.clone()), schema, node: node.into(), granted, cursor }
     }
 
-    async fn begin(&self, client: &Client) -> Result<Beginning, Error> {
+    async fn begin(&self, client: &Client) -> Result<SessionStart, Error> {
         let asked_at = Instant::now();
         let row = client.query_typed_one(&format!("CALL {}.commit_begin_session({VERSION})", self.schema), &[]).await?;
         let (began_at, clock): (_, SystemTime) = (row.try_get("run_began_at")?, row.try_get("clock")?);
@@ -71,8 +71,8 @@ impl Database {
         }
         let (clock_at, round_trip) = (Mutex::new((asked_at, clock)), RoundTrip::default());
         let had_leases: bool = row.try_get("had_leases")?;
-        Ok(Beginning {
-            run: Run { schema: self.schema.clone(), began_at, clock: clock_at, round_trip },
+        Ok(SessionStart {
+            run: ServerRun { schema: self.schema.clone(), began_at, clock: clock_at, round_trip },
             old_packet: row.try_get("old_packet")?,
             last_packet: row.try_get("last_packet")?,
             restarted_for: had_leases.then(|| clock.duration_since(began_at).unwrap_or_default()),
@@ -88,13 +88,13 @@ impl Database {
     }
 }
 
-impl Engine for Database {
+impl Engine for BrokerEngine {
     const NAME: &'static str = "PostgreSQL";
 
-    type Connection = Arc<Connections>;
+    type Connection = Arc<BrokerConnection>;
 
-    async fn connect(&self, session: Session) -> Result<Arc<Connections>, ConnectError> {
-        let listener = Arc::new(Listener::new(self.node.clone()));
+    async fn connect(&self, session: Session) -> Result<Arc<BrokerConnection>, ConnectError> {
+        let listener = Arc::new(NotificationListener::new(self.node.clone()));
         let open = || {
             let listener = listener.clone();
             open(&self.dialer, session.clone(), move |notification| listener.handle_notification(notification))
@@ -105,19 +105,19 @@ impl Engine for Database {
             self.installer.prepare(&packets).await?;
             self.begin(&packets).await.map_err(|error| self.advise(error))
         };
-        let Beginning { run, old_packet, last_packet, restarted_for } =
+        let SessionStart { run, old_packet, last_packet, restarted_for } =
             in_time(TIMEOUT, prepare).await.map_err(ConnectError::Unreachable)??;
         self.cursor.lock().resume(run.began_at, old_packet, last_packet);
 
         let run = Arc::new(run);
-        let connection = |client| Connection::new(client, run.clone(), session.clone());
+        let connection = |client| SqlConnection::new(client, run.clone(), session.clone());
         let (packets, log) = (connection(packets), connection(log));
         let leases = leases.map_or_else(|| log.clone(), |client| connection(client).for_leases());
         // `listen` takes many round trips, so the poller's task awaits it. Waiting here would delay the renewal of the
         // lease.
         let listening = listener.clone().listen(self.schema.clone(), packets.take().await, log.take().await);
         let log = Arc::new(LogSession::new(log));
-        let poller = Poller {
+        let poller = DatabasePoller {
             connection: packets.clone(),
             session,
             listener: listener.clone(),
@@ -126,11 +126,11 @@ impl Engine for Database {
             log: log.clone(),
         };
         tokio::spawn(poller.run(listening));
-        let claims = Claims::start(leases.clone(), self.granted.clone(), restarted_for);
-        Ok(Arc::new(Connections { packets, log, leases, claims, listener }))
+        let claims = ClaimQueues::start(leases.clone(), self.granted.clone(), restarted_for);
+        Ok(Arc::new(BrokerConnection { packets, log, leases, claims, listener }))
     }
 
-    async fn send(&self, connections: &Arc<Connections>, packets: &[Packet]) -> Result<(), Fault> {
+    async fn send(&self, connections: &Arc<BrokerConnection>, packets: &[Packet]) -> Result<(), Fault> {
         let next = Instant::now() + MAX_SEND_INTERVAL.min(SEND_INTERVAL * (connections.log.nodes() / 2).max(1));
         packets::send(&connections.packets, &self.node, packets).await?;
         connections.listener.handle_sent();
@@ -139,7 +139,7 @@ impl Engine for Database {
     }
 
     /// There is nothing left to confirm, because `send` has already waited for the commit.
-    async fn confirm(&self, _: &Arc<Connections>) -> Result<(), Fault> {
+    async fn confirm(&self, _: &Arc<BrokerConnection>) -> Result<(), Fault> {
         Ok(())
     }
 }

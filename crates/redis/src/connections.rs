@@ -16,7 +16,7 @@ use crate::dial::listen;
 /// The two connections to a shard: one publishes, and one subscribes. They are separate because Valkey 9.1 garbles the
 /// answers on a connection that receives a large message that it has published itself.
 #[derive(Clone, Debug)]
-pub(crate) struct Connections {
+pub(crate) struct ShardConnections {
     pub(crate) publisher: MultiplexedConnection,
     pub(crate) subscriber: MultiplexedConnection,
     /// How long the shard may be silent.
@@ -24,7 +24,7 @@ pub(crate) struct Connections {
     error: watch::Sender<Option<RedisError>>,
 }
 
-impl Connections {
+impl ShardConnections {
     pub(crate) async fn open(address: &ConnectionInfo, session: &Session, patience: Duration) -> RedisResult<Self> {
         let error = watch::Sender::new(None);
         let open = || {

@@ -68,13 +68,13 @@ pub(crate) async fn dial(
 /// What a server says about itself. Unlike `ROLE` and `INFO`, the command `HELLO` needs no permission.
 #[derive(Debug)]
 pub(crate) struct Hello {
-    pub(crate) mode: Mode,
+    pub(crate) mode: ServerMode,
     pub(crate) is_replica: bool,
     pub(crate) version: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum ServerMode {
     Standalone,
     Sentinel,
     Cluster,
@@ -85,9 +85,9 @@ impl Hello {
         let fields: HashMap<String, Value> = redis::cmd("HELLO").arg(3).query_async(connection).await?;
         let field = |name: &str| fields.get(name).and_then(|value| String::from_redis_value_ref(value).ok());
         let mode = match field("mode").as_deref() {
-            Some("sentinel") => Mode::Sentinel,
-            Some("cluster") => Mode::Cluster,
-            _ => Mode::Standalone,
+            Some("sentinel") => ServerMode::Sentinel,
+            Some("cluster") => ServerMode::Cluster,
+            _ => ServerMode::Standalone,
         };
         let is_replica = field("role").is_some_and(|role| role != "master");
         Ok(Self { mode, is_replica, version: field("version").unwrap_or_default() })

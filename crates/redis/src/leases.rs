@@ -27,7 +27,7 @@ use tokio::time::sleep_until;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::Calls;
 
-use crate::server::Servers;
+use crate::server::BrokerEngine;
 
 const SCRIPT: &str = include_str!("leases.lua");
 
@@ -36,16 +36,16 @@ const SCRIPT: &str = include_str!("leases.lua");
 const CLAIM_PAUSE: Duration = Duration::from_secs(2);
 
 /// One node's access to the leases.
-pub(crate) struct RedisLeases {
-    calls: Calls<Servers>,
+pub(crate) struct BrokerLeases {
+    calls: Calls<BrokerEngine>,
     /// The duration of a lease in microseconds, as text for the script.
     micros: String,
     /// For each lease of this node, the generation of its last granted claim.
     granted: Mutex<HashMap<u64, Arc<AtomicU64>>>,
 }
 
-impl RedisLeases {
-    pub(crate) fn new(calls: Calls<Servers>, duration: Duration) -> Self {
+impl BrokerLeases {
+    pub(crate) fn new(calls: Calls<BrokerEngine>, duration: Duration) -> Self {
         Self { calls, micros: duration.as_micros().to_string(), granted: Mutex::default() }
     }
 
@@ -64,7 +64,7 @@ impl RedisLeases {
         argument: &str,
         granted: Arc<AtomicU64>,
     ) -> Result<(String, String), AdapterError> {
-        let Servers { names, node, .. } = self.calls.engine();
+        let BrokerEngine { names, node, .. } = self.calls.engine();
         let mut command = redis::cmd("EVAL");
         command.arg(SCRIPT).arg(1).arg(names.leases()).arg(method).arg(subject).arg(argument).arg(node);
         let is_claim = method == "claim";
@@ -94,7 +94,7 @@ impl RedisLeases {
     }
 }
 
-impl Leases for RedisLeases {
+impl Leases for BrokerLeases {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
         Box::pin(async move {
             let epoch = number(&self.run_for("begin", lease, &self.micros).await?.1)?;

@@ -38,14 +38,14 @@ pub use wingbeat_engine::Routing;
 use wingbeat_engine::{Broker, BrokerAdapter, Calls, Cluster, Fault, Link, PemFile, QueueLimits, Settings, parse_urls};
 use wingbeat_phoenix::PayloadRef;
 
-use crate::leases::RedisLeases;
-use crate::log::RedisLog;
-use crate::names::Names;
+use crate::leases::BrokerLeases;
+use crate::log::BrokerLog;
+use crate::names::BrokerNames;
 pub use crate::phoenix::Phoenix;
 use crate::phoenix::PhoenixBridge;
-use crate::primary::Directory;
-use crate::server::Servers;
-use crate::settings::Warnings;
+use crate::primary::ServerDirectory;
+use crate::server::BrokerEngine;
+use crate::settings::ServerWarnings;
 
 /// An [`Adapter`] that connects nodes through Redis 6.2 or later, or Valkey.
 ///
@@ -236,9 +236,9 @@ impl AdapterWrapper for Redis {
 }
 
 impl Broker for Options {
-    type Engine = Servers;
+    type Engine = BrokerEngine;
 
-    fn engine(&self, settings: &Settings) -> Result<Servers, Fault> {
+    fn engine(&self, settings: &Settings) -> Result<BrokerEngine, Fault> {
         let Settings { node, max_envelope_bytes, .. } = settings;
         let (cluster, tls) = (Cluster::parse(&settings.cluster)?, self.certificates()?);
         let addresses = parse_urls(&self.servers, "redis://10.0.0.5:6379", |url| Ok(self.address(url, tls.clone())?))?;
@@ -246,28 +246,28 @@ impl Broker for Options {
             let url = redis::parse_redis_url(url.trim())?;
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
         });
-        let directory = Directory { addresses, sentinel, learnt: Mutex::default() };
+        let directory = ServerDirectory { addresses, sentinel, learnt: Mutex::default() };
         let bridge = |phoenix| PhoenixBridge::new(phoenix, &cluster, node, *max_envelope_bytes).map(Arc::new);
-        Ok(Servers {
+        Ok(BrokerEngine {
             phoenix: self.phoenix.clone().map(bridge).transpose()?,
             directory,
-            names: Names::new(&cluster),
+            names: BrokerNames::new(&cluster),
             node: node.clone(),
             routing: settings.routing,
-            warnings: Warnings::default(),
+            warnings: ServerWarnings::default(),
             has_connected: false.into(),
         })
     }
 
-    fn log(&self, calls: Calls<Servers>, limits: LogLimits) -> Arc<dyn SharedLog> {
-        Arc::new(RedisLog::new(calls, limits))
+    fn log(&self, calls: Calls<BrokerEngine>, limits: LogLimits) -> Arc<dyn SharedLog> {
+        Arc::new(BrokerLog::new(calls, limits))
     }
 
-    fn leases(&self, calls: Calls<Servers>, duration: Duration) -> Arc<dyn Leases> {
-        Arc::new(RedisLeases::new(calls, duration))
+    fn leases(&self, calls: Calls<BrokerEngine>, duration: Duration) -> Arc<dyn Leases> {
+        Arc::new(BrokerLeases::new(calls, duration))
     }
 
-    fn bridge(link: &Arc<Link<Servers>>) -> Option<Box<dyn Bridge>> {
+    fn bridge(link: &Arc<Link<BrokerEngine>>) -> Option<Box<dyn Bridge>> {
         let phoenix = link.calls().engine().phoenix.clone()?;
         Some(Box::new(LinkedBridge { phoenix, link: link.clone() }))
     }
@@ -306,7 +306,7 @@ impl Options {
 /// The bridge to Phoenix, with the link that sends its packets.
 struct LinkedBridge {
     phoenix: Arc<PhoenixBridge>,
-    link: Arc<Link<Servers>>,
+    link: Arc<Link<BrokerEngine>>,
 }
 
 impl Bridge for LinkedBridge {

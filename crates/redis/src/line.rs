@@ -29,28 +29,28 @@ const BACKLOG_BYTES: usize = 64 << 10;
 /// The connections to the primary. Their failure does not end the session by itself, because the node also opens them
 /// to servers that turn out not to be the primary.
 #[derive(Clone, Debug)]
-pub(crate) struct Lines {
-    pub(crate) commands: Line,
+pub(crate) struct PrimaryConnections {
+    pub(crate) commands: PrimaryConnection,
     /// The connection that subscribes. It is separate from `commands`, because Valkey 9.1 garbles the answers on a
     /// connection that receives a large message that it has published itself.
-    pub(crate) subscriber: Line,
+    pub(crate) subscriber: PrimaryConnection,
     /// The connection for the leases. It is the same as `commands` if the node keeps no leases.
-    pub(crate) leases: Line,
+    pub(crate) leases: PrimaryConnection,
 }
 
 /// One connection to the primary, which reports a failure when it is silent for too long. Clones share the connection.
 /// See the [module](self).
 #[derive(Clone, Debug)]
-pub(crate) struct Line {
+pub(crate) struct PrimaryConnection {
     connection: MultiplexedConnection,
-    heard: Arc<Mutex<Heard>>,
+    heard: Arc<Mutex<LastInput>>,
     is_for_leases: bool,
-    health: Arc<Health>,
+    health: Arc<SessionHealth>,
 }
 
 /// When a connection last received input that restarts the timeout of its waiting commands.
 #[derive(Debug)]
-struct Heard {
+struct LastInput {
     at: Instant,
     /// The bytes of the published messages that have arrived since `at`.
     published_bytes: usize,
@@ -58,13 +58,13 @@ struct Heard {
 
 /// The measured round trip to Redis, and the first failure. All connections of a session share them.
 #[derive(Debug, Default)]
-struct Health {
+struct SessionHealth {
     round_trip: RoundTrip,
     /// The reason for the first failure of any of the session's connections.
     failure: watch::Sender<Option<String>>,
 }
 
-impl Lines {
+impl PrimaryConnections {
     /// Opens the connections to one server. Messages on the channel of Phoenix go to `phoenix`, and all other published
     /// messages to `session`.
     pub(crate) async fn open(
@@ -72,18 +72,18 @@ impl Lines {
         session: &Session,
         phoenix: Option<&Arc<PhoenixBridge>>,
     ) -> RedisResult<Self> {
-        let health = Arc::<Health>::default();
+        let health = Arc::<SessionHealth>::default();
         let open = async |is_for_leases| {
-            let heard = Arc::new(Mutex::new(Heard::now()));
+            let heard = Arc::new(Mutex::new(LastInput::now()));
             let (of_line, of_all) = (heard.clone(), health.clone());
             let handle_push = move |push: &PushInfo| match (&push.kind, &push.data[..]) {
                 (PushKind::Disconnection, _) => of_all.fail("the connection was lost".into()),
                 (PushKind::Message, [_, Value::BulkString(payload)]) => of_line.lock().handle_published(payload.len()),
-                _ => *of_line.lock() = Heard::now(),
+                _ => *of_line.lock() = LastInput::now(),
             };
             let mut connection = listen(address, session, phoenix.cloned(), handle_push).await?;
             connection.set_response_timeout(MAX_WAIT);
-            RedisResult::Ok(Line { connection, heard, is_for_leases, health: health.clone() })
+            RedisResult::Ok(PrimaryConnection { connection, heard, is_for_leases, health: health.clone() })
         };
         let leases = async { if session.has_leases() { open(true).await.map(Some) } else { Ok(None) } };
         let (commands, subscriber, leases) = tokio::try_join!(open(false), open(false), leases)?;
@@ -98,7 +98,7 @@ impl Lines {
     }
 }
 
-impl Line {
+impl PrimaryConnection {
     pub(crate) async fn subscribe(&self, channels: &[String]) -> RedisResult<()> {
         self.wait_for(self.connection.clone().subscribe(channels)).await
     }
@@ -114,13 +114,13 @@ impl Line {
             self.health.fail(no_answer(limit));
             return Err(io::Error::new(io::ErrorKind::TimedOut, no_answer(limit)).into());
         };
-        *self.heard.lock() = Heard::now();
+        *self.heard.lock() = LastInput::now();
         round_trip.handle_answer(sent_at);
         answer
     }
 }
 
-impl ConnectionLike for Line {
+impl ConnectionLike for PrimaryConnection {
     fn req_packed_command<'a>(&'a mut self, command: &'a Cmd) -> RedisFuture<'a, Value> {
         Box::pin(async move { self.wait_for(self.connection.clone().send_packed_command(command)).await })
     }
@@ -141,7 +141,7 @@ impl ConnectionLike for Line {
     }
 }
 
-impl Heard {
+impl LastInput {
     fn now() -> Self {
         Self { at: Instant::now(), published_bytes: 0 }
     }
@@ -154,7 +154,7 @@ impl Heard {
     }
 }
 
-impl Health {
+impl SessionHealth {
     fn fail(&self, reason: String) {
         self.failure.send_modify(|first| _ = first.get_or_insert(reason));
     }

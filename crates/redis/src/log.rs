@@ -15,8 +15,8 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, Lo
 use wingbeat_engine::silence::TIMEOUT;
 use wingbeat_engine::{Calls, Fault};
 
-use crate::line::Line;
-use crate::server::Servers;
+use crate::line::PrimaryConnection;
+use crate::server::BrokerEngine;
 
 const APPEND: &str = include_str!("append.lua");
 
@@ -47,34 +47,34 @@ const FAST_READ: Duration = Duration::from_millis(500);
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An entry as Redis returns it: its id, and the field with its value.
-type Entry = (String, (Value, Vec<u8>));
+type StreamEntry = (String, (Value, Vec<u8>));
 
 /// An item of the index, a second stream that describes each entry of the log: the entry's id, the time at which it was
 /// appended, and the number of bytes before it. If Redis has lost the log and begun another, the same ids have other
 /// items.
-type Indexed = (String, Vec<String>);
+type IndexItem = (String, Vec<String>);
 
 /// What `XREAD` returns: the entries of each stream.
-type Streams = Option<Vec<(Value, Vec<Entry>)>>;
+type XreadAnswer = Option<Vec<(Value, Vec<StreamEntry>)>>;
 
 /// One node's access to the shared log.
 #[derive(Debug)]
-pub(crate) struct RedisLog {
-    calls: Calls<Servers>,
+pub(crate) struct BrokerLog {
+    calls: Calls<BrokerEngine>,
     limits: Mutex<LogLimits>,
     /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
     needs_script: Arc<AtomicBool>,
     /// The newest item that the log's index had at the last read. The next read looks for it, to notice if Redis has
     /// lost the log.
-    newest: Arc<Mutex<Option<Indexed>>>,
+    newest: Arc<Mutex<Option<IndexItem>>>,
     /// The number of entries that the next read asks for.
     batch: Arc<AtomicU32>,
     /// When the last append was answered, and the time of Redis in this answer, in milliseconds.
     clock: Mutex<Option<(Instant, u64)>>,
 }
 
-impl RedisLog {
-    pub(crate) fn new(calls: Calls<Servers>, limits: LogLimits) -> Self {
+impl BrokerLog {
+    pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
         let (needs_script, newest, clock) = Default::default();
         Self { calls, limits: limits.into(), needs_script, newest, batch: Arc::new(BATCH.into()), clock }
     }
@@ -106,7 +106,7 @@ impl RedisLog {
     }
 }
 
-impl SharedLog for RedisLog {
+impl SharedLog for BrokerLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(async move { self.append_new(id, entry).await.map(drop) })
     }
@@ -127,7 +127,7 @@ impl SharedLog for RedisLog {
         commands.atomic().cmd("HGET").arg(self.key("state")).arg("offset");
         commands.cmd("XRANGE").arg(self.key("entries")).arg("-").arg("+").arg("COUNT").arg(1);
         Box::pin(self.calls.call(move |mut connection| async move {
-            let (last, oldest): (Option<u64>, Vec<Entry>) =
+            let (last, oldest): (Option<u64>, Vec<StreamEntry>) =
                 commands.query_async(&mut connection.lines.commands).await?;
             let last = last.unwrap_or(0);
             let first = match oldest.first() {
@@ -158,7 +158,7 @@ impl SharedLog for RedisLog {
             // connection stays open.
             commands.cmd("XREVRANGE").arg(&index).arg("+").arg("-").arg("COUNT").arg(1);
             commands.add_command(first_item(&index, known.as_ref().map_or("-", |(id, _)| id)));
-            let (streams, mut last, found): (Streams, Vec<Indexed>, Vec<Indexed>) =
+            let (streams, mut last, found): (XreadAnswer, Vec<IndexItem>, Vec<IndexItem>) =
                 commands.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
             // Only a completed read keeps its connection. A cancelled read drops it, because the response may still
             // arrive there.
@@ -186,7 +186,7 @@ impl SharedLog for RedisLog {
 /// Runs the script by its hash, and sends its text only if Redis does not have it. `command` takes the name of the
 /// command, and the hash or the text.
 async fn run_script(
-    connection: &mut Line,
+    connection: &mut PrimaryConnection,
     command: impl Fn(&'static str, &str) -> Cmd,
     needs_script: &AtomicBool,
 ) -> RedisResult<(u64, bool)> {
@@ -220,7 +220,7 @@ async fn count_that_fits(
     for count in [&1].into_iter().chain(&counts) {
         commands.add_command(first_item(index, &format!("{}-0", after + count)));
     }
-    let items: Vec<Vec<Indexed>> = commands.query_async(connection).await?;
+    let items: Vec<Vec<IndexItem>> = commands.query_async(connection).await?;
     let mut bytes_before = items.iter().map(|items| items.first()?.1.get(3)?.parse::<u64>().ok());
     let start = bytes_before.next().flatten();
     let fits =

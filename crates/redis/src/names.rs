@@ -10,12 +10,12 @@ pub(crate) const GROUPS: usize = 256;
 
 /// Builds the names of one cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Names {
+pub(crate) struct BrokerNames {
     prefix: String,
     cluster: Cluster,
 }
 
-impl Names {
+impl BrokerNames {
     pub(crate) fn new(cluster: &Cluster) -> Self {
         Self { prefix: format!("wingbeat:{{{cluster}}}"), cluster: cluster.clone() }
     }
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn the_channels_of_a_topic_have_its_key() {
-        let (names, key) = (Names::new(&Cluster::parse("shop").unwrap()), TopicKey::of("abc"));
+        let (names, key) = (BrokerNames::new(&Cluster::parse("shop").unwrap()), TopicKey::of("abc"));
         assert_eq!(names.topic(key), "wingbeat:{shop}:topic:ba7816bf8f01cfea");
         assert_eq!(names.sharded_topic(key), "wingbeat:shop:{ba}:ba7816bf8f01cfea");
         assert_eq!(key_of(names.sharded_topic(key).as_bytes()), Some(key));

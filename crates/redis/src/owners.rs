@@ -23,9 +23,9 @@ use wingbeat_base::OutageCauses;
 use wingbeat_engine::silence::{CHECK_INTERVAL, MIN_TIMEOUT, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session, TopicKey};
 
-use crate::connections::{Connections, failure};
+use crate::connections::{ShardConnections, failure};
 use crate::dial::connect_error;
-use crate::names::{GROUPS, Names, group};
+use crate::names::{BrokerNames, GROUPS, group};
 use crate::slots;
 
 /// The time between two attempts to reach a shard that is down, or to find another server for its topics.
@@ -33,22 +33,23 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The shard of each group of topics, as far as one session knows it. A group starts on the primary.
 #[derive(Debug)]
-pub(crate) struct Owners {
-    pub(crate) names: Names,
+pub(crate) struct ShardMap {
+    pub(crate) names: BrokerNames,
     session: Session,
-    primary: Shard,
-    of_group: Mutex<[Shard; GROUPS]>,
+    primary: ShardHandle,
+    of_group: Mutex<[ShardHandle; GROUPS]>,
 }
 
-/// A handle to a server that serves groups of topics. The server's [`Tender`] ends when the last clone is dropped.
+/// A handle to a server that serves groups of topics. The server's [`ShardSupervisor`] ends when the last clone is
+/// dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct Shard {
-    pub(crate) server: Arc<Server>,
-    state: watch::Receiver<State>,
+pub(crate) struct ShardHandle {
+    pub(crate) server: Arc<ShardServer>,
+    state: watch::Receiver<ShardStatus>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Server {
+pub(crate) struct ShardServer {
     pub(crate) address: ConnectionInfo,
     /// The groups of topics that may have subscriptions on this server. After a group has moved to another server, its
     /// subscriptions remain here for a while.
@@ -57,18 +58,18 @@ pub(crate) struct Server {
 
 /// The connections to a shard, or the reason why the shard is down. `None` until the first attempt to connect has
 /// ended.
-type State = Option<RedisResult<Connections>>;
+type ShardStatus = Option<RedisResult<ShardConnections>>;
 
-impl Owners {
-    pub(crate) fn start(primary: ConnectionInfo, names: Names, session: Session) -> Arc<Self> {
-        let (primary, state) = Shard::new(primary);
+impl ShardMap {
+    pub(crate) fn start(primary: ConnectionInfo, names: BrokerNames, session: Session) -> Arc<Self> {
+        let (primary, state) = ShardHandle::new(primary);
         let of_group = Mutex::new(array::from_fn(|_| primary.clone()));
         let owners = Arc::new(Self { names, session, primary, of_group });
-        tokio::spawn(Tender { owners: owners.clone(), server: owners.primary.server.clone(), state }.run());
+        tokio::spawn(ShardSupervisor { owners: owners.clone(), server: owners.primary.server.clone(), state }.run());
         owners
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, [Shard; GROUPS]> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, [ShardHandle; GROUPS]> {
         self.of_group.lock()
     }
 
@@ -77,14 +78,14 @@ impl Owners {
         let mut of_group = self.lock();
         let known = of_group.iter().chain([&self.primary]).find(|shard| shard.server.address.addr() == address.addr());
         of_group[group] = known.cloned().unwrap_or_else(|| {
-            let (shard, state) = Shard::new(address);
-            tokio::spawn(Tender { owners: self.clone(), server: shard.server.clone(), state }.run());
+            let (shard, state) = ShardHandle::new(address);
+            tokio::spawn(ShardSupervisor { owners: self.clone(), server: shard.server.clone(), state }.run());
             shard
         });
     }
 
     /// Whether this error of a server ends the session.
-    pub(crate) fn is_fatal(&self, server: &Arc<Server>, error: &RedisError) -> bool {
+    pub(crate) fn is_fatal(&self, server: &Arc<ShardServer>, error: &RedisError) -> bool {
         self.primary.is(server) || matches!(connect_error(error.clone()), ConnectError::Refused(_))
     }
 
@@ -96,14 +97,14 @@ impl Owners {
     }
 }
 
-impl Shard {
-    fn new(address: ConnectionInfo) -> (Self, watch::Sender<State>) {
+impl ShardHandle {
+    fn new(address: ConnectionInfo) -> (Self, watch::Sender<ShardStatus>) {
         let (sender, state) = watch::channel(None);
-        let server = Arc::new(Server { address, subscribed: array::from_fn(|_| AtomicBool::new(false)) });
+        let server = Arc::new(ShardServer { address, subscribed: array::from_fn(|_| AtomicBool::new(false)) });
         (Self { server, state }, sender)
     }
 
-    pub(crate) fn is(&self, server: &Arc<Server>) -> bool {
+    pub(crate) fn is(&self, server: &Arc<ShardServer>) -> bool {
         Arc::ptr_eq(&self.server, server)
     }
 
@@ -113,7 +114,7 @@ impl Shard {
 
     /// Returns the connections to the shard, or an error if the shard is down. It waits for the first attempt to
     /// connect, but not for a reconnect.
-    pub(crate) async fn connections(&self) -> RedisResult<Connections> {
+    pub(crate) async fn connections(&self) -> RedisResult<ShardConnections> {
         let mut state = self.state.clone();
         let state = state.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
         state.unwrap_or_else(|| Err(failure("the session has ended".into())))
@@ -132,13 +133,13 @@ impl Shard {
 }
 
 /// The task that connects to one server, checks it, and connects again.
-struct Tender {
-    owners: Arc<Owners>,
-    server: Arc<Server>,
-    state: watch::Sender<State>,
+struct ShardSupervisor {
+    owners: Arc<ShardMap>,
+    server: Arc<ShardServer>,
+    state: watch::Sender<ShardStatus>,
 }
 
-impl Tender {
+impl ShardSupervisor {
     async fn run(self) {
         let (mut opened, shard) = (self.open().await, self.server.address.addr());
         loop {
@@ -175,16 +176,16 @@ impl Tender {
         }
     }
 
-    async fn open(&self) -> RedisResult<Connections> {
+    async fn open(&self) -> RedisResult<ShardConnections> {
         // All broadcasts of the node wait while a shard is silent. So the shards other than the primary, whose failure
         // does not end the session, get a shorter timeout.
         let patience = if self.owners.primary.is(&self.server) { TIMEOUT } else { MIN_TIMEOUT };
-        Connections::open(&self.server.address, &self.owners.session, patience).await
+        ShardConnections::open(&self.server.address, &self.owners.session, patience).await
     }
 
     /// Makes the connections available for commands until they fail, or until no group of topics and no running command
     /// needs this server.
-    async fn serve(&self, connections: Connections) -> RedisResult<()> {
+    async fn serve(&self, connections: ShardConnections) -> RedisResult<()> {
         self.state.send_replace(Some(Ok(connections.clone())));
         tokio::select! {
             error = connections.failed() => Err(error),
@@ -195,7 +196,7 @@ impl Tender {
 
     /// Checks the server regularly until a check fails. If the server has lost all its slots, it loses its groups of
     /// topics.
-    async fn check(&self, connections: &Connections) -> RedisResult<()> {
+    async fn check(&self, connections: &ShardConnections) -> RedisResult<()> {
         loop {
             sleep(CHECK_INTERVAL).await;
             if !connections.check().await? {
@@ -209,7 +210,7 @@ impl Tender {
     }
 
     /// Waits until the server serves slots again.
-    async fn reopen(&self, causes: &mut OutageCauses) -> Connections {
+    async fn reopen(&self, causes: &mut OutageCauses) -> ShardConnections {
         loop {
             sleep(RETRY_DELAY).await;
             let attempt = async {
@@ -245,7 +246,7 @@ impl Tender {
     }
 
     async fn ask_primary(&self) -> RedisResult<()> {
-        let (Owners { names, primary, .. }, is_own) = (&*self.owners, self.groups());
+        let (ShardMap { names, primary, .. }, is_own) = (&*self.owners, self.groups());
         let groups = Vec::from_iter((0..GROUPS).filter(|group| is_own[*group]));
         let mut pipeline = Pipeline::with_capacity(groups.len());
         for group in &groups {

@@ -5,12 +5,12 @@ use parking_lot::Mutex;
 use redis::{ConnectionInfo, RedisError, RedisResult};
 use wingbeat_engine::{ConnectError, Fault};
 
-use crate::dial::{Hello, Mode, connect_error, dial};
-use crate::line::{Line, Lines};
+use crate::dial::{Hello, ServerMode, connect_error, dial};
+use crate::line::{PrimaryConnection, PrimaryConnections};
 use crate::{sentinel, slots};
 
 /// The servers that a node can ask for the primary.
-pub(crate) struct Directory {
+pub(crate) struct ServerDirectory {
     pub(crate) addresses: Vec<ConnectionInfo>,
     /// The name of the primary, if the addresses are those of Sentinels.
     pub(crate) sentinel: Option<String>,
@@ -21,18 +21,18 @@ pub(crate) struct Directory {
 /// The primary, and the connections to it.
 pub(crate) struct Primary {
     pub(crate) address: ConnectionInfo,
-    pub(crate) lines: Lines,
+    pub(crate) lines: PrimaryConnections,
     pub(crate) hello: Hello,
 }
 
-impl Directory {
+impl ServerDirectory {
     /// Asks one server after the other for the primary that has `key`, and connects to that primary with `open`. If all
     /// fail, the error lists the reason for each server. It is `ConnectError::Refused` if any server has refused the
     /// node.
     pub(crate) async fn primary(
         &self,
         key: &str,
-        open: impl AsyncFn(&ConnectionInfo) -> RedisResult<Lines>,
+        open: impl AsyncFn(&ConnectionInfo) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
         let mut addresses = self.addresses.clone();
         let learnt = self.learnt.lock().clone();
@@ -55,7 +55,7 @@ impl Directory {
         &self,
         address: &ConnectionInfo,
         key: &str,
-        open: &impl AsyncFn(&ConnectionInfo) -> RedisResult<Lines>,
+        open: &impl AsyncFn(&ConnectionInfo) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
         let address = self.locate(address, key).await?;
         let mut lines = open(&address).await.map_err(connect_error)?;
@@ -75,15 +75,15 @@ impl Directory {
         let mut connection = dial(address, drop).await.map_err(connect_error)?;
         let hello = Hello::ask(&mut connection).await.map_err(connect_error)?;
         match hello.mode {
-            Mode::Standalone if hello.is_replica => {
+            ServerMode::Standalone if hello.is_replica => {
                 Err(ConnectError::Unreachable("expected a primary, it is a replica".into()))
             }
-            Mode::Standalone => Ok(address.clone()),
-            Mode::Sentinel => {
+            ServerMode::Standalone => Ok(address.clone()),
+            ServerMode::Sentinel => {
                 let error = "it is a Sentinel: add ?sentinel=NAME to the URL, with the name of the primary";
                 Err(ConnectError::Refused(error.into()))
             }
-            Mode::Cluster => {
+            ServerMode::Cluster => {
                 let (primary, all) = slots::owner(&mut connection, address, key).await?;
                 *self.learnt.lock() = all;
                 Ok(primary)
@@ -93,12 +93,12 @@ impl Directory {
 }
 
 /// Checks that the server answers, and is the primary that has `key`.
-pub(crate) async fn check(connection: &mut Line, key: &str) -> Result<Hello, Fault> {
+pub(crate) async fn check(connection: &mut PrimaryConnection, key: &str) -> Result<Hello, Fault> {
     let hello = Hello::ask(connection).await?;
     if hello.is_replica {
         return Err("the server has become a replica".into());
     }
-    if hello.mode == Mode::Cluster
+    if hello.mode == ServerMode::Cluster
         && let Err(error) = redis::cmd("EXISTS").arg(key).exec_async(connection).await
         && is_elsewhere(&error)
     {

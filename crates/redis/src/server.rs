@@ -14,13 +14,13 @@ use tokio::time::{Instant, sleep};
 use wingbeat_engine::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
-use crate::dial::{Mode, connect_error, dial};
-use crate::line::Lines;
-use crate::names::Names;
+use crate::dial::{ServerMode, connect_error, dial};
+use crate::line::PrimaryConnections;
+use crate::names::BrokerNames;
 use crate::phoenix::PhoenixBridge;
-use crate::primary::{self, Directory, Primary};
+use crate::primary::{self, Primary, ServerDirectory};
 use crate::sentinel;
-use crate::settings::{Warnings, is_before};
+use crate::settings::{ServerWarnings, is_before};
 use crate::shards::Shards;
 
 /// The most topics in one command that subscribes or unsubscribes. The limit keeps commands short, because Redis serves
@@ -31,33 +31,34 @@ const BATCH_TOPICS: usize = 2_000;
 const SHARDED_VERSION: [u32; 2] = [7, 0];
 
 /// The servers of one cluster. At any time one of them is the primary.
-pub(crate) struct Servers {
-    pub(crate) directory: Directory,
-    pub(crate) names: Names,
+pub(crate) struct BrokerEngine {
+    pub(crate) directory: ServerDirectory,
+    pub(crate) names: BrokerNames,
     pub(crate) node: String,
     pub(crate) routing: Routing,
     pub(crate) phoenix: Option<Arc<PhoenixBridge>>,
-    pub(crate) warnings: Warnings,
+    pub(crate) warnings: ServerWarnings,
     pub(crate) has_connected: AtomicBool,
 }
 
 /// Prints no credentials.
-impl fmt::Debug for Servers {
+impl fmt::Debug for BrokerEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Servers").field("names", &self.names).finish_non_exhaustive()
     }
 }
 
-impl Engine for Servers {
+impl Engine for BrokerEngine {
     const NAME: &'static str = "Redis";
 
-    type Connection = Connection;
+    type Connection = BrokerConnection;
 
-    async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
+    async fn connect(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
         let key = self.names.log("state");
-        let open = async |address: &ConnectionInfo| Lines::open(address, &session, self.phoenix.as_ref()).await;
+        let open =
+            async |address: &ConnectionInfo| PrimaryConnections::open(address, &session, self.phoenix.as_ref()).await;
         let Primary { address, lines, hello } = self.directory.primary(&key, open).await?;
-        let is_sharded = hello.mode == Mode::Cluster && self.routing != Routing::AllNodes;
+        let is_sharded = hello.mode == ServerMode::Cluster && self.routing != Routing::AllNodes;
         if is_sharded && is_before(&hello.version, SHARDED_VERSION) {
             let error = format!("expected Redis 7.0 or later to route by topic in a Cluster, got {}", hello.version);
             return Err(ConnectError::Refused(error.into()));
@@ -80,18 +81,18 @@ impl Engine for Servers {
         let shards = is_sharded.then(|| Arc::new(Shards::new(address.clone(), self.names.clone(), session.clone())));
         let (reconnected_at, reader) =
             (self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now), Arc::default());
-        Ok(Connection { lines, reconnected_at, shards, address, session, reader })
+        Ok(BrokerConnection { lines, reconnected_at, shards, address, session, reader })
     }
 
-    async fn send(&self, connection: &Connection, packets: &[Packet]) -> Result<(), Fault> {
+    async fn send(&self, connection: &BrokerConnection, packets: &[Packet]) -> Result<(), Fault> {
         Ok(self.publish(connection, packets.iter().map(|packet| (None, packet))).await?)
     }
 
-    async fn confirm(&self, connection: &Connection) -> Result<(), Fault> {
+    async fn confirm(&self, connection: &BrokerConnection) -> Result<(), Fault> {
         Ok(self.probe(&connection.lines).await?)
     }
 
-    async fn send_foreign(&self, connection: &Connection, packets: &[Bytes]) -> Result<(), Fault> {
+    async fn send_foreign(&self, connection: &BrokerConnection, packets: &[Bytes]) -> Result<(), Fault> {
         let Some(phoenix) = &self.phoenix else { return Ok(()) };
         let mut commands = redis::Pipeline::with_capacity(packets.len());
         for packet in packets {
@@ -106,7 +107,7 @@ impl Engine for Servers {
 
     async fn send_by_topic(
         &self,
-        connection: &Connection,
+        connection: &BrokerConnection,
         packets: &[(Option<TopicKey>, Packet)],
     ) -> Result<(), Fault> {
         let packets = packets.iter().map(|(key, packet)| (*key, packet));
@@ -117,11 +118,11 @@ impl Engine for Servers {
         Ok(())
     }
 
-    fn is_topic_down(&self, connection: &Connection, key: TopicKey) -> bool {
+    fn is_topic_down(&self, connection: &BrokerConnection, key: TopicKey) -> bool {
         connection.shards.as_ref().is_some_and(|shards| shards.is_down(key))
     }
 
-    async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
+    async fn subscribe(&self, connection: &BrokerConnection, changes: &TopicChanges) -> Result<(), ConnectError> {
         let subscriber = &connection.lines.subscriber;
         let channels = |keys: &[TopicKey]| Vec::from_iter(keys.iter().map(|key| self.names.topic(*key)));
         for keys in changes.removed.chunks(BATCH_TOPICS) {
@@ -142,9 +143,9 @@ impl Engine for Servers {
     }
 }
 
-impl Servers {
+impl BrokerEngine {
     /// Subscribes to the messages for this node and for all nodes, and to those of Phoenix.
-    async fn listen(&self, lines: &Lines) -> Result<(), ConnectError> {
+    async fn listen(&self, lines: &PrimaryConnections) -> Result<(), ConnectError> {
         // One connection for all channels keeps the order in which their messages were sent.
         let mut channels = vec![self.names.all_nodes(), self.names.node(&self.node)];
         if let Some(phoenix) = &self.phoenix {
@@ -161,14 +162,14 @@ impl Servers {
 
     /// Publishes an empty message on a channel without subscribers. The answer shows that the node may publish, and
     /// that Redis has handled the earlier commands on this connection.
-    async fn probe(&self, lines: &Lines) -> RedisResult<()> {
+    async fn probe(&self, lines: &PrimaryConnections) -> RedisResult<()> {
         redis::cmd("PUBLISH").arg(self.names.probe_channel()).arg("").exec_async(&mut lines.commands.clone()).await
     }
 
     /// Publishes packets on the primary.
     async fn publish(
         &self,
-        connection: &Connection,
+        connection: &BrokerConnection,
         packets: impl Iterator<Item = (Option<TopicKey>, &Packet)>,
     ) -> RedisResult<()> {
         let all_nodes = self.names.all_nodes();
@@ -188,8 +189,8 @@ impl Servers {
 
 /// The connection to the primary.
 #[derive(Clone, Debug)]
-pub(crate) struct Connection {
-    pub(crate) lines: Lines,
+pub(crate) struct BrokerConnection {
+    pub(crate) lines: PrimaryConnections,
     /// When this connection was opened, if it replaces an earlier one. `None` for the node's first connection.
     pub(crate) reconnected_at: Option<Instant>,
     /// The shards that carry the broadcasts of topics. `Some` only with routing by topic in a Redis Cluster.
@@ -200,7 +201,7 @@ pub(crate) struct Connection {
     reader: Arc<Mutex<Option<MultiplexedConnection>>>,
 }
 
-impl Connection {
+impl BrokerConnection {
     /// Handles the error of a command. If it shows that another server is the primary, the connection ends.
     pub(crate) fn handle_error(&self, error: RedisError) -> Fault {
         if primary::is_elsewhere(&error) {
@@ -227,8 +228,8 @@ impl Connection {
 /// Checks the primary regularly, and ends the session when a check or a connection fails. The checks are needed because
 /// a connection can be lost without an error, and because a primary that becomes a replica keeps its connections and
 /// accepts `PUBLISH`.
-async fn watch(lines: Lines, key: String, session: Session) {
-    let Lines { mut commands, mut subscriber, .. } = lines.clone();
+async fn watch(lines: PrimaryConnections, key: String, session: Session) {
+    let PrimaryConnections { mut commands, mut subscriber, .. } = lines.clone();
     let check = async {
         loop {
             sleep(CHECK_INTERVAL).await;

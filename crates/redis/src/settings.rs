@@ -3,18 +3,18 @@
 use parking_lot::Mutex;
 use redis::InfoDict;
 
-use crate::line::Line;
+use crate::line::PrimaryConnection;
 
 /// The first version with `XTRIM MINID`, which `append.lua` uses.
 const MIN_VERSION: [u32; 2] = [6, 2];
 
 /// The warnings about the server that a node has logged. The node does not repeat them when it reconnects.
 #[derive(Debug, Default)]
-pub(crate) struct Warnings(Mutex<Vec<String>>);
+pub(crate) struct ServerWarnings(Mutex<Vec<String>>);
 
-impl Warnings {
+impl ServerWarnings {
     /// Checks the server at the other end of `connection`.
-    pub(crate) async fn check(&self, connection: &mut Line, version: &str) {
+    pub(crate) async fn check(&self, connection: &mut PrimaryConnection, version: &str) {
         // An error is ignored, because the adapter also works for a Redis user that may not run `INFO`.
         let memory = redis::cmd("INFO").arg("memory").query_async(connection).await.ok();
         let warnings: Vec<_> = too_old(version).into_iter().chain(memory.as_ref().and_then(evicts)).collect();

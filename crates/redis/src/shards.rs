@@ -11,9 +11,9 @@ use futures_util::future::try_join_all;
 use redis::{ConnectionInfo, Pipeline, RedisError, RedisResult};
 use wingbeat_engine::{Session, TopicKey};
 
-use crate::connections::{Connections, failure};
-use crate::names::{GROUPS, Names, group};
-use crate::owners::{Owners, Shard, redirect};
+use crate::connections::{ShardConnections, failure};
+use crate::names::{BrokerNames, GROUPS, group};
+use crate::owners::{ShardHandle, ShardMap, redirect};
 
 /// How many `MOVED` answers a command follows at most. Without a limit, servers that disagree about a slot would pass
 /// the command back and forth.
@@ -22,15 +22,15 @@ const MAX_REDIRECTS: usize = 5;
 /// Publishes and subscribes to topics on the shards of a Redis Cluster, for one session.
 #[derive(Debug)]
 pub(crate) struct Shards {
-    owners: Arc<Owners>,
+    owners: Arc<ShardMap>,
 }
 
 /// A command for the channel of a topic: `SPUBLISH` if it has a payload, otherwise `SSUBSCRIBE`.
-type Command<'a> = (TopicKey, Option<&'a [u8]>);
+type ShardCommand<'a> = (TopicKey, Option<&'a [u8]>);
 
 impl Shards {
-    pub(crate) fn new(primary: ConnectionInfo, names: Names, session: Session) -> Self {
-        Self { owners: Owners::start(primary, names, session) }
+    pub(crate) fn new(primary: ConnectionInfo, names: BrokerNames, session: Session) -> Self {
+        Self { owners: ShardMap::start(primary, names, session) }
     }
 
     pub(crate) fn is_down(&self, key: TopicKey) -> bool {
@@ -48,14 +48,14 @@ impl Shards {
     /// Unsubscribes from topics, and ignores the errors that a shard answers. After `MOVED` the subscription is gone
     /// anyway, and a subscription that remains only costs traffic.
     pub(crate) async fn unsubscribe(&self, keys: &[TopicKey]) -> RedisResult<()> {
-        let unsubscribe = async |(shard, commands): (Shard, Vec<Command<'_>>)| {
+        let unsubscribe = async |(shard, commands): (ShardHandle, Vec<ShardCommand<'_>>)| {
             let mut pipeline = Pipeline::with_capacity(3 * commands.len());
             for (key, _) in commands {
                 // The Redis library counts an error of `SUNSUBSCRIBE` as an answer, but not its confirmation, so the
                 // number of answers would be unknown. Between `MULTI` and `EXEC`, each command has exactly one answer.
                 pipeline.cmd("MULTI").cmd("SUNSUBSCRIBE").arg(self.owners.names.sharded_topic(key)).cmd("EXEC");
             }
-            self.unless_down(&shard, async |Connections { mut subscriber, .. }: Connections| {
+            self.unless_down(&shard, async |ShardConnections { mut subscriber, .. }: ShardConnections| {
                 subscriber.send_packed_commands(&pipeline, 0, pipeline.len()).await.map(drop)
             })
             .await
@@ -64,7 +64,7 @@ impl Shards {
     }
 
     /// Runs each command on the shard of its topic. The commands of one topic keep their order.
-    async fn run(&self, mut commands: Vec<Command<'_>>) -> RedisResult<()> {
+    async fn run(&self, mut commands: Vec<ShardCommand<'_>>) -> RedisResult<()> {
         for _ in 0..=MAX_REDIRECTS {
             let runs = self.by_shard(commands).map(async |(shard, commands)| {
                 self.unless_down(&shard, async |connections| self.run_on(&shard, connections, commands).await).await
@@ -80,8 +80,8 @@ impl Shards {
     /// Runs `work` on the connections to a shard. If the shard is down, or goes down meanwhile, the result is empty.
     async fn unless_down<T: Default>(
         &self,
-        shard: &Shard,
-        work: impl AsyncFnOnce(Connections) -> RedisResult<T>,
+        shard: &ShardHandle,
+        work: impl AsyncFnOnce(ShardConnections) -> RedisResult<T>,
     ) -> RedisResult<T> {
         let run = async {
             let connections = shard.connections().await?;
@@ -110,10 +110,10 @@ impl Shards {
     /// answered with `MOVED`.
     async fn run_on<'a>(
         &self,
-        shard: &Shard,
-        Connections { publisher, subscriber, .. }: Connections,
-        commands: Vec<Command<'a>>,
-    ) -> RedisResult<Vec<Command<'a>>> {
+        shard: &ShardHandle,
+        ShardConnections { publisher, subscriber, .. }: ShardConnections,
+        commands: Vec<ShardCommand<'a>>,
+    ) -> RedisResult<Vec<ShardCommand<'a>>> {
         let names = &self.owners.names;
         let mut connection = if matches!(commands[..], [(_, Some(_)), ..]) { publisher } else { subscriber };
         let mut pipeline = Pipeline::with_capacity(commands.len());
@@ -144,8 +144,11 @@ impl Shards {
         Ok(moved)
     }
 
-    fn by_shard<'a>(&self, commands: Vec<Command<'a>>) -> impl Iterator<Item = (Shard, Vec<Command<'a>>)> + use<'a> {
-        let (of_group, mut parts) = (self.owners.lock(), Vec::<(Shard, Vec<_>)>::new());
+    fn by_shard<'a>(
+        &self,
+        commands: Vec<ShardCommand<'a>>,
+    ) -> impl Iterator<Item = (ShardHandle, Vec<ShardCommand<'a>>)> + use<'a> {
+        let (of_group, mut parts) = (self.owners.lock(), Vec::<(ShardHandle, Vec<_>)>::new());
         for command @ (key, _) in commands {
             let shard = &of_group[group(key)];
             match parts.iter_mut().find(|(other, _)| other.is(&shard.server)) {
@@ -158,7 +161,7 @@ impl Shards {
 }
 
 /// Adds the missing ACL rule to the error `NOPERM`, which names no channel.
-fn name_the_rule(error: &RedisError, names: &Names) -> RedisError {
+fn name_the_rule(error: &RedisError, names: &BrokerNames) -> RedisError {
     let (reason, pattern) = (error.detail().unwrap_or_default(), names.sharded_topics());
     let detail = format!("{reason}; routing by topic in a Redis Cluster needs the ACL rule &{pattern}");
     redis::make_extension_error("NOPERM".into(), Some(detail))
@@ -174,7 +177,7 @@ mod tests {
     #[test]
     fn a_missing_permission_is_a_refusal_that_names_the_rule() {
         let error = redis::parse_redis_value(b"-NOPERM No permissions\r\n").unwrap().extract_error().unwrap_err();
-        let error = connect_error(name_the_rule(&error, &Names::new(&Cluster::parse("shop").unwrap())));
+        let error = connect_error(name_the_rule(&error, &BrokerNames::new(&Cluster::parse("shop").unwrap())));
         assert!(matches!(error, ConnectError::Refused(_)), "{error}");
         assert!(error.to_string().contains("needs the ACL rule &wingbeat:shop:*"), "{error}");
     }

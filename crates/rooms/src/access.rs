@@ -71,10 +71,10 @@ pub trait Authorize<R: Room>: Socket {
 #[must_use]
 pub struct Access<R: Room> {
     meta: Result<Payload, PayloadError>,
-    filter: Filter<R>,
+    filter: CallFilter<R>,
 }
 
-type Filter<R> = Box<dyn Fn(&<R as Room>::In) -> bool + Send>;
+type CallFilter<R> = Box<dyn Fn(&<R as Room>::In) -> bool + Send>;
 
 impl<R: Room> Access<R> {
     /// Allows every call of [`Room::In`]. The room gets `meta` as [`Member::meta`](crate::Member::meta).
@@ -94,7 +94,7 @@ impl<R: Room> Access<R> {
 /// client's allowed calls on to the room.
 pub struct AuthorizedChannel<S, R: Room> {
     membership: Membership<R>,
-    filter: Filter<R>,
+    filter: CallFilter<R>,
     socket: PhantomData<fn() -> S>,
 }
 

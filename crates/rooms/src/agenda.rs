@@ -6,7 +6,7 @@ use std::time::Instant;
 use tokio::task::AbortHandle;
 
 use crate::Map;
-use crate::request::Attendee;
+use crate::request::LocatedMember;
 
 /// The work that a room's callbacks have left for later. Dropping the agenda cancels its tasks.
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(crate) struct Agenda {
     /// room in memory. The next use of the room clears this flag.
     pub(crate) is_evicted: bool,
     /// The members that the room has removed, and whose `handle_leave` is still to run.
-    pub(crate) kicked: Vec<Arc<Attendee>>,
+    pub(crate) kicked: Vec<Arc<LocatedMember>>,
     /// Whether the room has called `RoomContext::end`, and so ends after the current callback.
     pub(crate) is_finished: bool,
 }

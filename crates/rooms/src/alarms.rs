@@ -11,7 +11,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
 /// After this many alarms in a row, the alarm task yields, so that the worker can do other work.
-const ALARMS_PER_TURN: usize = 64;
+const ALARMS_PER_YIELD: usize = 64;
 
 /// Values that each wait for a deadline. A key is the deadline, and a number that distinguishes equal deadlines.
 pub(crate) struct Alarms<T> {
@@ -40,7 +40,7 @@ impl<T> Alarms<T> {
     /// Calls `ring` with each value when its deadline has passed. Never returns.
     pub(crate) async fn run(&self, ring: impl Fn(&T)) {
         loop {
-            for _ in 0..ALARMS_PER_TURN {
+            for _ in 0..ALARMS_PER_YIELD {
                 ring(&*self.next().await);
             }
             yield_now().await;

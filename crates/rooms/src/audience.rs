@@ -9,19 +9,19 @@ use wingbeat_channels::{EndpointHandle, Outcome, Payload};
 
 use crate::Map;
 use crate::agenda::Agenda;
+use crate::cluster::fair_queue::SendLane;
 use crate::cluster::lease::Lease;
-use crate::cluster::message::{Dismissal, Message};
+use crate::cluster::message::{Dismissal, WireMessage};
 use crate::cluster::snapshots::Snapshots;
-use crate::cluster::turns::Lane;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
-use crate::refused::Refused;
-use crate::request::{Address, Attendee, Place, Reply};
+use crate::refused::ServerRefusal;
+use crate::request::{ChannelLocation, LocatedMember, RoomAddress, RoomReply};
 
 /// The part of a `RoomContext` that does not depend on the room's type, such as its members, its agenda and its lease.
 pub(crate) struct Audience {
     pub(crate) endpoint: EndpointHandle,
-    pub(crate) address: Arc<dyn Address>,
+    pub(crate) address: Arc<dyn RoomAddress>,
     pub(crate) agenda: Option<Box<Agenda>>,
     /// The generation with which the room was loaded. Messages to other nodes carry this number.
     pub(crate) generation: u64,
@@ -36,13 +36,13 @@ pub(crate) struct Audience {
     /// Whether the room has stopped sending. Once it has dropped a message for lack of a lease, it sends nothing more,
     /// even if a late renewal succeeds. Its members would otherwise miss that message.
     is_silent: bool,
-    attendees: Map<u64, Arc<Attendee>>,
+    attendees: Map<u64, Arc<LocatedMember>>,
     /// The number of members on each other node.
     guests: BTreeMap<SessionId, usize>,
 }
 
 impl Audience {
-    pub(crate) fn new(endpoint: EndpointHandle, address: Arc<dyn Address>) -> Self {
+    pub(crate) fn new(endpoint: EndpointHandle, address: Arc<dyn RoomAddress>) -> Self {
         let (attendees, guests) = Default::default();
         Self {
             endpoint,
@@ -80,7 +80,7 @@ impl Audience {
         self.attendees.values().map(|attendee| &attendee.member)
     }
 
-    pub(crate) fn attendee(&self, id: u64) -> Option<&Arc<Attendee>> {
+    pub(crate) fn attendee(&self, id: u64) -> Option<&Arc<LocatedMember>> {
         self.attendees.get(&id)
     }
 
@@ -95,30 +95,41 @@ impl Audience {
     /// Returns the reply that the caller must send. A member on another node needs a reply in only two cases: the join
     /// is refused, or the snapshot `is_unsaved`. The guest must fetch an unsaved snapshot, and gets it only when the
     /// reply is sent, after the save.
-    pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, is_unsaved: bool) -> Option<Reply> {
+    pub(crate) fn add(
+        &mut self,
+        attendee: Arc<LocatedMember>,
+        snapshot: Payload,
+        is_unsaved: bool,
+    ) -> Option<RoomReply> {
         let (id, generation) = (attendee.member.id, self.generation);
         self.attendees.insert(id, attendee.clone());
         let session = match &attendee.place {
-            Place::Here(recipient) if recipient.begin() => return Some(Reply::Outcome(Outcome::ok(snapshot))),
-            Place::Here(_) => return Some(Reply::Outcome(Refused::Busy.into())),
-            Place::Guest(session) => *session,
+            ChannelLocation::Here(recipient) if recipient.begin() => {
+                return Some(RoomReply::Outcome(Outcome::ok(snapshot)));
+            }
+            ChannelLocation::Here(_) => return Some(RoomReply::Outcome(ServerRefusal::Busy.into())),
+            ChannelLocation::Guest(session) => *session,
         };
         *self.guests.entry(session).or_default() += 1;
         if Snapshots::is_small(&snapshot) && !is_unsaved {
-            self.send(session, &Message::Entered { id, generation, bytes: None, binary: false }, Some(&snapshot));
+            self.send(session, &WireMessage::Entered { id, generation, bytes: None, binary: false }, Some(&snapshot));
             return None;
         }
         let bytes @ Some(_) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot, is_unsaved)) else {
-            return Some(Reply::Outcome(Refused::Busy.into()));
+            return Some(RoomReply::Outcome(ServerRefusal::Busy.into()));
         };
-        self.send(session, &Message::Entered { id, generation, bytes, binary: snapshot.as_binary().is_some() }, None);
-        is_unsaved.then_some(Reply::HeldSnapshot)
+        self.send(
+            session,
+            &WireMessage::Entered { id, generation, bytes, binary: snapshot.as_binary().is_some() },
+            None,
+        );
+        is_unsaved.then_some(RoomReply::HeldSnapshot)
     }
 
     /// Removes a member from the list. `stop` is the reason if the room has dismissed the member for good.
-    pub(crate) fn remove(&mut self, id: u64, stop: Option<Dismissal>) -> Option<Arc<Attendee>> {
+    pub(crate) fn remove(&mut self, id: u64, stop: Option<Dismissal>) -> Option<Arc<LocatedMember>> {
         let attendee = self.attendees.remove(&id)?;
-        if let Place::Guest(session) = attendee.place {
+        if let ChannelLocation::Guest(session) = attendee.place {
             self.forget_snapshot(id, stop);
             self.guests.entry(session).and_modify(|members| *members -= 1);
             self.guests.retain(|_, members| *members > 0);
@@ -134,8 +145,8 @@ impl Audience {
     pub(crate) fn kick(&mut self, id: u64, stop: Option<Dismissal>) {
         let Some(attendee) = self.remove(id, stop) else { return };
         match &attendee.place {
-            Place::Here(recipient) => Dismissal::apply(stop, recipient),
-            Place::Guest(session) => {
+            ChannelLocation::Here(recipient) => Dismissal::apply(stop, recipient),
+            ChannelLocation::Guest(session) => {
                 self.end_members_in(*session, Some(id), stop);
                 if let Some((_, wire)) = self.cluster.as_ref().filter(|_| stop.is_some()) {
                     wire.note_kick(*session, id);
@@ -152,12 +163,12 @@ impl Audience {
         hooks::note_broadcast(&self.endpoint, self.address.topic(), event, &payload);
         if let Some((_, wire)) = &self.cluster {
             let (topic, event, generation) = (self.address.topic().as_str().into(), event.into(), self.generation);
-            let message = Message::Broadcast { topic, generation, event, except };
+            let message = WireMessage::Broadcast { topic, generation, event, except };
             let missed = wire.broadcast(self.guests.keys().copied(), self.address.topic(), &message, &payload);
             missed.into_iter().for_each(|session| self.end_members_in(session, None, None));
         }
         let except = match except.and_then(|id| self.attendees.get(&id)).map(|attendee| &attendee.place) {
-            Some(Place::Here(recipient)) => Some(recipient),
+            Some(ChannelLocation::Here(recipient)) => Some(recipient),
             _ => None,
         };
         if !hooks::deliver(&self.endpoint, self.address.topic(), event, payload, except) {
@@ -170,10 +181,10 @@ impl Audience {
             return;
         }
         match self.attendees.get(&member).map(|attendee| &attendee.place) {
-            Some(Place::Here(recipient)) => recipient.push(event, payload),
-            Some(Place::Guest(session)) => {
+            Some(ChannelLocation::Here(recipient)) => recipient.push(event, payload),
+            Some(ChannelLocation::Guest(session)) => {
                 let (topic, event) = (self.address.topic().as_str().into(), event.into());
-                if !self.send(*session, &Message::Push { topic, member, event }, Some(&payload)) {
+                if !self.send(*session, &WireMessage::Push { topic, member, event }, Some(&payload)) {
                     self.end_members_in(*session, None, None);
                 }
             }
@@ -198,7 +209,7 @@ impl Audience {
 
     fn end_members_in(&self, session: SessionId, member: Option<u64>, stop: Option<Dismissal>) {
         let (topic, generation) = (self.address.topic().as_str().into(), self.generation);
-        self.send(session, &Message::Ended { topic, generation, member, stop }, None);
+        self.send(session, &WireMessage::Ended { topic, generation, member, stop }, None);
     }
 
     fn snapshots(&self) -> Option<&Snapshots> {
@@ -212,7 +223,7 @@ impl Audience {
 
     fn end_members_here(&self, stop: Option<Dismissal>) {
         for attendee in self.attendees.values() {
-            if let Place::Here(recipient) = &attendee.place {
+            if let ChannelLocation::Here(recipient) = &attendee.place {
                 Dismissal::apply(stop, recipient);
             }
         }
@@ -220,7 +231,9 @@ impl Audience {
 
     /// Sends a message to a guest, and returns `false` if that fails. If the message is lost later, the guest detects
     /// the missing sequence number, and ends the channels of its members.
-    fn send(&self, session: SessionId, message: &Message<'_>, body: Option<&Payload>) -> bool {
-        self.cluster.as_ref().is_some_and(|(_, wire)| wire.send(session, Lane::of(self.address.topic()), message, body))
+    fn send(&self, session: SessionId, message: &WireMessage<'_>, body: Option<&Payload>) -> bool {
+        self.cluster
+            .as_ref()
+            .is_some_and(|(_, wire)| wire.send(session, SendLane::of(self.address.topic()), message, body))
     }
 }

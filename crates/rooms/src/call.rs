@@ -56,12 +56,12 @@ fn split(input: &[u8]) -> Result<(String, &[u8]), PayloadError> {
 
 fn binary_to_json(input: &[u8]) -> Result<Payload, PayloadError> {
     #[derive(Serialize)]
-    struct Event<'a> {
+    struct JsonEvent<'a> {
         event: String,
         payload: &'a [u8],
     }
     let (event, payload) = split(input)?;
-    Payload::json(&Event { event, payload })
+    Payload::json(&JsonEvent { event, payload })
 }
 
 /// Serializes a call for another node. `may_be_binary` must be `false` for a node of an earlier release: such a node
@@ -110,7 +110,7 @@ mod tests {
 
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-    enum Edit {
+    enum SampleCall {
         Update(Bytes),
         Named { name: String, bytes: Bytes },
         Many(Vec<Bytes>),
@@ -132,9 +132,9 @@ mod tests {
 
     #[test]
     fn a_binary_call_becomes_json_for_a_node_of_an_earlier_release() {
-        let call = Call::new(Edit::Update(Bytes::from_static(b"\n\x01")), true).unwrap();
+        let call = Call::new(SampleCall::Update(Bytes::from_static(b"\n\x01")), true).unwrap();
         assert_eq!(
-            call.into_serialized::<Edit>(false).unwrap().as_json(),
+            call.into_serialized::<SampleCall>(false).unwrap().as_json(),
             Some(r#"{"event":"update","payload":[10,1]}"#)
         );
     }
@@ -144,14 +144,14 @@ mod tests {
     fn only_an_event_with_nothing_but_bytes_is_binary() {
         let bytes = || Bytes::from_static(b"\n\x01");
         for (edit, may_be_binary, form) in [
-            (Edit::Update(bytes()), true, "\"update\"\n\n\x01"),
-            (Edit::Update(bytes()), false, r#"{"event":"update","payload":[10,1]}"#),
-            (Edit::Many(vec![bytes()]), true, r#"{"event":"many","payload":[[10,1]]}"#),
-            (Edit::Numbers(Vec::new()), true, r#"{"event":"numbers","payload":[]}"#),
+            (SampleCall::Update(bytes()), true, "\"update\"\n\n\x01"),
+            (SampleCall::Update(bytes()), false, r#"{"event":"update","payload":[10,1]}"#),
+            (SampleCall::Many(vec![bytes()]), true, r#"{"event":"many","payload":[[10,1]]}"#),
+            (SampleCall::Numbers(Vec::new()), true, r#"{"event":"numbers","payload":[]}"#),
         ] {
             let payload = serialize(&edit, may_be_binary).unwrap();
             assert_eq!(crate::cluster::message::body(Some(&payload)).1, form.as_bytes());
-            assert_eq!(Call::Serialized(payload).into_value::<Edit>().unwrap(), edit);
+            assert_eq!(Call::Serialized(payload).into_value::<SampleCall>().unwrap(), edit);
         }
     }
 
@@ -162,15 +162,15 @@ mod tests {
         fn any_call_arrives_and_other_bytes_cause_no_panic(name: String, bytes: Vec<u8>) {
             let bytes = Bytes::from(bytes);
             for edit in [
-                Edit::Update(bytes.clone()),
-                Edit::Named { name, bytes: bytes.clone() },
-                Edit::Maybe(Some(bytes.clone())),
-                Edit::Wrapped(Blob(bytes.clone())),
-                Edit::Untagged(Either::Bytes(bytes.clone())),
+                SampleCall::Update(bytes.clone()),
+                SampleCall::Named { name, bytes: bytes.clone() },
+                SampleCall::Maybe(Some(bytes.clone())),
+                SampleCall::Wrapped(Blob(bytes.clone())),
+                SampleCall::Untagged(Either::Bytes(bytes.clone())),
             ] {
-                prop_assert_eq!(Call::new(edit.clone(), true).unwrap().into_value::<Edit>().unwrap(), edit);
+                prop_assert_eq!(Call::new(edit.clone(), true).unwrap().into_value::<SampleCall>().unwrap(), edit);
             }
-            prop_assert!(Call::Serialized(Payload::Binary(bytes)).into_value::<Edit>().is_err());
+            prop_assert!(Call::Serialized(Payload::Binary(bytes)).into_value::<SampleCall>().is_err());
         }
     }
 }

@@ -11,12 +11,12 @@ use wingbeat_channels::{Adapter, Endpoint};
 use wingbeat_phoenix::TopicPattern;
 use wingbeat_transport::Workers;
 
-use crate::cluster::Cluster;
-use crate::instance::Kind;
-use crate::node::Node;
+use crate::cluster::RoomCluster;
+use crate::instance::RoomKind;
+use crate::node::NodeRooms;
 use crate::options::RoomOptions;
 use crate::room::Room;
-use crate::slot::Slot;
+use crate::slot::RoomSlot;
 use crate::{host, metrics};
 
 /// Gives [`Endpoint`] the method [`with_room`](Self::with_room). `A` is the endpoint's state.
@@ -52,18 +52,18 @@ pub trait WithRoom<A>: Sized {
 
 impl<A: Send + Sync + 'static> WithRoom<A> for Endpoint<A> {
     fn with_room<R: Room<State = A>>(mut self, pattern: &str, options: RoomOptions) -> Self {
-        let (node, state) = hooks::extend(&mut self, Node::new);
+        let (node, state) = hooks::extend(&mut self, NodeRooms::new);
         match TopicPattern::parse(pattern) {
-            Ok(pattern) => node.kinds.lock().push(Arc::new(Kind::of::<R>(pattern, options, state))),
+            Ok(pattern) => node.kinds.lock().push(Arc::new(RoomKind::of::<R>(pattern, options, state))),
             Err(error) => hooks::add_fault(&mut self, error.into()),
         }
         self
     }
 }
 
-impl Extension for Node {
+impl Extension for NodeRooms {
     fn connect(&self, adapter: &Arc<dyn Adapter>) -> bool {
-        Cluster::new(adapter, &self.endpoint).is_some_and(|cluster| self.cluster.set(cluster).is_ok())
+        RoomCluster::new(adapter, &self.endpoint).is_some_and(|cluster| self.cluster.set(cluster).is_ok())
     }
 
     fn start(self: Arc<Self>, workers: &Workers, has_threads: bool) {
@@ -76,7 +76,7 @@ impl Extension for Node {
             // An error only means that the worker has ended.
             let _ = hooks::post_job(workers, worker, move |turn| {
                 let (mut tasks, ringing) = (JoinSet::new(), node.clone());
-                tasks.spawn(async move { ringing.alarms(worker).run(Slot::wake_here).await });
+                tasks.spawn(async move { ringing.alarms(worker).run(RoomSlot::wake_here).await });
                 let mut renewals = None;
                 if worker.index() == 0 {
                     let counting = node.clone();
@@ -93,7 +93,11 @@ impl Extension for Node {
                     tasks.spawn(limit_tasks_in_drain(node.clone(), turn.workers().clone()));
                     guard.spawn(drain(node.clone(), turn.workers().clone()));
                 }
-                turn.local::<OnceCell<Started>>().get_or_init(|| Started { node, _tasks: tasks, _renewals: renewals });
+                turn.local::<OnceCell<RunningRooms>>().get_or_init(|| RunningRooms {
+                    node,
+                    _tasks: tasks,
+                    _renewals: renewals,
+                });
             });
         }
     }
@@ -115,29 +119,29 @@ impl Extension for Node {
 
 /// Keeps the rooms and their background tasks alive until the workers end, which they do together. Tasks of the
 /// application may call a room until then.
-struct Started {
-    node: Arc<Node>,
+struct RunningRooms {
+    node: Arc<NodeRooms>,
     _tasks: JoinSet<()>,
     /// The lease has a thread of its own, so that no work of clients or rooms delays a renewal.
     _renewals: Option<hooks::Background>,
 }
 
-impl Drop for Started {
+impl Drop for RunningRooms {
     fn drop(&mut self) {
-        self.node.for_each(Slot::abandon);
+        self.node.for_each(RoomSlot::abandon);
         self.node.summary.end_period();
     }
 }
 
-async fn keep_lease(node: Arc<Node>) {
+async fn keep_lease(node: Arc<NodeRooms>) {
     if let Some(cluster) = node.cluster.get() {
-        cluster.keeper.keep(|| node.for_each(Slot::wake)).await;
+        cluster.keeper.keep(|| node.for_each(RoomSlot::wake)).await;
     }
 }
 
 /// Cancels the tasks of rooms after three quarters of the time that a drain has left once the connections are closed.
 /// The last quarter is reserved for saving these rooms.
-async fn limit_tasks_in_drain(node: Arc<Node>, workers: Workers) {
+async fn limit_tasks_in_drain(node: Arc<NodeRooms>, workers: Workers) {
     workers.closed().await;
     tokio::time::sleep(workers.time_left() / 4 * 3).await;
     node.stop_waiting_for_tasks();
@@ -145,7 +149,7 @@ async fn limit_tasks_in_drain(node: Arc<Node>, workers: Workers) {
 
 /// Ends the rooms in a drain. A room still serves members on other nodes while the drain closes the connections, and
 /// while the room has tasks. Then the room is saved, and another node can claim it.
-async fn drain(node: Arc<Node>, workers: Workers) {
+async fn drain(node: Arc<NodeRooms>, workers: Workers) {
     workers.closed().await;
     node.drain();
     if let Some(cluster) = node.cluster.get() {

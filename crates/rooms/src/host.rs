@@ -9,23 +9,23 @@ use wingbeat_channels::{Payload, Topic};
 
 use crate::Map;
 use crate::call::Call;
-use crate::cluster::Cluster;
-use crate::cluster::message::Message;
-use crate::cluster::turns::Lane;
+use crate::cluster::RoomCluster;
+use crate::cluster::fair_queue::SendLane;
+use crate::cluster::message::WireMessage;
 use crate::cluster::wire::{HEARTBEAT_INTERVAL, SessionId};
 use crate::member::Member;
-use crate::node::Node;
-use crate::queue::Ticket;
-use crate::request::{Attendee, Caller, Origin, Place, Request};
+use crate::node::NodeRooms;
+use crate::queue::QueueTicket;
+use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomRequest, WaitingCaller};
 use crate::runner::Runner;
-use crate::slot::{Offered, Slot};
+use crate::slot::{OfferResult, RoomSlot};
 
 /// Handles messages from other nodes and sends heartbeats, until the workers end. Returns at once if there is no
 /// cluster.
-pub(crate) async fn serve(node: Arc<Node>) {
+pub(crate) async fn serve(node: Arc<NodeRooms>) {
     let Some(cluster) = node.cluster.get() else { return };
     let Some(mut inbox) = cluster.take_inbox() else { return };
-    let mut host = Host { node: &node, cluster, members: Map::default(), queued: Vec::new() };
+    let mut host = EnvelopeHandler { node: &node, cluster, members: Map::default(), queued: Vec::new() };
     let mut heartbeats = interval(HEARTBEAT_INTERVAL);
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -42,16 +42,16 @@ pub(crate) async fn serve(node: Arc<Node>) {
     }
 }
 
-struct Host<'a> {
-    node: &'a Arc<Node>,
-    cluster: &'a Cluster,
+struct EnvelopeHandler<'a> {
+    node: &'a Arc<NodeRooms>,
+    cluster: &'a RoomCluster,
     /// For each session, the topics of its members by their ids. These members leave their rooms when the session ends.
     members: Map<SessionId, Map<u64, Topic>>,
     /// The requests of other nodes that may still be in the queue of a room, each with its deadline.
-    queued: Vec<(Instant, Arc<Slot>, Ticket)>,
+    queued: Vec<(Instant, Arc<RoomSlot>, QueueTicket)>,
 }
 
-impl Host<'_> {
+impl EnvelopeHandler<'_> {
     fn handle_envelope(&mut self, envelope: &Envelope) {
         let received = self.cluster.wire.receive(envelope);
         received.ended.into_iter().for_each(|session| self.end(session));
@@ -61,21 +61,21 @@ impl Host<'_> {
         let is_owned =
             |topic: &str, generation| self.node.find(topic).is_some_and(|slot| slot.is_owned_despite(generation));
         match (message, received.session, body) {
-            (Message::Join { id, topic, socket_id }, Some(session), Some(meta)) => {
+            (WireMessage::Join { id, topic, socket_id }, Some(session), Some(meta)) => {
                 self.handle_join(
                     session,
                     Topic::from(&*topic),
                     Member { id, socket_id: socket_id.map(Into::into), meta },
                 );
             }
-            (Message::Call { id, topic, member, if_loaded }, Some(session), Some(call)) => {
-                let route = if if_loaded { Origin::RouteIfLoaded } else { Origin::Route };
-                self.handle_call(session, id, &topic, member.map_or(route, Origin::Member), call);
+            (WireMessage::Call { id, topic, member, if_loaded }, Some(session), Some(call)) => {
+                let route = if if_loaded { CallOrigin::RouteIfLoaded } else { CallOrigin::Route };
+                self.handle_call(session, id, &topic, member.map_or(route, CallOrigin::Member), call);
             }
-            (Message::Fetch { member }, Some(session), _) => self.handle_fetch(session, member),
-            (Message::Leave { member }, Some(session), _) => {
+            (WireMessage::Fetch { member }, Some(session), _) => self.handle_fetch(session, member),
+            (WireMessage::Leave { member }, Some(session), _) => {
                 if let Some(topic) = self.members.get_mut(&session).and_then(|members| members.remove(&member)) {
-                    self.cluster.wire.cancel_snapshot(session, Lane::of(&topic), member);
+                    self.cluster.wire.cancel_snapshot(session, SendLane::of(&topic), member);
                     self.leave(&topic, member);
                 }
             }
@@ -84,14 +84,14 @@ impl Host<'_> {
     }
 
     fn handle_join(&mut self, session: SessionId, topic: Topic, member: Member) {
-        let (id, attendee) = (member.id, Attendee::new(member, Place::Guest(session)));
-        if self.open(&topic, Request::Join(attendee, self.caller(session, Lane::of(&topic), id))) {
+        let (id, attendee) = (member.id, LocatedMember::new(member, ChannelLocation::Guest(session)));
+        if self.open(&topic, RoomRequest::Join(attendee, self.caller(session, SendLane::of(&topic), id))) {
             self.members.entry(session).or_default().insert(id, topic);
         }
     }
 
-    fn handle_call(&mut self, session: SessionId, id: u64, topic: &str, origin: Origin, call: Payload) {
-        let request = Request::Call(origin, Call::Serialized(call), self.caller(session, Lane::of(topic), id));
+    fn handle_call(&mut self, session: SessionId, id: u64, topic: &str, origin: CallOrigin, call: Payload) {
+        let request = RoomRequest::Call(origin, Call::Serialized(call), self.caller(session, SendLane::of(topic), id));
         if origin.member().is_none() {
             self.open(&topic.into(), request);
         } else if let Some(slot) = self.node.find(topic) {
@@ -104,7 +104,7 @@ impl Host<'_> {
     fn handle_fetch(&self, session: SessionId, member: u64) {
         if self.cluster.wire.snapshots.ask(member) {
             let topic = self.members.get(&session).and_then(|members| members.get(&member));
-            self.caller(session, Lane::of(topic.map_or("", |topic| topic)), member).send_snapshot();
+            self.caller(session, SendLane::of(topic.map_or("", |topic| topic)), member).send_snapshot();
         }
     }
 
@@ -112,7 +112,7 @@ impl Host<'_> {
     ///
     /// If the room is not in memory, this loads it. The broker has named this node as the owner, perhaps because the
     /// room's release is still queued. A draining node loads no room, but its rooms with tasks still accept requests.
-    fn open(&mut self, topic: &Topic, request: Request) -> bool {
+    fn open(&mut self, topic: &Topic, request: RoomRequest) -> bool {
         let (offered, slot) = if let Some(slot) = self.node.find(topic) {
             (slot.post(request), slot)
         } else if let Some(kind) = self.node.kind(topic).filter(|_| !self.node.is_draining()) {
@@ -122,11 +122,11 @@ impl Host<'_> {
             return false;
         };
         self.note_offer(offered, slot);
-        offered != Offered::Refused
+        offered != OfferResult::Refused
     }
 
-    fn note_offer(&mut self, offered: Offered, slot: Arc<Slot>) {
-        if let Offered::Queued(ticket) = offered {
+    fn note_offer(&mut self, offered: OfferResult, slot: Arc<RoomSlot>) {
+        if let OfferResult::Queued(ticket) = offered {
             self.queued.push((Instant::now() + slot.kind.options.timeout, slot, ticket));
         }
     }
@@ -143,13 +143,13 @@ impl Host<'_> {
         self.queued.shrink_to(2 * self.queued.len());
     }
 
-    fn caller(&self, session: SessionId, lane: Lane, id: u64) -> Caller {
-        Caller::Guest { wire: self.cluster.wire.clone(), session, lane, id }
+    fn caller(&self, session: SessionId, lane: SendLane, id: u64) -> WaitingCaller {
+        WaitingCaller::Guest { wire: self.cluster.wire.clone(), session, lane, id }
     }
 
     fn leave(&self, topic: &str, member: u64) {
         if let Some(slot) = self.node.find(topic) {
-            slot.post(Request::Leave(member));
+            slot.post(RoomRequest::Leave(member));
         }
     }
 

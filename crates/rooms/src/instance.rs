@@ -21,7 +21,7 @@ use crate::room::{Room, RoomError};
 use crate::task::Update;
 
 /// What all rooms of one topic pattern share: their type, their options and their counters.
-pub(crate) struct Kind {
+pub(crate) struct RoomKind {
     pub(crate) pattern: TopicPattern,
     pub(crate) options: RoomOptions,
     pub(crate) type_id: TypeId,
@@ -38,10 +38,10 @@ pub(crate) struct Kind {
     pub(crate) new: Box<dyn Fn(Audience) -> Box<dyn Instance> + Send + Sync>,
 }
 
-impl Kind {
+impl RoomKind {
     pub(crate) fn of<R: Room>(pattern: TopicPattern, options: RoomOptions, state: State<R::State>) -> Self {
         let new = move |audience| -> Box<dyn Instance> {
-            Box::new(Typed::<R> { room: None, cx: RoomContext { audience, state: state.clone() } })
+            Box::new(TypedInstance::<R> { room: None, cx: RoomContext { audience, state: state.clone() } })
         };
         let (type_id, type_name) = (TypeId::of::<R>(), type_name::<R>());
         let (rooms, swept, limit_log) = Default::default();
@@ -71,18 +71,18 @@ pub(crate) trait Instance: Send {
     fn unload(&mut self);
 }
 
-struct Typed<R: Room> {
+struct TypedInstance<R: Room> {
     room: Option<R>,
     cx: RoomContext<R>,
 }
 
-impl<R: Room> Typed<R> {
+impl<R: Room> TypedInstance<R> {
     fn loaded(&mut self) -> (&mut R, &mut RoomContext<R>) {
         (self.room.as_mut().expect("callbacks run only after the load"), &mut self.cx)
     }
 }
 
-impl<R: Room> Instance for Typed<R> {
+impl<R: Room> Instance for TypedInstance<R> {
     fn audience(&mut self) -> &mut Audience {
         &mut self.cx.audience
     }

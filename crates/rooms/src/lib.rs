@@ -77,7 +77,7 @@
 macro_rules! planted {
     ($fault:ident) => {{
         #[cfg(test)]
-        let is_planted = crate::simulation::Fault::$fault.is_planted();
+        let is_planted = crate::simulation::PlantedBug::$fault.is_planted();
         #[cfg(not(test))]
         let is_planted = false;
         is_planted

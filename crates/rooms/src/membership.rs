@@ -11,15 +11,15 @@ use wingbeat_transport::timeout;
 
 use crate::call::serialize;
 use crate::cluster::wire::SessionId;
-use crate::instance::Kind;
+use crate::instance::RoomKind;
 use crate::member::Member;
-use crate::node::Node;
-use crate::refused::Refused;
-use crate::request::{Answer, Attendee, Caller, Origin, Place, Request};
+use crate::node::NodeRooms;
+use crate::refused::ServerRefusal;
+use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomAnswer, RoomRequest, WaitingCaller};
 use crate::room::Room;
 use crate::runner::Runner;
 use crate::search::{Search, into_result};
-use crate::slot::{Offered, Pending, Slot};
+use crate::slot::{OfferResult, RoomSlot, WithdrawGuard};
 
 /// Enters the room of the channel's topic, on whichever node it is. Call it in [`Channel::join`], once the client is
 /// authorized. The room gets `meta` as [`Member::meta`]. Returns the membership, which the channel must keep, and the
@@ -50,7 +50,7 @@ pub async fn enter<R: Room>(
     };
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
     let entered = timeout(search.kind.options.timeout, join(search, member, &recipient)).await;
-    let (snapshot, stay) = entered.map_err(|_| Refused::Unavailable)??;
+    let (snapshot, stay) = entered.map_err(|_| ServerRefusal::Unavailable)??;
     Ok((Membership { stay, recipient, room: PhantomData }, snapshot))
 }
 
@@ -61,34 +61,44 @@ fn recipient<C: Channel>(cx: &Context<C>) -> Recipient {
 
 /// Tries to join the room until a node admits or refuses the member. Each attempt uses a new member id, and that member
 /// leaves if the attempt fails or is dropped.
-async fn join(mut search: Search, mut member: Member, recipient: &Recipient) -> Result<(Payload, Stay), Refusal> {
+async fn join(
+    mut search: Search,
+    mut member: Member,
+    recipient: &Recipient,
+) -> Result<(Payload, MembershipGuard), Refusal> {
     loop {
         let id = search.node.next_id();
         member.id = id;
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
             let (node, topic, kind) = (search.node.clone(), search.topic.clone(), search.kind.clone());
-            let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, kind })) };
+            let stay = MembershipGuard {
+                id,
+                room: RoomLocation::Elsewhere(Box::new(RemoteRoom { node, session, topic, kind })),
+            };
             (Some(stay), as_task(cluster.guest.join(session, &search.topic, &member, recipient.clone())).await)
         } else {
             let (sender, mut answer) = oneshot::channel();
-            let attendee = Attendee::new(member.clone(), Place::Here(recipient.clone()));
-            let request = Request::Join(attendee, Caller::Here(sender));
+            let attendee = LocatedMember::new(member.clone(), ChannelLocation::Here(recipient.clone()));
+            let request = RoomRequest::Join(attendee, WaitingCaller::Here(sender));
             let (offered, slot) = search.node.offer(&search.topic, &search.kind, request, Runner::start_here);
-            let stay = (offered != Offered::Refused).then(|| Stay { id, room: Location::Here(slot.clone()) });
+            let stay = (offered != OfferResult::Refused)
+                .then(|| MembershipGuard { id, room: RoomLocation::Here(slot.clone()) });
             match answered_here(offered, &mut answer) {
                 Some(answer) => (stay, answer),
                 None => {
-                    let _pending = Pending::new(&slot, offered);
-                    (stay, as_task(answer).await.map_err(|_| Refused::Unavailable)?)
+                    let _pending = WithdrawGuard::new(&slot, offered);
+                    (stay, as_task(answer).await.map_err(|_| ServerRefusal::Unavailable)?)
                 }
             }
         };
         match answer {
-            Answer::Outcome(outcome) => return Ok((into_result(outcome)?, stay.ok_or(Refused::Unavailable)?)),
-            Answer::Entered(..) => unreachable!("the guest fetches the snapshot"),
+            RoomAnswer::Outcome(outcome) => {
+                return Ok((into_result(outcome)?, stay.ok_or(ServerRefusal::Unavailable)?));
+            }
+            RoomAnswer::Entered(..) => unreachable!("the guest fetches the snapshot"),
             // Another attempt would add a member whose channel ends at once.
-            Answer::Miss { .. } if recipient.has_ended() => return Err(Refused::Unavailable.into()),
-            Answer::Miss { owner, .. } => {
+            RoomAnswer::Miss { .. } if recipient.has_ended() => return Err(ServerRefusal::Unavailable.into()),
+            RoomAnswer::Miss { owner, .. } => {
                 drop(stay);
                 search.note_miss(owner).await;
             }
@@ -137,29 +147,29 @@ async fn join(mut search: Search, mut member: Member, recipient: &Recipient) -> 
 /// ```
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
-    stay: Stay,
+    stay: MembershipGuard,
     /// The handle through which the room reaches the client. If the room ends before the join has its reply, only this
     /// handle shows that the membership is over.
     recipient: Recipient,
     room: PhantomData<fn() -> R>,
 }
 
-struct Stay {
+struct MembershipGuard {
     id: u64,
-    room: Location,
+    room: RoomLocation,
 }
 
-enum Location {
-    Here(Arc<Slot>),
-    Elsewhere(Box<Remote>),
+enum RoomLocation {
+    Here(Arc<RoomSlot>),
+    Elsewhere(Box<RemoteRoom>),
 }
 
 /// A room on another node.
-struct Remote {
-    node: Arc<Node>,
+struct RemoteRoom {
+    node: Arc<NodeRooms>,
     session: SessionId,
     topic: Topic,
-    kind: Arc<Kind>,
+    kind: Arc<RoomKind>,
 }
 
 impl<R: Room> Membership<R> {
@@ -176,13 +186,13 @@ impl<R: Room> Membership<R> {
     /// If `call` has to be [serialized](Room::In), and that fails.
     pub async fn call(&self, call: R::In) -> Outcome {
         if self.recipient.has_ended() {
-            return Refused::Unavailable.into();
+            return ServerRefusal::Unavailable.into();
         }
         let (answer, kind) = match &self.stay.room {
-            Location::Here(slot) => {
+            RoomLocation::Here(slot) => {
                 let (sender, mut answer) = oneshot::channel();
                 let call = slot.kind.call::<R>(call).unwrap_or_else(|error| not_serializable(&error));
-                let request = Request::Call(Origin::Member(self.stay.id), call, Caller::Here(sender));
+                let request = RoomRequest::Call(CallOrigin::Member(self.stay.id), call, WaitingCaller::Here(sender));
                 let offered = slot.offer(request, Runner::start_here);
                 let answer = match answered_here(offered, &mut answer) {
                     None => Box::pin(wait_here(slot, offered, answer)).await,
@@ -190,20 +200,20 @@ impl<R: Room> Membership<R> {
                 };
                 (answer, &slot.kind)
             }
-            Location::Elsewhere(remote) => {
+            RoomLocation::Elsewhere(remote) => {
                 let may_be_binary = remote.node.cluster.get().is_some_and(|it| it.wire.is_paced(remote.session));
                 let call = serialize(&call, may_be_binary).unwrap_or_else(|error| not_serializable(&error));
                 (Box::pin(remote.call(self.stay.id, call)).await, &remote.kind)
             }
         };
-        let has_hole = match &answer {
-            Some(Answer::Miss { .. }) => true,
-            Some(Answer::Outcome(outcome)) => !kind.options.has_own_call_limit && Refused::Busy.is(outcome),
+        let has_skipped_call = match &answer {
+            Some(RoomAnswer::Miss { .. }) => true,
+            Some(RoomAnswer::Outcome(outcome)) => !kind.options.has_own_call_limit && ServerRefusal::Busy.is(outcome),
             // Without an answer, the channel need not end here. Either the call has begun, or the room removes the
             // member when it drops the call, or the room has ended the channels of all its members.
-            None | Some(Answer::Entered(..)) => false,
+            None | Some(RoomAnswer::Entered(..)) => false,
         };
-        if has_hole {
+        if has_skipped_call {
             self.recipient.fail();
         }
         outcome(answer)
@@ -215,17 +225,17 @@ fn not_serializable(error: &PayloadError) -> ! {
 }
 
 /// Returns the answer if the request was handled on this thread at once, without waiting in the room's queue.
-fn answered_here(offered: Offered, answer: &mut oneshot::Receiver<Answer>) -> Option<Answer> {
-    if matches!(offered, Offered::Queued(_)) { None } else { answer.try_recv().ok() }
+fn answered_here(offered: OfferResult, answer: &mut oneshot::Receiver<RoomAnswer>) -> Option<RoomAnswer> {
+    if matches!(offered, OfferResult::Queued(_)) { None } else { answer.try_recv().ok() }
 }
 
 /// Waits for the answer to a call on this node. If the call is still queued at its timeout, this withdraws it and
 /// returns `Answer::Miss`.
-async fn wait_here(slot: &Slot, offered: Offered, answer: oneshot::Receiver<Answer>) -> Option<Answer> {
-    let mut pending = Pending::new(slot, offered);
+async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Receiver<RoomAnswer>) -> Option<RoomAnswer> {
+    let mut pending = WithdrawGuard::new(slot, offered);
     match as_task(timeout(slot.kind.options.timeout, answer)).await {
         Ok(answer) => answer.ok(),
-        Err(_) => pending.give_up().then_some(Answer::MISS),
+        Err(_) => pending.give_up().then_some(RoomAnswer::MISS),
     }
 }
 
@@ -237,30 +247,31 @@ async fn as_task<T>(answer: impl Future<Output = T>) -> T {
     tokio::join!(answer, yield_now()).0
 }
 
-impl Remote {
-    async fn call(&self, member: u64, call: Payload) -> Option<Answer> {
+impl RemoteRoom {
+    async fn call(&self, member: u64, call: Payload) -> Option<RoomAnswer> {
         let Some(cluster) = self.node.cluster.get().filter(|cluster| !cluster.wire.is_silent(self.session)) else {
-            return Some(Answer::MISS);
+            return Some(RoomAnswer::MISS);
         };
-        let call = cluster.guest.call(self.session, self.node.next_id(), &self.topic, Origin::Member(member), &call);
+        let call =
+            cluster.guest.call(self.session, self.node.next_id(), &self.topic, CallOrigin::Member(member), &call);
         as_task(timeout(self.kind.options.timeout, call)).await.ok().flatten()
     }
 }
 
-fn outcome(answer: Option<Answer>) -> Outcome {
+fn outcome(answer: Option<RoomAnswer>) -> Outcome {
     match answer {
-        Some(Answer::Outcome(outcome)) => outcome,
-        Some(Answer::Miss { .. }) => Refused::Unavailable.into(),
-        None if planted!(DeniesUnansweredCall) => Refused::Unavailable.into(),
-        None | Some(Answer::Entered(..)) => Refused::NoAnswer.into(),
+        Some(RoomAnswer::Outcome(outcome)) => outcome,
+        Some(RoomAnswer::Miss { .. }) => ServerRefusal::Unavailable.into(),
+        None if planted!(DeniesUnansweredCall) => ServerRefusal::Unavailable.into(),
+        None | Some(RoomAnswer::Entered(..)) => ServerRefusal::NoAnswer.into(),
     }
 }
 
-impl Drop for Stay {
+impl Drop for MembershipGuard {
     fn drop(&mut self) {
         match &self.room {
-            Location::Here(slot) => drop(slot.post(Request::Leave(self.id))),
-            Location::Elsewhere(remote) => {
+            RoomLocation::Here(slot) => drop(slot.post(RoomRequest::Leave(self.id))),
+            RoomLocation::Elsewhere(remote) => {
                 if let Some(cluster) = remote.node.cluster.get() {
                     cluster.guest.leave(remote.session, &remote.topic, self.id);
                 }

@@ -12,29 +12,29 @@ use wingbeat_channels::{EndpointHandle, Refusal, Topic, hooks};
 use wingbeat_transport::{TaskGuard, WorkerId, Workers};
 
 use crate::alarms::Alarms;
-use crate::cluster::Cluster;
-use crate::cluster::lease::Tenure;
-use crate::instance::Kind;
-use crate::refused::Refused;
-use crate::request::Request;
+use crate::cluster::RoomCluster;
+use crate::cluster::lease::RoomOwnership;
+use crate::instance::RoomKind;
+use crate::refused::ServerRefusal;
+use crate::request::RoomRequest;
 use crate::room::Room;
 use crate::runner::Runner;
-use crate::slot::{Offered, Slot, Start, Work};
-use crate::summary::Summary;
+use crate::slot::{OfferResult, RoomSlot, Start, Work};
+use crate::summary::RoomLogSummary;
 use crate::{Map, random_id};
 
 /// The shortest time between two searches for rooms without members. Each search looks at all rooms.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The rooms of one endpoint.
-pub(crate) struct Node {
+pub(crate) struct NodeRooms {
     pub(crate) endpoint: EndpointHandle,
-    pub(crate) kinds: Mutex<Vec<Arc<Kind>>>,
+    pub(crate) kinds: Mutex<Vec<Arc<RoomKind>>>,
     /// The parts that share rooms with other nodes. Set before the endpoint starts, if it has an adapter.
-    pub(crate) cluster: OnceLock<Cluster>,
-    pub(crate) summary: Summary,
-    rooms: Mutex<Map<Topic, Arc<Slot>>>,
-    alarms: OnceLock<Box<[Alarms<Slot>]>>,
+    pub(crate) cluster: OnceLock<RoomCluster>,
+    pub(crate) summary: RoomLogSummary,
+    rooms: Mutex<Map<Topic, Arc<RoomSlot>>>,
+    alarms: OnceLock<Box<[Alarms<RoomSlot>]>>,
     /// A drain has closed all connections, so rooms end as soon as they can.
     is_draining: AtomicBool,
     /// The drain no longer waits for the tasks of rooms.
@@ -46,7 +46,7 @@ pub(crate) struct Node {
     generation: Mutex<u64>,
 }
 
-impl Node {
+impl NodeRooms {
     pub(crate) fn new(endpoint: EndpointHandle) -> Self {
         let (kinds, cluster, rooms, alarms, is_draining, is_drain_late, summary, generation) = Default::default();
         Self {
@@ -63,13 +63,13 @@ impl Node {
         }
     }
 
-    /// Returns the rooms of `endpoint`, and the `Kind` whose pattern matches `topic`. Fails unless its room type is
+    /// Returns the rooms of `endpoint`, and the `RoomKind` whose pattern matches `topic`. Fails unless its room type is
     /// `R`.
-    pub(crate) fn of<R: Room>(endpoint: &EndpointHandle, topic: &str) -> Result<(Arc<Self>, Arc<Kind>), Refusal> {
+    pub(crate) fn of<R: Room>(endpoint: &EndpointHandle, topic: &str) -> Result<(Arc<Self>, Arc<RoomKind>), Refusal> {
         let node = hooks::extension::<Self>(endpoint);
         let kind = node.as_ref().and_then(|node| node.kind(topic));
         match node.zip(kind) {
-            _ if !hooks::is_running(endpoint) => Err(Refused::Unavailable.into()),
+            _ if !hooks::is_running(endpoint) => Err(ServerRefusal::Unavailable.into()),
             Some((node, kind)) if kind.type_id == TypeId::of::<R>() => Ok((node, kind)),
             found => {
                 let (wanted, found) = (type_name::<R>(), found.map_or("none", |(_, kind)| kind.type_name));
@@ -80,7 +80,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn kind(&self, topic: &str) -> Option<Arc<Kind>> {
+    pub(crate) fn kind(&self, topic: &str) -> Option<Arc<RoomKind>> {
         self.kinds.lock().iter().find(|kind| kind.pattern.matches(topic)).cloned()
     }
 
@@ -96,19 +96,19 @@ impl Node {
         *last
     }
 
-    pub(crate) fn find(&self, topic: &str) -> Option<Arc<Slot>> {
+    pub(crate) fn find(&self, topic: &str) -> Option<Arc<RoomSlot>> {
         self.rooms.lock().get(topic).cloned()
     }
 
-    /// [Offers](Slot::offer) a request to the room of `topic`. If this node has no such room, it creates one, which
+    /// [Offers](RoomSlot::offer) a request to the room of `topic`. If this node has no such room, it creates one, which
     /// claims the topic and is loaded.
     pub(crate) fn offer(
         self: &Arc<Self>,
         topic: &Topic,
-        kind: &Arc<Kind>,
-        request: Request,
+        kind: &Arc<RoomKind>,
+        request: RoomRequest,
         start: Start,
-    ) -> (Offered, Arc<Slot>) {
+    ) -> (OfferResult, Arc<RoomSlot>) {
         let workers = self.endpoint.workers().expect("requests come only after the start");
         let mut rooms = self.rooms.lock();
         if let Some(slot) = rooms.get(topic).cloned() {
@@ -116,20 +116,20 @@ impl Node {
             return (slot.offer(request, start), slot);
         }
         let worker = workers.ids().nth(rooms.len() % workers.len()).expect("there is at least one worker");
-        let slot = Arc::new(Slot::new(self.next_id(), topic.clone(), kind.clone(), worker));
+        let slot = Arc::new(RoomSlot::new(self.next_id(), topic.clone(), kind.clone(), worker));
         rooms.insert(topic.clone(), slot.clone());
         drop(rooms);
         start(Runner::new(self.clone(), slot.clone(), workers.task_guard(worker)), Work::Request(request));
-        (Offered::Started, slot)
+        (OfferResult::Started, slot)
     }
 
     /// The alarms of the rooms of `worker`.
-    pub(crate) fn alarms(&self, worker: WorkerId) -> &Alarms<Slot> {
+    pub(crate) fn alarms(&self, worker: WorkerId) -> &Alarms<RoomSlot> {
         let new = || self.endpoint.workers().into_iter().flat_map(Workers::ids).map(|_| Alarms::new()).collect();
         &self.alarms.get_or_init(new)[worker.index()]
     }
 
-    pub(crate) fn remove(&self, slot: &Arc<Slot>) {
+    pub(crate) fn remove(&self, slot: &Arc<RoomSlot>) {
         let mut rooms = self.rooms.lock();
         if rooms.get(&slot.topic).is_some_and(|found| Arc::ptr_eq(found, slot)) {
             rooms.remove(&slot.topic);
@@ -140,7 +140,7 @@ impl Node {
     }
 
     /// Tells the broker that this node no longer owns a room.
-    pub(crate) fn release(&self, slot: &Slot, tenure: &Tenure, guard: &TaskGuard) {
+    pub(crate) fn release(&self, slot: &RoomSlot, tenure: &RoomOwnership, guard: &TaskGuard) {
         let Some((cluster, workers)) = self.cluster.get().zip(self.endpoint.workers()) else { return };
         let release = cluster.keeper.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
         let guard = guard.clone();
@@ -152,7 +152,7 @@ impl Node {
     /// room is being unloaded.
     ///
     /// Without this, a client that joins and leaves one topic after the other could use up the limit.
-    pub(crate) fn unload_empty_rooms(&self, kind: &Arc<Kind>) -> bool {
+    pub(crate) fn unload_empty_rooms(&self, kind: &Arc<RoomKind>) -> bool {
         let mut swept = kind.swept.lock();
         if let Some((_, has_found)) = swept.filter(|(at, _)| at.elapsed() < SWEEP_INTERVAL) {
             return has_found;
@@ -169,7 +169,7 @@ impl Node {
 
     pub(crate) fn drain(&self) {
         self.is_draining.store(true, Ordering::Relaxed);
-        self.for_each(Slot::wake);
+        self.for_each(RoomSlot::wake);
     }
 
     pub(crate) fn is_drain_late(&self) -> bool {
@@ -179,10 +179,10 @@ impl Node {
     /// Ends the rooms that a drain has kept in memory because their tasks still run.
     pub(crate) fn stop_waiting_for_tasks(&self) {
         self.is_drain_late.store(true, Ordering::Relaxed);
-        self.for_each(Slot::wake);
+        self.for_each(RoomSlot::wake);
     }
 
-    pub(crate) fn for_each(&self, mut each: impl FnMut(&Slot)) {
+    pub(crate) fn for_each(&self, mut each: impl FnMut(&RoomSlot)) {
         let slots: Vec<_> = self.rooms.lock().values().cloned().collect();
         slots.iter().for_each(|slot| each(slot));
     }

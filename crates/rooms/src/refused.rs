@@ -13,7 +13,7 @@ pub(crate) const NOT_LOADED: &str = "wingbeat: room not loaded";
 
 /// Why the server, and not the room, refuses a join or a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refused {
+pub(crate) enum ServerRefusal {
     TooManyRooms,
     Busy,
     SnapshotTooLarge,
@@ -26,7 +26,7 @@ pub(crate) enum Refused {
     NotSaved,
 }
 
-impl Refused {
+impl ServerRefusal {
     /// Whether `outcome` is this refusal. It compares the reason in the reply, because other nodes send only the reply.
     pub(crate) fn is(self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Reply(reply) if hooks::has_reason(reply, self.reason()))
@@ -46,22 +46,22 @@ impl Refused {
 }
 
 /// The conversion also counts the refusal in the metrics, and logs it if a limit is the cause.
-impl From<Refused> for Refusal {
-    fn from(refused: Refused) -> Self {
+impl From<ServerRefusal> for Refusal {
+    fn from(refused: ServerRefusal) -> Self {
         metrics::count("wingbeat_rooms_refusals_total", "reason", refused.reason());
         match refused {
-            Refused::TooManyRooms => note_limit("rooms", None),
-            Refused::Busy => note_limit("waiting_calls", None),
+            ServerRefusal::TooManyRooms => note_limit("rooms", None),
+            ServerRefusal::Busy => note_limit("waiting_calls", None),
             // Only counted here: the room's owner logs this refusal, with the size of the snapshot.
-            Refused::SnapshotTooLarge => _ = count_limit("snapshot_size"),
+            ServerRefusal::SnapshotTooLarge => _ = count_limit("snapshot_size"),
             _ => {}
         }
         Self::reason(refused.reason())
     }
 }
 
-impl From<Refused> for Outcome {
-    fn from(refused: Refused) -> Self {
+impl From<ServerRefusal> for Outcome {
+    fn from(refused: ServerRefusal) -> Self {
         Refusal::from(refused).into()
     }
 }

@@ -8,23 +8,23 @@ use wingbeat_channels::hooks::Recipient;
 use wingbeat_channels::{Outcome, Payload, Topic};
 
 use crate::call::Call;
-use crate::cluster::message::{BodyKind, Message};
+use crate::cluster::fair_queue::SendLane;
+use crate::cluster::message::{BodyKind, WireMessage};
 use crate::cluster::snapshots::PART_BYTES;
-use crate::cluster::turns::Lane;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
-use crate::refused::Refused;
+use crate::refused::ServerRefusal;
 
 /// Lets a room's context and tasks send requests to their own room, without depending on the code that runs it.
-pub(crate) trait Address: Send + Sync {
+pub(crate) trait RoomAddress: Send + Sync {
     fn topic(&self) -> &Topic;
-    fn send(&self, request: Request);
+    fn send(&self, request: RoomRequest);
 }
 
 /// Something that a room has to do.
-pub(crate) enum Request {
-    Join(Arc<Attendee>, Caller),
-    Call(Origin, Call, Caller),
+pub(crate) enum RoomRequest {
+    Join(Arc<LocatedMember>, WaitingCaller),
+    Call(CallOrigin, Call, WaitingCaller),
     Leave(u64),
     /// An [`Update`](crate::task::Update) of a task.
     Update(Box<dyn Any + Send>),
@@ -47,7 +47,7 @@ pub(crate) enum TaskEnd {
 
 /// Who makes a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum CallOrigin {
     Member(u64),
     /// A route or a job.
     Route,
@@ -55,45 +55,45 @@ pub(crate) enum Origin {
     RouteIfLoaded,
 }
 
-impl Origin {
+impl CallOrigin {
     pub(crate) fn member(self) -> Option<u64> {
         if let Self::Member(id) = self { Some(id) } else { None }
     }
 }
 
 /// A member as its room stores it, with the destination of the messages to its client.
-pub(crate) struct Attendee {
+pub(crate) struct LocatedMember {
     pub(crate) member: Member,
-    pub(crate) place: Place,
+    pub(crate) place: ChannelLocation,
 }
 
-impl Attendee {
-    pub(crate) fn new(member: Member, place: Place) -> Arc<Self> {
+impl LocatedMember {
+    pub(crate) fn new(member: Member, place: ChannelLocation) -> Arc<Self> {
         Arc::new(Self { member, place })
     }
 }
 
 /// Where the channel of a member is.
-pub(crate) enum Place {
+pub(crate) enum ChannelLocation {
     Here(Recipient),
     Guest(SessionId),
 }
 
 /// The caller that waits for the answer.
-pub(crate) enum Caller {
-    Here(oneshot::Sender<Answer>),
-    Guest { wire: Arc<Wire>, session: SessionId, lane: Lane, id: u64 },
+pub(crate) enum WaitingCaller {
+    Here(oneshot::Sender<RoomAnswer>),
+    Guest { wire: Arc<Wire>, session: SessionId, lane: SendLane, id: u64 },
 }
 
 /// A room's answer to a caller. It may have to wait for a save.
-pub(crate) enum Reply {
+pub(crate) enum RoomReply {
     Outcome(Outcome),
     /// The reply to a guest's join whose snapshot has waited for a save. The guest may now fetch the snapshot.
     HeldSnapshot,
 }
 
 /// The answer to a join or a call. A join that was admitted has its snapshot as an `ok` reply.
-pub(crate) enum Answer {
+pub(crate) enum RoomAnswer {
     Outcome(Outcome),
     /// Another node has admitted the member, and the guest must fetch the snapshot. The number is the snapshot's size
     /// in bytes.
@@ -106,11 +106,11 @@ pub(crate) enum Answer {
     },
 }
 
-impl Answer {
+impl RoomAnswer {
     pub(crate) const MISS: Self = Self::Miss { owner: None, call: None };
 }
 
-impl Request {
+impl RoomRequest {
     /// Answers a join or a call with `outcome`, without running a callback of the room.
     pub(crate) fn refuse(self, outcome: impl Into<Outcome>) {
         if let Self::Join(_, caller) | Self::Call(_, _, caller) = self {
@@ -126,8 +126,10 @@ impl Request {
             _ => return,
         };
         match caller {
-            Caller::Here(sender) => drop(sender.send(Answer::Miss { owner, call })),
-            Caller::Guest { wire, session, lane, id } => drop(wire.send(session, lane, &Message::Miss { id }, None)),
+            WaitingCaller::Here(sender) => drop(sender.send(RoomAnswer::Miss { owner, call })),
+            WaitingCaller::Guest { wire, session, lane, id } => {
+                _ = wire.send(session, lane, &WireMessage::Miss { id }, None);
+            }
         }
     }
 
@@ -143,14 +145,14 @@ impl Request {
 
     /// Whether the room must be loaded for this request.
     pub(crate) fn needs_room(&self) -> bool {
-        self.has_caller() && !matches!(self, Self::Call(Origin::RouteIfLoaded, ..))
+        self.has_caller() && !matches!(self, Self::Call(CallOrigin::RouteIfLoaded, ..))
     }
 
     /// The size of the payload in bytes, if another node has sent the request. Otherwise 0.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Self::Join(attendee, Caller::Guest { .. }) => attendee.member.meta.borrow().len(),
-            Self::Call(_, Call::Serialized(call), Caller::Guest { .. }) => call.borrow().len(),
+            Self::Join(attendee, WaitingCaller::Guest { .. }) => attendee.member.meta.borrow().len(),
+            Self::Call(_, Call::Serialized(call), WaitingCaller::Guest { .. }) => call.borrow().len(),
             _ => 0,
         }
     }
@@ -158,35 +160,35 @@ impl Request {
     /// Whether the caller has given up, so that the room can skip the request. This check is for the request that loads
     /// a room: that request is in no queue, so its caller cannot withdraw it.
     pub(crate) fn is_abandoned(&self) -> bool {
-        matches!(self, Self::Join(_, Caller::Here(sender)) | Self::Call(Origin::Route | Origin::RouteIfLoaded, _, Caller::Here(sender)) if sender.is_closed())
+        matches!(self, Self::Join(_, WaitingCaller::Here(sender)) | Self::Call(CallOrigin::Route | CallOrigin::RouteIfLoaded, _, WaitingCaller::Here(sender)) if sender.is_closed())
     }
 }
 
-impl Caller {
+impl WaitingCaller {
     pub(crate) fn answer(self, outcome: impl Into<Outcome>) {
         let outcome = outcome.into();
         match self {
-            Self::Here(sender) => drop(sender.send(Answer::Outcome(outcome))),
+            Self::Here(sender) => drop(sender.send(RoomAnswer::Outcome(outcome))),
             Self::Guest { wire, session, lane, id } => {
-                let (message, body) = Message::answer(id, outcome);
+                let (message, body) = WireMessage::answer(id, outcome);
                 wire.send(session, lane, &message, body.as_ref());
             }
         }
     }
 
     /// Sends `reply`, or the `refusal` in its place.
-    pub(crate) fn reply(self, reply: Reply, refusal: Option<Refused>) {
+    pub(crate) fn reply(self, reply: RoomReply, refusal: Option<ServerRefusal>) {
         match (reply, refusal, &self) {
-            (Reply::HeldSnapshot, Some(refusal), Self::Guest { wire, id, .. }) => {
+            (RoomReply::HeldSnapshot, Some(refusal), Self::Guest { wire, id, .. }) => {
                 wire.snapshots.forget(*id);
                 self.answer(refusal);
             }
             (_, Some(refusal), _) => self.answer(refusal),
-            (Reply::Outcome(outcome), None, _) => self.answer(outcome),
-            (Reply::HeldSnapshot, None, Self::Guest { wire, id, .. }) if wire.snapshots.release(*id) => {
+            (RoomReply::Outcome(outcome), None, _) => self.answer(outcome),
+            (RoomReply::HeldSnapshot, None, Self::Guest { wire, id, .. }) if wire.snapshots.release(*id) => {
                 self.send_snapshot();
             }
-            (Reply::HeldSnapshot, None, _) => {}
+            (RoomReply::HeldSnapshot, None, _) => {}
         }
     }
 
@@ -195,11 +197,11 @@ impl Caller {
         let Self::Guest { wire, session, lane, id } = self else { return };
         let (lane, max_bytes) = (lane.for_snapshots(), if wire.is_paced(session) { usize::MAX } else { PART_BYTES });
         let is_sent = wire.snapshots.take(id, max_bytes).is_some_and(|part| {
-            let (answer, body) = Message::answer(id, Outcome::ok(Payload::Binary(part)));
+            let (answer, body) = WireMessage::answer(id, Outcome::ok(Payload::Binary(part)));
             wire.send(session, lane, &answer, body.as_ref())
         });
         if !is_sent {
-            wire.send(session, lane, &Message::Miss { id }, None);
+            wire.send(session, lane, &WireMessage::Miss { id }, None);
         }
     }
 }

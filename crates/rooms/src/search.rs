@@ -11,15 +11,15 @@ use wingbeat_channels::{EndpointHandle, Outcome, Payload, Refusal, Topic, hooks}
 use wingbeat_transport::timeout;
 
 use crate::call::Call;
-use crate::cluster::Cluster;
+use crate::cluster::RoomCluster;
 use crate::cluster::wire::SessionId;
-use crate::instance::Kind;
-use crate::node::Node;
-use crate::refused::{NOT_LOADED, Refused};
-use crate::request::{Answer, Caller, Origin, Request};
+use crate::instance::RoomKind;
+use crate::node::NodeRooms;
+use crate::refused::{NOT_LOADED, ServerRefusal};
+use crate::request::{CallOrigin, RoomAnswer, RoomRequest, WaitingCaller};
 use crate::room::Room;
 use crate::runner::Runner;
-use crate::slot::Pending;
+use crate::slot::WithdrawGuard;
 
 /// The delay after the first attempt that has not reached the room. It doubles with each further one, up to
 /// [`MAX_DELAY`].
@@ -55,7 +55,7 @@ pub async fn call<R: Room>(
     topic: impl Into<Topic>,
     call: R::In,
 ) -> Result<Payload, Refusal> {
-    into_result(call_from::<R>(Origin::Route, endpoint, topic.into(), call).await?)
+    into_result(call_from::<R>(CallOrigin::Route, endpoint, topic.into(), call).await?)
 }
 
 /// As [`call`], but only if a node has the room in memory; otherwise it returns `None`. The call does not keep the room
@@ -70,19 +70,19 @@ pub async fn call_if_loaded<R: Room>(
     topic: impl Into<Topic>,
     call: R::In,
 ) -> Result<Option<Payload>, Refusal> {
-    match call_from::<R>(Origin::RouteIfLoaded, endpoint, topic.into(), call).await? {
+    match call_from::<R>(CallOrigin::RouteIfLoaded, endpoint, topic.into(), call).await? {
         Outcome::Reply(reply) if hooks::has_reason(&reply, NOT_LOADED) => Ok(None),
         outcome => into_result(outcome).map(Some),
     }
 }
 
 async fn call_from<R: Room>(
-    origin: Origin,
+    origin: CallOrigin,
     endpoint: &EndpointHandle,
     topic: Topic,
     call: R::In,
 ) -> Result<Outcome, Refusal> {
-    let (mut search, mut unanswered) = (Search::new::<R>(endpoint, topic)?, Refused::Unavailable);
+    let (mut search, mut unanswered) = (Search::new::<R>(endpoint, topic)?, ServerRefusal::Unavailable);
     let outcome = timeout(search.kind.options.timeout, search.call::<R>(origin, call, &mut unanswered)).await;
     outcome.unwrap_or_else(|_| Ok(unanswered.into()))
 }
@@ -98,8 +98,8 @@ pub(crate) fn into_result(outcome: Outcome) -> Result<Payload, Refusal> {
 
 /// The search for the room of one topic.
 pub(crate) struct Search {
-    pub(crate) node: Arc<Node>,
-    pub(crate) kind: Arc<Kind>,
+    pub(crate) node: Arc<NodeRooms>,
+    pub(crate) kind: Arc<RoomKind>,
     pub(crate) topic: Topic,
     /// The node to ask next. `None` stands for this node, which asks the broker if it does not have the room.
     owner: Option<Arc<str>>,
@@ -111,13 +111,13 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn new<R: Room>(endpoint: &EndpointHandle, topic: Topic) -> Result<Self, Refusal> {
-        let (node, kind) = Node::of::<R>(endpoint, &topic)?;
+        let (node, kind) = NodeRooms::of::<R>(endpoint, &topic)?;
         let owner = node.cluster.get().and_then(|cluster| cluster.guest.owner(&topic));
         Ok(Self { node, kind, topic, owner, absent: None, delay: FIRST_DELAY })
     }
 
     /// The session with the presumed owner. `None` if that is this node, or a node that does not answer.
-    pub(crate) fn guest(&self) -> Option<(&Cluster, SessionId)> {
+    pub(crate) fn guest(&self) -> Option<(&RoomCluster, SessionId)> {
         let cluster = self.node.cluster.get()?;
         Some((cluster, cluster.wire.session_with(self.owner.as_ref()?)?))
     }
@@ -153,36 +153,38 @@ impl Search {
     /// its timeout cancels this future.
     async fn call<R: Room>(
         &mut self,
-        origin: Origin,
+        origin: CallOrigin,
         value: R::In,
-        unanswered: &mut Refused,
+        unanswered: &mut ServerRefusal,
     ) -> Result<Outcome, Refusal> {
         let mut call = self.kind.call::<R>(value).map_err(Refusal::internal)?;
         loop {
-            *unanswered = Refused::NoAnswer;
+            *unanswered = ServerRefusal::NoAnswer;
             let answer = if let Some((cluster, session)) = self.guest() {
                 let sent = call.into_serialized::<R::In>(cluster.wire.is_paced(session)).map_err(Refusal::internal)?;
                 match cluster.guest.call(session, self.node.next_id(), &self.topic, origin, &sent).await {
-                    Some(Answer::Miss { .. }) => Some(Answer::Miss { owner: None, call: Some(Call::Serialized(sent)) }),
+                    Some(RoomAnswer::Miss { .. }) => {
+                        Some(RoomAnswer::Miss { owner: None, call: Some(Call::Serialized(sent)) })
+                    }
                     None if planted!(RepeatsCall) => {
-                        Some(Answer::Miss { owner: None, call: Some(Call::Serialized(sent)) })
+                        Some(RoomAnswer::Miss { owner: None, call: Some(Call::Serialized(sent)) })
                     }
                     answer => answer,
                 }
             } else {
                 let (sender, answer) = oneshot::channel();
-                let request = Request::Call(origin, call, Caller::Here(sender));
+                let request = RoomRequest::Call(origin, call, WaitingCaller::Here(sender));
                 let (offered, slot) = self.node.offer(&self.topic, &self.kind, request, Runner::start_on_worker);
-                let _pending = Pending::new(&slot, offered);
+                let _pending = WithdrawGuard::new(&slot, offered);
                 answer.await.ok()
             };
             match answer {
-                Some(Answer::Outcome(outcome)) => return Ok(outcome),
-                Some(Answer::Miss { owner, call: Some(missed) }) => {
-                    (call, *unanswered) = (missed, Refused::Unavailable);
+                Some(RoomAnswer::Outcome(outcome)) => return Ok(outcome),
+                Some(RoomAnswer::Miss { owner, call: Some(missed) }) => {
+                    (call, *unanswered) = (missed, ServerRefusal::Unavailable);
                     self.note_miss(owner).await;
                 }
-                _ => return Err(Refused::NoAnswer.into()),
+                _ => return Err(ServerRefusal::NoAnswer.into()),
             }
         }
     }

@@ -10,30 +10,30 @@ use parking_lot::Mutex;
 use wingbeat_channels::Topic;
 use wingbeat_transport::WorkerId;
 
-use crate::instance::Kind;
-use crate::queue::{Queue, Ticket};
-use crate::refused::Refused;
-use crate::request::{Address, Request};
+use crate::instance::RoomKind;
+use crate::queue::{QueueTicket, RoomQueue};
+use crate::refused::ServerRefusal;
+use crate::request::{RoomAddress, RoomRequest};
 use crate::runner::Runner;
 
 /// One room, from its first request to its end.
-pub(crate) struct Slot {
+pub(crate) struct RoomSlot {
     pub(crate) id: u64,
     pub(crate) topic: Topic,
-    pub(crate) kind: Arc<Kind>,
+    pub(crate) kind: Arc<RoomKind>,
     /// The worker that runs the room for its deadlines, and for callers that are not on a worker.
     pub(crate) worker: WorkerId,
     /// The generation of the room. It is 0 until the broker has granted this node's claim.
     pub(crate) generation: AtomicU64,
     /// Another node has a newer generation of the room.
     is_superseded: AtomicBool,
-    state: Mutex<State>,
+    state: Mutex<RoomSlotState>,
 }
 
 #[derive(Default)]
-struct State {
+struct RoomSlotState {
     idle: Option<Box<Runner>>,
-    queue: Queue,
+    queue: RoomQueue,
     is_woken: bool,
     has_ended: bool,
 }
@@ -44,19 +44,19 @@ pub(crate) type Start = fn(Box<Runner>, Work);
 
 /// The result of offering a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Offered {
+pub(crate) enum OfferResult {
     Started,
-    Queued(Ticket),
+    Queued(QueueTicket),
     /// The room has ended, or its queue is full. The caller has already been answered.
     Refused,
 }
 
 /// A guard that withdraws a queued request when it is dropped, because the caller no longer waits.
-pub(crate) struct Pending<'a>(&'a Slot, Option<Ticket>);
+pub(crate) struct WithdrawGuard<'a>(&'a RoomSlot, Option<QueueTicket>);
 
-impl<'a> Pending<'a> {
-    pub(crate) fn new(slot: &'a Slot, offered: Offered) -> Self {
-        Self(slot, if let Offered::Queued(ticket) = offered { Some(ticket) } else { None })
+impl<'a> WithdrawGuard<'a> {
+    pub(crate) fn new(slot: &'a RoomSlot, offered: OfferResult) -> Self {
+        Self(slot, if let OfferResult::Queued(ticket) = offered { Some(ticket) } else { None })
     }
 
     /// Withdraws the request. Returns `true` if it was still in the queue, so that it will never run.
@@ -65,7 +65,7 @@ impl<'a> Pending<'a> {
     }
 }
 
-impl Drop for Pending<'_> {
+impl Drop for WithdrawGuard<'_> {
     fn drop(&mut self) {
         self.give_up();
     }
@@ -75,43 +75,43 @@ impl Drop for Pending<'_> {
 pub(crate) enum Work {
     /// Checks the room's deadlines and its lease, and whether the node drains.
     Wake,
-    Request(Request),
+    Request(RoomRequest),
 }
 
 impl Work {
-    pub(crate) fn into_request(self) -> Option<Request> {
+    pub(crate) fn into_request(self) -> Option<RoomRequest> {
         if let Self::Request(request) = self { Some(request) } else { None }
     }
 }
 
-impl Slot {
+impl RoomSlot {
     /// A slot whose runner has not started yet.
-    pub(crate) fn new(id: u64, topic: Topic, kind: Arc<Kind>, worker: WorkerId) -> Self {
+    pub(crate) fn new(id: u64, topic: Topic, kind: Arc<RoomKind>, worker: WorkerId) -> Self {
         let (generation, is_superseded, state) = Default::default();
         Self { id, topic, kind, worker, generation, is_superseded, state }
     }
 
     /// Hands a request to the room. An idle room is started on its own worker.
-    pub(crate) fn post(&self, request: Request) -> Offered {
+    pub(crate) fn post(&self, request: RoomRequest) -> OfferResult {
         self.offer(request, Runner::start_on_worker)
     }
 
     /// Hands a request to the room, and calls `start` if the room is idle.
-    pub(crate) fn offer(&self, request: Request, start: Start) -> Offered {
+    pub(crate) fn offer(&self, request: RoomRequest, start: Start) -> OfferResult {
         let mut state = self.state.lock();
         if let Some(runner) = state.idle.take() {
             drop(state);
             start(runner, Work::Request(request));
-            return Offered::Started;
+            return OfferResult::Started;
         }
         if state.has_ended {
             drop(state);
             request.miss(None);
-            return Offered::Refused;
+            return OfferResult::Refused;
         }
         let queued = state.queue.push(request, self.kind.options.max_waiting_calls);
         drop(state);
-        queued.map_err(|request| request.refuse(Refused::Busy)).map_or(Offered::Refused, Offered::Queued)
+        queued.map_err(|request| request.refuse(ServerRefusal::Busy)).map_or(OfferResult::Refused, OfferResult::Queued)
     }
 
     /// Makes the room check its deadlines, before it handles the next waiting request.
@@ -156,17 +156,17 @@ impl Slot {
     }
 
     /// Whether a request waits for which `is_meant` returns `true`.
-    pub(crate) fn has_request(&self, is_meant: impl Fn(&Request) -> bool) -> bool {
+    pub(crate) fn has_request(&self, is_meant: impl Fn(&RoomRequest) -> bool) -> bool {
         self.state.lock().queue.iter().any(is_meant)
     }
 
     /// Whether the room has not yet taken this request.
-    pub(crate) fn is_queued(&self, ticket: Ticket) -> bool {
+    pub(crate) fn is_queued(&self, ticket: QueueTicket) -> bool {
         self.state.lock().queue.contains(ticket)
     }
 
     /// Takes a request out of the queue, if it is still there.
-    pub(crate) fn withdraw(&self, ticket: Ticket) -> Option<Request> {
+    pub(crate) fn withdraw(&self, ticket: QueueTicket) -> Option<RoomRequest> {
         self.state.lock().queue.withdraw(ticket)
     }
 
@@ -177,7 +177,7 @@ impl Slot {
     }
 
     /// Closes the queue, and returns the requests that still wait. Later requests get `Answer::Miss`.
-    pub(crate) fn end(&self) -> Vec<Request> {
+    pub(crate) fn end(&self) -> Vec<RoomRequest> {
         let mut state = self.state.lock();
         state.has_ended = true;
         std::iter::from_fn(|| state.queue.pop()).collect()
@@ -204,12 +204,12 @@ impl Slot {
     }
 }
 
-impl Address for Slot {
+impl RoomAddress for RoomSlot {
     fn topic(&self) -> &Topic {
         &self.topic
     }
 
-    fn send(&self, request: Request) {
+    fn send(&self, request: RoomRequest) {
         self.post(request);
     }
 }

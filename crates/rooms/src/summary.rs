@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 /// level `debug`.
 macro_rules! report {
     ($summary:expr, $event:ident, $level:ident, $($line:tt)+) => {
-        if $summary.admit($crate::summary::Event::$event) {
+        if $summary.admit($crate::summary::RoomEvent::$event) {
             tracing::$level!($($line)+);
         } else {
             tracing::debug!($($line)+);
@@ -29,7 +29,7 @@ pub(crate) use report;
 
 /// What can happen to a room.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Event {
+pub(crate) enum RoomEvent {
     Loaded,
     Unloaded,
     NotLoaded,
@@ -42,21 +42,23 @@ pub(crate) enum Event {
     TasksCancelled,
 }
 
-const EVENTS: [Event; 10] = {
-    use Event::{ChangesLost, Hung, Loaded, Lost, NoSnapshot, NotLoaded, NotSaved, Panicked, TasksCancelled, Unloaded};
+const EVENTS: [RoomEvent; 10] = {
+    use RoomEvent::{
+        ChangesLost, Hung, Loaded, Lost, NoSnapshot, NotLoaded, NotSaved, Panicked, TasksCancelled, Unloaded,
+    };
     [Loaded, Unloaded, NotLoaded, NotSaved, Lost, ChangesLost, Panicked, Hung, NoSnapshot, TasksCancelled]
 };
 
 /// The events of the current period.
 #[derive(Default)]
-pub(crate) struct Summary {
+pub(crate) struct RoomLogSummary {
     counts: [AtomicU64; EVENTS.len()],
     begun: Notify,
 }
 
-impl Summary {
+impl RoomLogSummary {
     /// Counts an event. Returns whether it gets a line of its own.
-    pub(crate) fn admit(&self, event: Event) -> bool {
+    pub(crate) fn admit(&self, event: RoomEvent) -> bool {
         let earlier = self.counts[event as usize].fetch_add(1, Ordering::Relaxed);
         if earlier == 0 {
             self.begun.notify_one();
@@ -79,25 +81,25 @@ impl Summary {
             let rooms = self.counts[event as usize].swap(0, Ordering::Relaxed).saturating_sub(MAX_LINES);
             match event {
                 _ if rooms == 0 => {}
-                Event::Loaded => tracing::info!(rooms, "more rooms were loaded on this node"),
-                Event::Unloaded => tracing::info!(rooms, "more rooms were saved and unloaded"),
-                Event::NotLoaded => tracing::error!(rooms, "more rooms could not be loaded"),
-                Event::NotSaved => tracing::error!(rooms, "more rooms could not be saved"),
-                Event::Lost => tracing::warn!(rooms, "this node has lost the lease for more rooms"),
-                Event::ChangesLost => {
+                RoomEvent::Loaded => tracing::info!(rooms, "more rooms were loaded on this node"),
+                RoomEvent::Unloaded => tracing::info!(rooms, "more rooms were saved and unloaded"),
+                RoomEvent::NotLoaded => tracing::error!(rooms, "more rooms could not be loaded"),
+                RoomEvent::NotSaved => tracing::error!(rooms, "more rooms could not be saved"),
+                RoomEvent::Lost => tracing::warn!(rooms, "this node has lost the lease for more rooms"),
+                RoomEvent::ChangesLost => {
                     tracing::error!(rooms, "more rooms ended without a save, and lost their last changes");
                 }
-                Event::Panicked => tracing::error!(rooms, "more rooms panicked"),
-                Event::Hung => tracing::error!(rooms, "more rooms had a callback that did not return"),
-                Event::NoSnapshot => tracing::error!(rooms, "more rooms could not make a snapshot"),
-                Event::TasksCancelled => tracing::warn!(rooms, "the drain has cancelled the tasks of more rooms"),
+                RoomEvent::Panicked => tracing::error!(rooms, "more rooms panicked"),
+                RoomEvent::Hung => tracing::error!(rooms, "more rooms had a callback that did not return"),
+                RoomEvent::NoSnapshot => tracing::error!(rooms, "more rooms could not make a snapshot"),
+                RoomEvent::TasksCancelled => tracing::warn!(rooms, "the drain has cancelled the tasks of more rooms"),
             }
         }
     }
 }
 
 /// Logs the last counts. Rooms that a drain cancels end later than the task that normally logs them.
-impl Drop for Summary {
+impl Drop for RoomLogSummary {
     fn drop(&mut self) {
         self.end_period();
     }

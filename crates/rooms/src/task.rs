@@ -10,7 +10,7 @@ use tokio::task::AbortHandle;
 use crate::audience::Audience;
 use crate::context::RoomContext;
 use crate::random_id;
-use crate::request::{Address, Request, TaskEnd};
+use crate::request::{RoomAddress, RoomRequest, TaskEnd};
 use crate::room::Room;
 
 /// The closure of [`RoomHandle::update`], as it waits in the queue.
@@ -32,7 +32,7 @@ pub(crate) type Update<R> = Box<dyn FnOnce(&mut R, &mut RoomContext<R>) + Send>;
 /// # }
 /// ```
 pub struct RoomHandle<R> {
-    address: Arc<dyn Address>,
+    address: Arc<dyn RoomAddress>,
     is_cancelled: Arc<AtomicBool>,
     room: PhantomData<fn() -> R>,
 }
@@ -52,7 +52,7 @@ impl<R: Room> RoomHandle<R> {
             true => cx.skip_save(),
             false => drop(sender.send(update(room, cx))),
         });
-        self.address.send(Request::Update(Box::new(update)));
+        self.address.send(RoomRequest::Update(Box::new(update)));
         match value.await {
             Ok(value) => value,
             Err(_) => std::future::pending().await,
@@ -115,7 +115,7 @@ where
 
 /// A guard that sends `Request::TaskEnd` to the room when a task has finished, was cancelled or has panicked.
 struct EndNotice {
-    address: Arc<dyn Address>,
+    address: Arc<dyn RoomAddress>,
     id: u64,
     end: TaskEnd,
 }
@@ -123,7 +123,7 @@ struct EndNotice {
 impl Drop for EndNotice {
     fn drop(&mut self) {
         let end = if std::thread::panicking() { TaskEnd::Panic } else { self.end };
-        self.address.send(Request::TaskEnd(self.id, end));
+        self.address.send(RoomRequest::TaskEnd(self.id, end));
     }
 }
 

@@ -1,4 +1,5 @@
-//! Reads the claims of a token whose signature is verified. An error names the claim, and goes to the client and the log.
+//! Reads the claims of a token whose signature is verified. An error names the claim, and goes to the client and the
+//! log.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -6,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::rules::{Rights, Rule};
+use crate::rules::{Rights, TopicRule};
 
 const MAX_PATTERNS: usize = 100;
 
@@ -31,23 +32,23 @@ pub(crate) struct RawClaims {
 }
 
 /// The checked claims of a token: its user, its expiry, and the rules that give the user rights in topics.
-pub(crate) struct Claims {
+pub(crate) struct UserClaims {
     pub(crate) sub: Box<str>,
     pub(crate) expires_at: SystemTime,
     /// The claim `info`: a JSON object, which becomes the meta of the user's presence.
     pub(crate) info: Option<Box<RawValue>>,
-    pub(crate) rules: Box<[Rule]>,
+    pub(crate) rules: Box<[TopicRule]>,
 }
 
 impl RawClaims {
-    /// Parses the claim `iat`. It is not a field of `Claims`, because only the check for revocations needs it, so a
+    /// Parses the claim `iat`. It is not a field of `UserClaims`, because only the check for revocations needs it, so a
     /// connection need not keep it.
     pub(crate) fn issued_at(&self) -> Result<Option<SystemTime>, String> {
         self.iat.as_ref().map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))
     }
 }
 
-impl Claims {
+impl UserClaims {
     pub(crate) fn read(raw: RawClaims, expires_at: SystemTime) -> Result<Self, String> {
         if expires_at > UNIX_EPOCH + LATEST_EXPIRY {
             return Err(named("exp")("expected seconds since 1970, found milliseconds".into()));
@@ -91,7 +92,7 @@ fn info(json: Box<RawValue>) -> Result<Box<RawValue>, String> {
     check_size(json.get(), MAX_INFO_BYTES).map(|()| json)
 }
 
-fn rules(json: &str) -> Result<Box<[Rule]>, String> {
+fn rules(json: &str) -> Result<Box<[TopicRule]>, String> {
     let topics: BTreeMap<String, &RawValue> =
         serde_json::from_str(json).map_err(|_| unexpected(r#"an object such as {"doc:*": ["join"]}"#, json))?;
     if topics.len() > MAX_PATTERNS {
@@ -100,7 +101,7 @@ fn rules(json: &str) -> Result<Box<[Rule]>, String> {
     let rule = |(pattern, rights): (String, &RawValue)| {
         let names: Vec<String> = serde_json::from_str(rights.get())
             .map_err(|_| unexpected(r#"a list of strings as rights, such as ["join"]"#, rights.get()))?;
-        Rule::new(&pattern, Rights::parse(names)?)
+        TopicRule::new(&pattern, Rights::parse(names)?)
     };
     topics.into_iter().map(rule).collect()
 }

@@ -10,8 +10,8 @@ use wingbeat::LongPollOptions;
 use wingbeat::client::Bytes;
 use wingbeat::prelude::*;
 
-use crate::claims::Claims;
-use crate::gate::Gate;
+use crate::claims::UserClaims;
+use crate::gate::AccessRules;
 use crate::member::{CLIENT_EVENT, MAX_PUSH_BYTES, Member};
 
 /// How often a connection may push to one topic.
@@ -21,7 +21,7 @@ const PUSHES: Rate = Rate::per_second(20).with_burst(100);
 /// [module](self).
 pub(crate) struct Client {
     /// `None` if the client has no token.
-    pub(crate) claims: Mutex<Option<Claims>>,
+    pub(crate) claims: Mutex<Option<UserClaims>>,
 }
 
 impl Client {
@@ -40,7 +40,7 @@ impl Client {
 }
 
 impl Socket for Client {
-    type State = Gate;
+    type State = AccessRules;
 
     fn channels(routes: &mut Routes<Self>) {
         let route = routes.channel::<Member>("*").with_rate_limit(PUSHES);
@@ -49,7 +49,7 @@ impl Socket for Client {
         route.with_when_slow(WhenSlow::DropOldest).with_only_dropped([CLIENT_EVENT]);
     }
 
-    async fn connect(params: &Params, cx: &ConnectInfo<Gate>) -> Result<Self, Refusal> {
+    async fn connect(params: &Params, cx: &ConnectInfo<AccessRules>) -> Result<Self, Refusal> {
         let claims = match cx.auth_token().into_iter().chain(params.get("token")).find(|token| !token.is_empty()) {
             None if !cx.state().public.is_empty() => None,
             token => Some(cx.state().verify(token, cx.endpoint()).await?),

@@ -7,32 +7,32 @@ use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 
-use crate::claims::{Claims, MAX_AHEAD, RawClaims};
-use crate::rules::{Rights, Rule};
+use crate::claims::{MAX_AHEAD, RawClaims, UserClaims};
+use crate::rules::{Rights, TopicRule};
 
 /// No rule gives rights in the topics with these prefixes: the internal topics of the nodes, and the topics of
 /// Supabase's clients.
 const RESERVED_PREFIXES: [&str; 3] = ["phx_", "realtime:", "private/realtime:"];
 
 /// The keys and the rules of the server.
-pub(crate) struct Gate {
+pub(crate) struct AccessRules {
     /// Verifies tokens. `None` if the server has only public topics, and so needs no key.
     pub(crate) verifier: Option<Verifier>,
     /// How long a revocation lasts; `None` if revocations are turned off.
     pub(crate) revoke_for: Option<Duration>,
     /// The rules for everybody.
-    pub(crate) public: Vec<Rule>,
+    pub(crate) public: Vec<TopicRule>,
     /// The rules for each valid token.
-    pub(crate) allowed: Vec<Rule>,
+    pub(crate) allowed: Vec<TopicRule>,
 }
 
-impl Gate {
+impl AccessRules {
     /// Checks the token of a socket or of a join. The log gets the cause of each refusal.
-    pub(crate) async fn verify(&self, token: Option<&str>, endpoint: &EndpointHandle) -> Result<Claims, Refusal> {
+    pub(crate) async fn verify(&self, token: Option<&str>, endpoint: &EndpointHandle) -> Result<UserClaims, Refusal> {
         let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"));
         let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify::<RawClaims>(token).await?;
         let issued_at = verified.claims.issued_at().map_err(Refusal::reason).map_err(logged)?;
-        let claims = Claims::read(verified.claims, verified.expires_at).map_err(Refusal::reason).map_err(logged)?;
+        let claims = UserClaims::read(verified.claims, verified.expires_at).map_err(Refusal::reason).map_err(logged)?;
         if let Some(revoke_for) = self.revoke_for {
             check_revocation(&claims, issued_at, revoke_for, endpoint).await?;
         }
@@ -40,7 +40,7 @@ impl Gate {
     }
 
     /// The rights in `topic` of a client whose socket has the token `of_socket`, and whose join has `of_join`.
-    pub(crate) fn rights(&self, topic: &str, of_socket: Option<&Claims>, of_join: Option<&Claims>) -> Rights {
+    pub(crate) fn rights(&self, topic: &str, of_socket: Option<&UserClaims>, of_join: Option<&UserClaims>) -> Rights {
         if is_reserved(topic) {
             return Rights::default();
         }
@@ -49,7 +49,12 @@ impl Gate {
     }
 
     /// Builds the refusal that tells a client why it may not join `topic`.
-    pub(crate) fn refuse_join(&self, topic: &str, of_socket: Option<&Claims>, of_join: Option<&Claims>) -> Refusal {
+    pub(crate) fn refuse_join(
+        &self,
+        topic: &str,
+        of_socket: Option<&UserClaims>,
+        of_join: Option<&UserClaims>,
+    ) -> Refusal {
         let rules = || self.rules(of_socket, of_join).filter(|rule| rule.has_rights());
         let why = match rules().find_map(|rule| rule.obstacle(topic, sub_of(of_socket))) {
             _ if is_reserved(topic) => "the server reserves this topic",
@@ -61,15 +66,15 @@ impl Gate {
             "reason": format!("missing the right join in {topic}: {why}"),
             "topic": topic,
             "right": "join",
-            "patterns": Vec::from_iter(rules().map(Rule::pattern)),
+            "patterns": Vec::from_iter(rules().map(TopicRule::pattern)),
         }))
     }
 
     fn rules<'a>(
         &'a self,
-        of_socket: Option<&'a Claims>,
-        of_join: Option<&'a Claims>,
-    ) -> impl Iterator<Item = &'a Rule> {
+        of_socket: Option<&'a UserClaims>,
+        of_join: Option<&'a UserClaims>,
+    ) -> impl Iterator<Item = &'a TopicRule> {
         let allowed = if of_socket.is_some() { &self.allowed[..] } else { &[] };
         let of_tokens = of_socket.into_iter().chain(of_join).flat_map(|claims| &claims.rules);
         self.public.iter().chain(allowed).chain(of_tokens)
@@ -77,7 +82,7 @@ impl Gate {
 }
 
 async fn check_revocation(
-    claims: &Claims,
+    claims: &UserClaims,
     issued_at: Option<SystemTime>,
     revoke_for: Duration,
     endpoint: &EndpointHandle,
@@ -98,7 +103,7 @@ async fn check_revocation(
     })
 }
 
-fn sub_of(claims: Option<&Claims>) -> &str {
+fn sub_of(claims: Option<&UserClaims>) -> &str {
     claims.map_or("", |claims| &claims.sub)
 }
 

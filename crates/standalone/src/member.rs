@@ -8,7 +8,7 @@ use wingbeat::prelude::*;
 use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE};
 use wingbeat::token::TokenError;
 
-use crate::claims::Claims;
+use crate::claims::UserClaims;
 use crate::client::Client;
 use crate::rules::Rights;
 
@@ -26,20 +26,20 @@ const HIDDEN_WITHOUT_PRESENCE: &[&str] = &[events::DISCONNECT, PRESENCE_STATE, P
 /// The channel of the standalone server: one client in one topic. See the [module](self).
 pub(crate) struct Member {
     /// The claims of the token in the join, if it had one.
-    claims: Option<Box<Claims>>,
+    claims: Option<Box<UserClaims>>,
     /// The meta with which the user is listed; `None` without the right `presence`.
     meta: Option<Box<RawValue>>,
 }
 
 /// The payload of a join, and of a channel's `reauth`.
 #[derive(Deserialize)]
-struct Credentials {
+struct JoinCredentials {
     token: Option<String>,
 }
 
 /// The payload of [`CLIENT_EVENT`].
 #[derive(Serialize)]
-struct Relayed<'a> {
+struct RelayedPush<'a> {
     from: &'a str,
     event: &'a str,
     payload: &'a RawValue,
@@ -149,12 +149,12 @@ fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Str
         return Err(format!("expected at most {MAX_PUSH_BYTES} bytes in event and payload, found {bytes}"));
     }
     // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
-    let sent = cx.try_broadcast_from(CLIENT_EVENT, Relayed { from: sub(cx), event, payload });
+    let sent = cx.try_broadcast_from(CLIENT_EVENT, RelayedPush { from: sub(cx), event, payload });
     sent.map_err(|_| "the push has not reached all members".into())
 }
 
 fn token_in(payload: &Payload) -> Result<Option<String>, Refusal> {
-    let credentials = payload.parse::<Option<Credentials>>();
+    let credentials = payload.parse::<Option<JoinCredentials>>();
     let credentials =
         credentials.map_err(|_| Refusal::reason("expected an object, with a string or nothing as token"))?;
     Ok(credentials.and_then(|credentials| credentials.token).filter(|token| !token.is_empty()))

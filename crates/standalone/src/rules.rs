@@ -40,12 +40,12 @@ impl BitOr for Rights {
 
 /// A pattern of topics, and the rights that it gives in the topics that match. See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Rule {
+pub(crate) struct TopicRule {
     pattern: Box<str>,
     rights: Rights,
 }
 
-impl Rule {
+impl TopicRule {
     /// Creates a rule. `pattern` has the syntax of a route's pattern, and may also have `{sub}` as a whole segment
     /// between colons.
     pub(crate) fn new(pattern: &str, rights: Rights) -> Result<Self, String> {
@@ -115,7 +115,7 @@ mod tests {
             other in r"(a|b|:|\*|\{sub\}){0,3}",
             tail in "[ab:]{0,3}",
         ) {
-            let Ok(rule) = Rule::new(&pattern, Rights::JOIN) else { return Ok(()) };
+            let Ok(rule) = TopicRule::new(&pattern, Rights::JOIN) else { return Ok(()) };
             let topic = pattern.replace('*', &tail).replace(SUB, &owner);
             let is_plain = !owner.is_empty() && !owner.contains(':');
             prop_assert_eq!(rule.matches(&topic, &owner), is_plain);
@@ -125,7 +125,7 @@ mod tests {
         #[test]
         fn other_patterns_are_those_of_routes(pattern in "[aä:*]{1,4}", topic in "[aä]{0,2}:[aä:*]{0,2}") {
             let as_route = TopicPattern::parse(&pattern).ok().map(|pattern| pattern.matches(&topic));
-            prop_assert_eq!(Rule::new(&pattern, Rights::JOIN).ok().map(|rule| rule.matches(&topic, "7")), as_route);
+            prop_assert_eq!(TopicRule::new(&pattern, Rights::JOIN).ok().map(|rule| rule.matches(&topic, "7")), as_route);
         }
     }
 }

@@ -22,14 +22,14 @@ pub(crate) const INVALID: &str = "is invalid";
 
 /// A message with its topic.
 #[derive(Debug)]
-pub(crate) struct Addressed {
+pub(crate) struct AddressedMessage {
     pub(crate) topic: Topic,
     pub(crate) payload: Payload,
 }
 
 /// Parses the messages of a body. If one is invalid, all are refused, and the response lists the errors of each.
-pub(crate) fn read(body: &[u8], limits: &Limits) -> Result<Vec<Addressed>, (StatusCode, Value)> {
-    let body = std::str::from_utf8(body).ok().and_then(|body| from_json::<Members<'_>>(body).ok());
+pub(crate) fn read(body: &[u8], limits: &Limits) -> Result<Vec<AddressedMessage>, (StatusCode, Value)> {
+    let body = std::str::from_utf8(body).ok().and_then(|body| from_json::<RawFields<'_>>(body).ok());
     let body = body.ok_or_else(|| (StatusCode::BAD_REQUEST, message("the body is not a JSON object")))?;
     let messages = body.get("messages").and_then(|messages| from_json::<Vec<&RawValue>>(messages.get()).ok());
     let messages = messages.filter(|messages| !messages.is_empty());
@@ -46,11 +46,11 @@ pub(crate) fn read(body: &[u8], limits: &Limits) -> Result<Vec<Addressed>, (Stat
 }
 
 /// The fields of a JSON object, with their values unparsed, so that a payload is forwarded unchanged.
-type Members<'a> = HashMap<Cow<'a, str>, &'a RawValue>;
+type RawFields<'a> = HashMap<Cow<'a, str>, &'a RawValue>;
 
 /// Parses one message, or returns the errors by field.
-fn read_one(message: &RawValue, max_bytes: usize) -> Result<Addressed, Value> {
-    let members: Members<'_> = from_json(message.get()).unwrap_or_default();
+fn read_one(message: &RawValue, max_bytes: usize) -> Result<AddressedMessage, Value> {
+    let members: RawFields<'_> = from_json(message.get()).unwrap_or_default();
     let member =
         |name: &str| members.get(name).and_then(|value| from_json::<Value>(value.get()).ok()).unwrap_or_default();
     let (private, name, event, id) = (member("private"), member("topic"), member("event"), member("id"));
@@ -79,9 +79,9 @@ fn read_one(message: &RawValue, max_bytes: usize) -> Result<Addressed, Value> {
     match (topic, event, payload) {
         (Some(topic), Some(event), Some(payload)) if errors.is_empty() => {
             let meta = (!id.is_null()).then(|| json!({ "id": id }));
-            let wrapped = Wrapped { event, meta, payload, r#type: BROADCAST };
+            let wrapped = BatchTextBroadcast { event, meta, payload, r#type: BROADCAST };
             let payload = Payload::json(&wrapped).map_err(|error| json!({ "payload": [error.to_string()] }))?;
-            Ok(Addressed { topic, payload })
+            Ok(AddressedMessage { topic, payload })
         }
         _ => Err(Value::Object(errors)),
     }
@@ -89,7 +89,7 @@ fn read_one(message: &RawValue, max_bytes: usize) -> Result<Addressed, Value> {
 
 /// A broadcast as clients receive it in a text frame.
 #[derive(serde::Serialize)]
-struct Wrapped<'a> {
+struct BatchTextBroadcast<'a> {
     event: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     meta: Option<Value>,

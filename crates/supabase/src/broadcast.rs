@@ -11,7 +11,7 @@ use wingbeat_channels::{Context, Outcome, Payload, Reply};
 use wingbeat_phoenix::from_json;
 
 use crate::channel::{RealtimeChannel, TOO_MANY_EVENTS, push_error, shut_down};
-use crate::join::Join;
+use crate::join::RealtimeJoin;
 use crate::policy::Grants;
 use crate::system::NOT_KEPT;
 use crate::user_broadcast::{BROADCAST, UserBroadcast};
@@ -24,7 +24,7 @@ pub(crate) struct Broadcaster {
 }
 
 /// Why the server refuses a broadcast.
-enum Fault {
+enum BroadcastRefusal {
     /// The policy does not allow this client to send broadcasts.
     Unauthorized,
     TooLarge,
@@ -34,7 +34,7 @@ enum Fault {
     Persist,
 }
 
-impl Fault {
+impl BroadcastRefusal {
     fn reason(&self) -> &'static str {
         match self {
             Self::Unauthorized => "unauthorized",
@@ -46,7 +46,7 @@ impl Fault {
 }
 
 impl Broadcaster {
-    pub(crate) fn new(join: &Join) -> Self {
+    pub(crate) fn new(join: &RealtimeJoin) -> Self {
         Self { acks: join.acks, receives_own: join.receives_own }
     }
 
@@ -91,29 +91,30 @@ impl Broadcaster {
 
 /// Checks a broadcast and removes the data that only the server may read. `is_kept` says whether the server keeps the
 /// broadcasts of this topic, as `persist` requires.
-fn check(payload: Payload, grants: Grants, max_bytes: usize, is_kept: bool) -> Result<Payload, Fault> {
+fn check(payload: Payload, grants: Grants, max_bytes: usize, is_kept: bool) -> Result<Payload, BroadcastRefusal> {
     if !grants.broadcast_write {
-        return Err(Fault::Unauthorized);
+        return Err(BroadcastRefusal::Unauthorized);
     }
     if payload.borrow().len() > max_bytes {
-        return Err(Fault::TooLarge);
+        return Err(BroadcastRefusal::TooLarge);
     }
     let Some(bytes) = payload.as_binary() else {
         return check_text(payload, is_kept);
     };
-    let broadcast = UserBroadcast::parse(bytes).filter(UserBroadcast::has_valid_content).ok_or(Fault::Unreadable)?;
+    let broadcast =
+        UserBroadcast::parse(bytes).filter(UserBroadcast::has_valid_content).ok_or(BroadcastRefusal::Unreadable)?;
     match broadcast.metadata {
         "" => Ok(payload),
-        metadata if !is_kept && wants_storage(metadata) => Err(Fault::Persist),
-        _ => broadcast.without_metadata().ok_or(Fault::Unreadable),
+        metadata if !is_kept && wants_storage(metadata) => Err(BroadcastRefusal::Persist),
+        _ => broadcast.without_metadata().ok_or(BroadcastRefusal::Unreadable),
     }
 }
 
 /// Checks a broadcast from a text frame, `{"event", "payload"}`. Removes `meta` and `persist`, which are only for the
 /// server.
-fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, Fault> {
+fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, BroadcastRefusal> {
     #[derive(Deserialize)]
-    struct Text<'a> {
+    struct TextFields<'a> {
         #[serde(borrow, rename = "event")]
         _event: Cow<'a, str>,
         #[serde(default)]
@@ -121,17 +122,17 @@ fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, Fault> {
         #[serde(borrow, default)]
         meta: Option<&'a RawValue>,
     }
-    let text = payload.as_json().ok_or(Fault::Unreadable)?;
-    let Text { persist, meta, .. } = from_json(text).map_err(|_| Fault::Unreadable)?;
+    let text = payload.as_json().ok_or(BroadcastRefusal::Unreadable)?;
+    let TextFields { persist, meta, .. } = from_json(text).map_err(|_| BroadcastRefusal::Unreadable)?;
     if !is_kept && persist.as_ref().is_some_and(is_wanted) {
-        return Err(Fault::Persist);
+        return Err(BroadcastRefusal::Persist);
     }
     if persist.is_none() && meta.is_none() {
         return Ok(payload);
     }
-    let mut members: BTreeMap<String, &RawValue> = from_json(text).map_err(|_| Fault::Unreadable)?;
+    let mut members: BTreeMap<String, &RawValue> = from_json(text).map_err(|_| BroadcastRefusal::Unreadable)?;
     members.retain(|name, _| !matches!(name.as_str(), "meta" | "persist"));
-    Payload::json(&members).map_err(|_| Fault::Unreadable)
+    Payload::json(&members).map_err(|_| BroadcastRefusal::Unreadable)
 }
 
 fn wants_storage(metadata: &str) -> bool {

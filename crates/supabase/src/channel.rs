@@ -15,13 +15,13 @@ use wingbeat_channels::{
 
 use crate::broadcast::Broadcaster;
 use crate::claims::Claims;
-use crate::join::Join;
+use crate::join::RealtimeJoin;
 use crate::keys::TokenError;
 use crate::policy::Grants;
 use crate::presence::ClientPresence;
-use crate::replay::{Replay, ReplayRequest};
+use crate::replay::{ReplayRequest, ReplayState};
 use crate::socket::RealtimeSocket;
-use crate::system::{ERROR, NO_POSTGRES_CHANGES, NO_REPLICATION, SYSTEM, System, WARNING};
+use crate::system::{ERROR, NO_POSTGRES_CHANGES, NO_REPLICATION, SYSTEM, SystemMessage, WARNING};
 use crate::topic::{MAX_TOPIC_BYTES, is_private, name_of, unscope};
 use crate::user_broadcast::BROADCAST;
 
@@ -45,7 +45,7 @@ pub struct RealtimeChannel<A> {
     expiry: Option<ExpiryTimer>,
     /// Set if the client requested older broadcasts. This channel then pushes all broadcasts to the client itself, the
     /// old and the new.
-    replay: Option<Box<Replay>>,
+    replay: Option<Box<ReplayState>>,
     _state: PhantomData<fn() -> A>,
 }
 
@@ -64,7 +64,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
     type In = RawEvent;
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Cx<A>) -> Result<Joined<Self>, Refusal> {
-        let join = Join::read(payload.parse()?);
+        let join = RealtimeJoin::read(payload.parse()?);
         let limits = &cx.socket().dialect.limits;
         let (name, is_private) = (name_of(topic), is_private(topic));
         if join.is_private.is_none() {
@@ -104,7 +104,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
         let asks_for_changes = !join.postgres_changes.is_empty();
         let presence = ClientPresence::new(&join, grants);
         let awaits_replication = join.awaits_replication;
-        let replay = replay.map(|replay| Replay::begin(replay, cx).map(Box::new)).transpose();
+        let replay = replay.map(|replay| ReplayState::begin(replay, cx).map(Box::new)).transpose();
         let replay = replay.map_err(|error| refusal("UnableToReplayMessages", error))?;
         if asks_for_changes || awaits_replication || presence.shows_state() || replay.is_some() {
             let sent = cx.handle().info(ChannelInfo::Joined { asks_for_changes, awaits_replication });
@@ -280,7 +280,7 @@ pub(crate) fn push_error<A: Send + Sync + 'static>(cx: &mut Cx<A>, extension: &'
 
 fn push_system<A: Send + Sync + 'static>(cx: &mut Cx<A>, extension: &'static str, status: &'static str, message: &str) {
     let topic = cx.topic().clone();
-    cx.push(SYSTEM, &System { extension, status, message, channel: name_of(&topic) });
+    cx.push(SYSTEM, &SystemMessage { extension, status, message, channel: name_of(&topic) });
 }
 
 /// Sends the client the reason, then ends the channel. The client receives `phx_close`, after which it does not rejoin.

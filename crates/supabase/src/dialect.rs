@@ -48,7 +48,7 @@ const MAX_HTTP_CLIENTS: usize = 1 << 14;
 /// # }
 /// ```
 pub struct Supabase {
-    dialect: Dialect,
+    dialect: RealtimeState,
     path: String,
     check_origin: CheckOrigin,
     /// The histories with the patterns of their topics.
@@ -56,7 +56,7 @@ pub struct Supabase {
 }
 
 /// The state that all clients share.
-pub(crate) struct Dialect {
+pub(crate) struct RealtimeState {
     pub(crate) keys: SharedKeys,
     pub(crate) policy: Box<dyn AnyPolicy>,
     pub(crate) limits: Limits,
@@ -76,7 +76,7 @@ impl Supabase {
     /// Creates a server that accepts the tokens and API keys of `keys`. Every accepted client may join public channels;
     /// private ones need a [policy](Self::with_policy).
     pub fn new(keys: Keys) -> Self {
-        let dialect = Dialect {
+        let dialect = RealtimeState {
             keys: SharedKeys::new(keys),
             policy: Box::new(NoPolicy),
             limits: Limits::default(),
@@ -196,7 +196,7 @@ impl std::fmt::Debug for Supabase {
     }
 }
 
-impl Dialect {
+impl RealtimeState {
     fn mount_options(&self, check_origin: CheckOrigin) -> MountOptions {
         let (v1, v2): (Arc<dyn Serializer>, Arc<dyn Serializer>) = (Arc::new(SupabaseV1), Arc::new(SupabaseV2));
         MountOptions::new()
@@ -248,18 +248,18 @@ impl Dialect {
     }
 
     /// Counts a new connection. Returns `None` if `max_concurrent_users` clients are connected.
-    pub(crate) fn permit(self: &Arc<Self>) -> Option<ConnectionPermit> {
+    pub(crate) fn permit(self: &Arc<Self>) -> Option<UserPermit> {
         let max = self.limits.max_concurrent_users;
         let taken =
             self.users.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |users| (users < max).then_some(users + 1));
-        taken.ok().map(|_| ConnectionPermit(self.clone()))
+        taken.ok().map(|_| UserPermit(self.clone()))
     }
 }
 
 /// Counts one connection toward `max_concurrent_users`, until it is dropped.
-pub(crate) struct ConnectionPermit(Arc<Dialect>);
+pub(crate) struct UserPermit(Arc<RealtimeState>);
 
-impl Drop for ConnectionPermit {
+impl Drop for UserPermit {
     fn drop(&mut self) {
         self.0.users.fetch_sub(1, Ordering::Relaxed);
     }

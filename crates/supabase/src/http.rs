@@ -11,9 +11,9 @@ use wingbeat_channels::hooks::log_failed_broadcast;
 use wingbeat_channels::{EndpointHandle, Params, Payload, Topic};
 use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
 
-use crate::batch::{self, Addressed};
+use crate::batch::{self, AddressedMessage};
 use crate::claims::Claims;
-use crate::dialect::Dialect;
+use crate::dialect::RealtimeState;
 use crate::flag::flag_of;
 use crate::topic::{is_private, name_of};
 use crate::user_broadcast::{BROADCAST, binary_broadcast, is_json, raw_json_broadcast};
@@ -23,7 +23,7 @@ use crate::user_broadcast::{BROADCAST, binary_broadcast, is_json, raw_json_broad
 pub(crate) struct BroadcastMount(Arc<BroadcastHandler>);
 
 struct BroadcastHandler {
-    dialect: Arc<Dialect>,
+    dialect: Arc<RealtimeState>,
     handle: EndpointHandle,
 }
 
@@ -31,7 +31,7 @@ struct BroadcastHandler {
 type RefusedRequest = (StatusCode, Value);
 
 impl BroadcastMount {
-    pub(crate) fn new(dialect: Arc<Dialect>, handle: EndpointHandle) -> Self {
+    pub(crate) fn new(dialect: Arc<RealtimeState>, handle: EndpointHandle) -> Self {
         Self(Arc::new(BroadcastHandler { dialect, handle }))
     }
 }
@@ -82,7 +82,7 @@ impl BroadcastHandler {
         if !self.dialect.allows_http(messages.len()) {
             return Err(too_many());
         }
-        for Addressed { topic, payload } in messages {
+        for AddressedMessage { topic, payload } in messages {
             if let Err(error) = self.handle.broadcast(topic.clone(), BROADCAST, payload) {
                 log_failed_broadcast(&self.handle, &topic, BROADCAST, &error);
             }
@@ -103,9 +103,9 @@ impl BroadcastHandler {
 
     /// Checks the access to all topics before anything is sent. If only some messages were sent, the client could not
     /// repeat its request without duplicating them.
-    async fn authorize(&self, claims: &Claims, messages: &[Addressed]) -> Result<(), RefusedRequest> {
+    async fn authorize(&self, claims: &Claims, messages: &[AddressedMessage]) -> Result<(), RefusedRequest> {
         let mut granted: Vec<&Topic> = Vec::new();
-        for Addressed { topic, .. } in messages {
+        for AddressedMessage { topic, .. } in messages {
             if granted.contains(&topic) {
                 continue;
             }
@@ -134,7 +134,7 @@ struct SingleMessage {
 impl SingleMessage {
     /// Reads the path and the query. Returns `None` if the path names no topic: the body is then a batch, whose
     /// messages name their topics.
-    fn of(request: &Request, dialect: &Dialect) -> Result<Option<Self>, RefusedRequest> {
+    fn of(request: &Request, dialect: &RealtimeState) -> Result<Option<Self>, RefusedRequest> {
         let (Some(name), Some(event)) = (request.path_param("topic"), request.path_param("event")) else {
             return Ok(None);
         };
@@ -158,7 +158,7 @@ impl SingleMessage {
         Ok(Some(Self { topic, event: decode(event)?, is_binary }))
     }
 
-    fn read(self, body: &[u8], max_bytes: usize) -> Result<Addressed, RefusedRequest> {
+    fn read(self, body: &[u8], max_bytes: usize) -> Result<AddressedMessage, RefusedRequest> {
         if body.len() > max_bytes {
             return Err(unprocessable("payload", batch::TOO_LARGE));
         }
@@ -168,7 +168,7 @@ impl SingleMessage {
             false => return Err((StatusCode::BAD_REQUEST, message("the body is not JSON"))),
         };
         let payload: Payload = payload.map_err(|error| unprocessable("event", &error.to_string()))?;
-        Ok(Addressed { topic: self.topic, payload })
+        Ok(AddressedMessage { topic: self.topic, payload })
     }
 }
 

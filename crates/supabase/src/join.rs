@@ -10,7 +10,7 @@ use crate::flag::{flag, privacy};
 /// The payload of a join. It holds a token, so it implements `Debug` only in tests.
 #[derive(Clone, Default, PartialEq)]
 #[cfg_attr(test, derive(Debug))]
-pub(crate) struct Join {
+pub(crate) struct RealtimeJoin {
     /// Whether the server replies to the client's broadcasts.
     pub(crate) acks: bool,
     /// Whether the client receives its own broadcasts.
@@ -34,7 +34,7 @@ pub(crate) struct Join {
     pub(crate) access_token: Option<String>,
 }
 
-impl Join {
+impl RealtimeJoin {
     /// The defaults for a join without a payload.
     fn silent() -> Self {
         Self { presence: true, is_private: Some(false), ..Self::default() }
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn joins_are_read_leniently() {
-        let nothing = Join::silent();
+        let nothing = RealtimeJoin::silent();
         for (payload, expected) in [
             (json!(null), nothing.clone()),
             (json!([]), nothing.clone()),
@@ -107,37 +107,37 @@ mod tests {
             ),
             (
                 json!({ "config": { "broadcast": { "ack": "True", "self": true }, "presence": { "key": 7, "enabled": "false" }, "private": "TRUE" } }),
-                Join {
+                RealtimeJoin {
                     acks: true,
                     receives_own: true,
                     presence: false,
                     presence_key: Some("7".into()),
                     is_private: Some(true),
-                    ..Join::default()
+                    ..RealtimeJoin::default()
                 },
             ),
             (
                 json!({ "config": { "presence": { "key": "" }, "private": 1 }, "access_token": "t" }),
-                Join { access_token: Some("t".into()), is_private: Some(true), ..nothing.clone() },
+                RealtimeJoin { access_token: Some("t".into()), is_private: Some(true), ..nothing.clone() },
             ),
             (
                 json!({ "access_token": null, "user_token": "u" }),
-                Join { access_token: Some("u".into()), ..nothing.clone() },
+                RealtimeJoin { access_token: Some("u".into()), ..nothing.clone() },
             ),
             (
                 json!({ "access_token": "t", "user_token": "u" }),
-                Join { access_token: Some("u".into()), ..nothing.clone() },
+                RealtimeJoin { access_token: Some("u".into()), ..nothing.clone() },
             ),
             (json!({ "access_token": "sb_publishable_1", "user_token": "u" }), nothing.clone()),
             (
                 json!({ "config": { "broadcast": { "replication_ready": "true" } } }),
-                Join { awaits_replication: true, ..nothing.clone() },
+                RealtimeJoin { awaits_replication: true, ..nothing.clone() },
             ),
-            (json!({ "config": { "private": "yes" } }), Join { is_private: None, ..nothing.clone() }),
-            (json!({ "phx_history": {} }), Join { recovers: true, ..nothing.clone() }),
+            (json!({ "config": { "private": "yes" } }), RealtimeJoin { is_private: None, ..nothing.clone() }),
+            (json!({ "phx_history": {} }), RealtimeJoin { recovers: true, ..nothing.clone() }),
             (
                 json!({ "config": { "broadcast": { "replay": { "since": 1 } }, "postgres_changes": [null, { "event": "*" }], "postgres_changes_options": { "wait": true } }, "user_token": "u" }),
-                Join {
+                RealtimeJoin {
                     replay: Some(Map::from_iter([("since".to_owned(), json!(1))])),
                     waits_for_changes: true,
                     postgres_changes: vec![Map::from_iter([("event".to_owned(), json!("*"))])],
@@ -146,7 +146,7 @@ mod tests {
                 },
             ),
         ] {
-            assert_eq!(Join::read(payload.clone()), expected, "{payload}");
+            assert_eq!(RealtimeJoin::read(payload.clone()), expected, "{payload}");
         }
     }
 }

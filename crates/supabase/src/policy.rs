@@ -134,20 +134,20 @@ impl Denied {
     }
 }
 
-type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+type PolicyFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// An object-safe version of [`Policy`].
 pub(crate) trait AnyPolicy: Send + Sync {
-    fn connect<'a>(&'a self, claims: &'a Claims) -> Answer<'a, Result<(), Denied>>;
-    fn authorize<'a>(&'a self, claims: &'a Claims, name: &'a str) -> Answer<'a, Grants>;
+    fn connect<'a>(&'a self, claims: &'a Claims) -> PolicyFuture<'a, Result<(), Denied>>;
+    fn authorize<'a>(&'a self, claims: &'a Claims, name: &'a str) -> PolicyFuture<'a, Grants>;
 }
 
 impl<P: Policy> AnyPolicy for P {
-    fn connect<'a>(&'a self, claims: &'a Claims) -> Answer<'a, Result<(), Denied>> {
+    fn connect<'a>(&'a self, claims: &'a Claims) -> PolicyFuture<'a, Result<(), Denied>> {
         Box::pin(Policy::connect(self, claims))
     }
 
-    fn authorize<'a>(&'a self, claims: &'a Claims, name: &'a str) -> Answer<'a, Grants> {
+    fn authorize<'a>(&'a self, claims: &'a Claims, name: &'a str) -> PolicyFuture<'a, Grants> {
         Box::pin(Policy::authorize(self, claims, name))
     }
 }

@@ -8,7 +8,7 @@ use wingbeat_channels::presence::{Presence, PresenceOptions, TrackError};
 use wingbeat_channels::{Context, Outcome, Payload, Reply};
 
 use crate::channel::{RealtimeChannel, TOO_MANY_EVENTS, shut_down};
-use crate::join::Join;
+use crate::join::RealtimeJoin;
 use crate::limits::Limits;
 use crate::policy::Grants;
 
@@ -33,7 +33,7 @@ pub(crate) struct ClientPresence {
 }
 
 impl ClientPresence {
-    pub(crate) fn new(join: &Join, grants: Grants) -> Self {
+    pub(crate) fn new(join: &RealtimeJoin, grants: Grants) -> Self {
         let key = join.presence_key.as_deref().map(Into::into);
         let shows_state = join.presence && grants.presence_read;
         Self { key, tracked: None, shows_state }

@@ -18,7 +18,7 @@ use wingbeat_channels::{Broadcast, Context, Payload, SubscribeError};
 use wingbeat_phoenix::from_json;
 
 use crate::channel::RealtimeChannel;
-use crate::join::Join;
+use crate::join::RealtimeJoin;
 use crate::system::NOT_KEPT;
 use crate::user_broadcast::{BROADCAST, UserBroadcast};
 
@@ -42,7 +42,7 @@ impl ReplayRequest {
     ///
     /// # Errors
     /// Why the server refuses the replay, as text for the client.
-    pub(crate) fn of(join: &Join, is_private: bool, is_kept: bool) -> Result<Option<Self>, &'static str> {
+    pub(crate) fn of(join: &RealtimeJoin, is_private: bool, is_kept: bool) -> Result<Option<Self>, &'static str> {
         let Some(replay) = &join.replay else { return Ok(None) };
         if !is_private {
             return Err(PUBLIC);
@@ -66,7 +66,7 @@ impl ReplayRequest {
 }
 
 /// The state of one client's replay.
-pub(crate) enum Replay {
+pub(crate) enum ReplayState {
     /// The join is not answered yet. New broadcasts wait in `early`.
     Joining { request: ReplayRequest, early: Vec<Broadcast> },
     /// The replay was sent. The broadcasts in `replayed` may still arrive through the subscription and must not be sent
@@ -74,12 +74,12 @@ pub(crate) enum Replay {
     Live { replayed: Vec<Option<KeptAt>> },
 }
 
-// `RealtimeChannel` is public, contains a `Replay`, and has implemented `UnwindSafe` and `RefUnwindSafe` since version
-// 0.1.0. A panic ends the channel, so no code sees a replay that a panic has interrupted.
-impl UnwindSafe for Replay {}
-impl RefUnwindSafe for Replay {}
+// `RealtimeChannel` is public, contains a `ReplayState`, and has implemented `UnwindSafe` and `RefUnwindSafe` since
+// version 0.1.0. A panic ends the channel, so no code sees a replay that a panic has interrupted.
+impl UnwindSafe for ReplayState {}
+impl RefUnwindSafe for ReplayState {}
 
-impl Replay {
+impl ReplayState {
     /// Subscribes the channel to its topic. Must be called in `join`, so that no broadcast is missed between the join
     /// and the replay.
     pub(crate) fn begin<A: Send + Sync + 'static>(
@@ -139,7 +139,7 @@ fn marked(broadcast: &Broadcast) -> Payload {
 fn mark(json: &RawValue, mut meta: Value) -> Option<Payload> {
     #[derive(Serialize)]
     #[serde(untagged)]
-    enum Member<'a> {
+    enum PayloadField<'a> {
         Sent(&'a RawValue),
         Added(Value),
     }
@@ -148,8 +148,9 @@ fn mark(json: &RawValue, mut meta: Value) -> Option<Payload> {
     if let Some(id) = given.and_then(|mut given| given.remove("id")) {
         meta["id"] = id;
     }
-    let mut members: BTreeMap<_, _> = members.into_iter().map(|(name, value)| (name, Member::Sent(value))).collect();
-    members.insert("meta".to_owned(), Member::Added(meta));
+    let mut members: BTreeMap<_, _> =
+        members.into_iter().map(|(name, value)| (name, PayloadField::Sent(value))).collect();
+    members.insert("meta".to_owned(), PayloadField::Added(meta));
     Payload::json(&members).ok()
 }
 

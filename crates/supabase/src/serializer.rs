@@ -17,7 +17,7 @@ use wingbeat_phoenix::{
 
 use crate::system::WARNING;
 use crate::topic::{name_of, unscope};
-use crate::user_broadcast::{BROADCAST, Content, UserBroadcast};
+use crate::user_broadcast::{BROADCAST, BroadcastContent, UserBroadcast};
 
 const USER_BROADCAST_PUSH: u8 = 3;
 const USER_BROADCAST: u8 = 4;
@@ -62,8 +62,8 @@ impl Serializer for SupabaseV1 {
             return unscoped(outgoing, |outgoing| V1Json.encode_at(outgoing, position, output));
         };
         let (event, payload) = match broadcast.content {
-            Content::Json(json) => (BROADCAST, wrapped(&broadcast, json)?),
-            Content::Binary(_) => ("system", unreadable(topic, broadcast.event)?),
+            BroadcastContent::Json(json) => (BROADCAST, wrapped(&broadcast, json)?),
+            BroadcastContent::Binary(_) => ("system", unreadable(topic, broadcast.event)?),
         };
         V1Json.encode_at(&Outgoing::Broadcast { topic: unscope(topic), event, payload: &payload }, position, output)
     }
@@ -143,12 +143,12 @@ fn wrapped(broadcast: &UserBroadcast<'_>, payload: &str) -> Result<Payload, Enco
     // Clients cannot send invalid JSON, see `UserBroadcast::has_valid_content`, but the application can.
     let payload = serde_json::from_str(payload).map_err(|_| EncodeError::Binary)?;
     let meta = serde_json::from_str(broadcast.metadata).ok();
-    Ok(Payload::json(&Wrapped { event: broadcast.event, meta, payload, r#type: BROADCAST })?)
+    Ok(Payload::json(&TranscodedBroadcast { event: broadcast.event, meta, payload, r#type: BROADCAST })?)
 }
 
 /// A broadcast as clients receive it in a text frame.
 #[derive(serde::Serialize)]
-struct Wrapped<'a> {
+struct TranscodedBroadcast<'a> {
     event: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     meta: Option<&'a RawValue>,

@@ -12,7 +12,7 @@ use wingbeat_phoenix::PayloadRef;
 
 use crate::channel::RealtimeChannel;
 use crate::claims::Claims;
-use crate::dialect::{ConnectionPermit, Dialect};
+use crate::dialect::{RealtimeState, UserPermit};
 use crate::join::is_private;
 use crate::keys::TokenError;
 use crate::limits::SWEEP_EVERY;
@@ -26,7 +26,7 @@ use crate::topic::{REALTIME, topic, unscope};
 /// clients of `supabase-js` usually have none: they connect with an anonymous key and send the user's token with each
 /// join.
 pub struct RealtimeSocket<A> {
-    pub(crate) dialect: Arc<Dialect>,
+    pub(crate) dialect: Arc<RealtimeState>,
     /// The claims of the key or token that the client connected with. They also apply to channels without a token of
     /// their own.
     pub(crate) claims: Claims,
@@ -39,7 +39,7 @@ pub struct RealtimeSocket<A> {
     renewals: SharedBucket,
     /// The rate limits of presence events by topic, created when first needed.
     presences: OnceLock<Box<BucketTable<u64>>>,
-    _permit: ConnectionPermit,
+    _permit: UserPermit,
     _state: PhantomData<fn() -> A>,
 }
 
@@ -51,7 +51,7 @@ impl<A: Send + Sync + 'static> Socket for RealtimeSocket<A> {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<A>) -> Result<Self, Refusal> {
-        let Some(dialect) = cx.value::<Arc<Dialect>>() else {
+        let Some(dialect) = cx.value::<Arc<RealtimeState>>() else {
             return Err(Refusal::reason("mount this socket with Supabase::mount"));
         };
         let header = cx.x_headers().find(|(name, _)| *name == "x-api-key").map(|(_, key)| key);

@@ -15,7 +15,7 @@ pub(crate) const WARNING: &str = "warning";
 
 /// The payload of a `system` message.
 #[derive(Debug, Serialize)]
-pub(crate) struct System<'a> {
+pub(crate) struct SystemMessage<'a> {
     /// The feature that the message concerns: `system`, `broadcast` or `postgres_changes`.
     pub(crate) extension: &'static str,
     pub(crate) status: &'static str,

@@ -29,12 +29,12 @@ const JSON: u8 = 1;
 /// # Errors
 /// `payload` cannot be serialized.
 pub fn json_broadcast(event: &str, payload: &(impl Serialize + ?Sized)) -> Result<Payload, PayloadError> {
-    Payload::json(&Wrapped { event, payload, r#type: BROADCAST })
+    Payload::json(&TextBroadcast { event, payload, r#type: BROADCAST })
 }
 
 /// A broadcast as clients receive it in a text frame.
 #[derive(Serialize)]
-struct Wrapped<'a, T: ?Sized> {
+struct TextBroadcast<'a, T: ?Sized> {
     event: &'a str,
     payload: &'a T,
     r#type: &'static str,
@@ -77,11 +77,11 @@ pub(crate) struct UserBroadcast<'a> {
     pub(crate) rest: &'a [u8],
     pub(crate) event: &'a str,
     pub(crate) metadata: &'a str,
-    pub(crate) content: Content<'a>,
+    pub(crate) content: BroadcastContent<'a>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Content<'a> {
+pub(crate) enum BroadcastContent<'a> {
     Json(&'a str),
     Binary(&'a [u8]),
 }
@@ -95,8 +95,8 @@ impl<'a> UserBroadcast<'a> {
         let (event, behind) = rest.split_at_checked(event.into())?;
         let (metadata, content) = behind.split_at_checked(metadata.into())?;
         let content = match encoding {
-            BINARY => Content::Binary(content),
-            _ => Content::Json(std::str::from_utf8(content).ok()?),
+            BINARY => BroadcastContent::Binary(content),
+            _ => BroadcastContent::Json(std::str::from_utf8(content).ok()?),
         };
         let (event, metadata) = (std::str::from_utf8(event).ok()?, std::str::from_utf8(metadata).ok()?);
         Some(Self { head: *head, rest, event, metadata, content })
@@ -105,8 +105,8 @@ impl<'a> UserBroadcast<'a> {
     /// Whether every client can read the content: JSON content must be valid.
     pub(crate) fn has_valid_content(&self) -> bool {
         match self.content {
-            Content::Json(json) => is_json(json),
-            Content::Binary(_) => true,
+            BroadcastContent::Json(json) => is_json(json),
+            BroadcastContent::Binary(_) => true,
         }
     }
 
@@ -118,8 +118,8 @@ impl<'a> UserBroadcast<'a> {
     /// Replaces the metadata. Returns `None` if it is longer than 255 bytes.
     pub(crate) fn with_metadata(&self, metadata: &str) -> Option<Payload> {
         let (encoding, content) = match self.content {
-            Content::Json(json) => (JSON, json.as_bytes()),
-            Content::Binary(bytes) => (BINARY, bytes),
+            BroadcastContent::Json(json) => (JSON, json.as_bytes()),
+            BroadcastContent::Binary(bytes) => (BINARY, bytes),
         };
         envelope(self.event, metadata, encoding, content).ok()
     }
@@ -138,9 +138,9 @@ mod tests {
     #[test]
     fn encoded_broadcasts_can_be_parsed() {
         for (payload, content) in [
-            (binary_broadcast("é", &[0, 255]).unwrap(), Content::Binary(&[0, 255])),
-            (raw_json_broadcast("é", b"[1]").unwrap(), Content::Json("[1]")),
-            (binary_broadcast("é", &[]).unwrap(), Content::Binary(&[])),
+            (binary_broadcast("é", &[0, 255]).unwrap(), BroadcastContent::Binary(&[0, 255])),
+            (raw_json_broadcast("é", b"[1]").unwrap(), BroadcastContent::Json("[1]")),
+            (binary_broadcast("é", &[]).unwrap(), BroadcastContent::Binary(&[])),
         ] {
             let bytes = payload.as_binary().unwrap().clone();
             let read = UserBroadcast::parse(&bytes).unwrap();

@@ -41,11 +41,11 @@ pub(crate) struct Budget {
     short_bytes: usize,
     /// A copy of the sum in the ledger, for readers that must not wait for the lock.
     used_bytes: AtomicUsize,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<BudgetLedger>,
 }
 
 #[derive(Debug, Default)]
-struct Ledger {
+struct BudgetLedger {
     accounts: Slab<Account>,
     /// The number of accounts that have memory.
     holders: usize,
@@ -61,7 +61,7 @@ struct Ledger {
 /// The entry of a holder in the ledger.
 #[derive(Debug)]
 struct Account {
-    holder: Weak<Holder>,
+    holder: Weak<MemoryHolder>,
     bytes: usize,
     /// When the holder last had no memory, or freed some.
     progressed_at: Instant,
@@ -70,7 +70,7 @@ struct Account {
     wanted: Option<(usize, Waker)>,
 }
 
-struct Holder {
+struct MemoryHolder {
     budget: Arc<Budget>,
     key: usize,
     /// Makes the holder free its memory. Any thread may call this function, even while it holds a lock.
@@ -82,7 +82,7 @@ struct Holder {
 /// claim is dropped.
 #[doc(hidden)]
 pub struct Claim {
-    holder: Arc<Holder>,
+    holder: Arc<MemoryHolder>,
     bytes: usize,
 }
 
@@ -91,8 +91,8 @@ wingbeat_base::unwind_safe!(Claim);
 /// The holders to end or wake after a change of the ledger. Dropping this value notifies them, so release the lock of
 /// the ledger first.
 #[derive(Default)]
-struct Notices {
-    ended: Vec<Weak<Holder>>,
+struct HolderNotices {
+    ended: Vec<Weak<MemoryHolder>>,
     woken: Vec<Waker>,
 }
 
@@ -129,7 +129,7 @@ impl Budget {
             let (holder, progressed_at) = (holder.clone(), clock::now());
             let account = Account { holder, bytes: 0, progressed_at, is_ended: false, wanted: None };
             let key = self.ledger.lock().accounts.insert(account);
-            Holder { budget: self.clone(), key, end: Box::new(end), ended: Notify::new() }
+            MemoryHolder { budget: self.clone(), key, end: Box::new(end), ended: Notify::new() }
         });
         Claim { holder, bytes: 0 }
     }
@@ -166,7 +166,7 @@ impl Claim {
     pub fn set(&mut self, bytes: usize) -> bool {
         let (budget, key) = (&self.holder.budget, self.holder.key);
         let before = std::mem::replace(&mut self.bytes, bytes);
-        let mut notices = Notices::default();
+        let mut notices = HolderNotices::default();
         let mut ledger = budget.ledger.lock();
         if bytes != before {
             ledger.change(key, before, bytes);
@@ -193,7 +193,7 @@ impl Claim {
     /// also ends the large holders that free no memory.
     pub(crate) fn may_grow(&self, bytes: usize, waker: &Waker) -> bool {
         let (budget, key) = (&self.holder.budget, self.holder.key);
-        let mut notices = Notices::default();
+        let mut notices = HolderNotices::default();
         let mut ledger = budget.ledger.lock();
         if !ledger.is_above_share(ledger.accounts[key].bytes + bytes, budget.short_bytes) {
             ledger.accounts[key].wanted = None;
@@ -209,7 +209,7 @@ impl Claim {
     /// Stops waiting for [memory](Self::may_grow). If this holder was already woken for free memory, the next waiting
     /// holder is woken instead.
     pub(crate) fn stop_waiting(&self) {
-        let mut notices = Notices::default();
+        let mut notices = HolderNotices::default();
         let mut ledger = self.holder.budget.ledger.lock();
         ledger.accounts[self.holder.key].wanted = None;
         ledger.wake_waiting(self.holder.budget.short_bytes, &mut notices);
@@ -225,7 +225,7 @@ impl Claim {
     }
 }
 
-impl Ledger {
+impl BudgetLedger {
     /// Records that a claim of the account `key` has changed from `before` to `after` bytes.
     fn change(&mut self, key: usize, before: usize, after: usize) {
         let account = &mut self.accounts[key];
@@ -247,7 +247,7 @@ impl Ledger {
 
     /// Ends holders until all remaining ones except the largest fit into `max_bytes`. `grown` is the key of the account
     /// whose growth has exceeded the budget.
-    fn make_space(&mut self, grown: usize, max_bytes: usize, notices: &mut Notices) {
+    fn make_space(&mut self, grown: usize, max_bytes: usize, notices: &mut HolderNotices) {
         // An ended holder frees its memory only later, on its own thread. While much memory waits to be freed, ending
         // more holders would not limit the total. So a large account that grows in this time is ended itself.
         let own = &self.accounts[grown];
@@ -269,7 +269,7 @@ impl Ledger {
         (self.used_bytes - self.ended_bytes - largest.bytes > max_bytes).then_some(key)
     }
 
-    fn end(&mut self, key: usize, notices: &mut Notices) {
+    fn end(&mut self, key: usize, notices: &mut HolderNotices) {
         let account = &mut self.accounts[key];
         account.is_ended = true;
         self.ended_bytes += account.bytes;
@@ -278,7 +278,7 @@ impl Ledger {
 
     /// Ends the holders that have more than their share and have freed no memory for [`MAX_STALL`]. The account
     /// `waiting`, which asks for memory, is exempt.
-    fn end_stalled(&mut self, waiting: usize, short_bytes: usize, notices: &mut Notices) {
+    fn end_stalled(&mut self, waiting: usize, short_bytes: usize, notices: &mut HolderNotices) {
         let now = clock::now();
         if self.stalls_checked_at.is_some_and(|at| now < at + STALL_CHECK_INTERVAL) {
             return;
@@ -293,7 +293,7 @@ impl Ledger {
     }
 
     /// Wakes waiting holders, oldest first, until the memory that they want would make the budget short.
-    fn wake_waiting(&mut self, short_bytes: usize, notices: &mut Notices) {
+    fn wake_waiting(&mut self, short_bytes: usize, notices: &mut HolderNotices) {
         let mut promised_bytes = self.used_bytes;
         while promised_bytes <= short_bytes
             && let Some(key) = self.waiting.pop_front()
@@ -306,7 +306,7 @@ impl Ledger {
     }
 }
 
-impl Drop for Notices {
+impl Drop for HolderNotices {
     fn drop(&mut self) {
         for holder in self.ended.drain(..).filter_map(|holder| holder.upgrade()) {
             (holder.end)();
@@ -324,7 +324,7 @@ impl Drop for Claim {
     }
 }
 
-impl Drop for Holder {
+impl Drop for MemoryHolder {
     fn drop(&mut self) {
         let account = self.budget.ledger.lock().accounts.remove(self.key);
         // The account may contain a waker, which must not be dropped while the ledger is locked.

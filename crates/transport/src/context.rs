@@ -1,6 +1,6 @@
 //! What a callback can do with its connection. Small messages that a handler sends to its own connection first wait in
-//! the turn's `Answers`. So a method that sends in another way must first call `prepare` or `settle`, to keep the order
-//! in which the application sends.
+//! the turn's `AnswerBuffer`. So a method that sends in another way must first call `prepare` or `settle`, to keep the
+//! order in which the application sends.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use wingbeat_websocket::{CloseCode, Limits, Message, MessageKind, Opcode, encode
 use crate::closed::Cause;
 use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::fragments::HANDLER;
-use crate::connection::sending::{Corked, Sender};
-use crate::connection::{Connection, ConnectionMut, Phase};
+use crate::connection::sending::{CorkedFrames, SenderKind};
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 use crate::handle::ConnectionHandle;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
 use crate::output::answers::{HEADER_BYTES, try_append_frame};
 use crate::send_error::SendError;
 use crate::worker::inbox::has_commands;
-use crate::worker::turn::{Slot, Turn};
+use crate::worker::turn::{ConnectionSlot, Turn};
 
 /// A connection in a callback of its handler. It also gives access to the worker.
 ///
@@ -56,7 +56,7 @@ impl Context<'_> {
     }
 
     /// The connection and its handler, unless the connection is gone.
-    pub(crate) fn slot(&self) -> Option<&Slot> {
+    pub(crate) fn slot(&self) -> Option<&ConnectionSlot> {
         self.turn.slots.get(self.index as usize)
     }
 
@@ -104,7 +104,7 @@ impl Context<'_> {
     /// Whether messages can be sent: the handshake is done, and the server has not sent a Close.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.connection_ref().phase == Phase::Open
+        self.connection_ref().phase == ConnectionPhase::Open
     }
 
     /// Sends a message. It is written at the end of the worker's turn.
@@ -129,7 +129,7 @@ impl Context<'_> {
     /// As [`send`](Self::send).
     pub fn send_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), SendError> {
         let mut connection = self.prepare();
-        connection.make_space(message.as_bytes().len() + HEADER_BYTES, Sender::Handler)?;
+        connection.make_space(message.as_bytes().len() + HEADER_BYTES, SenderKind::Handler)?;
         connection.send_compressed(message, compression)
     }
 
@@ -141,7 +141,7 @@ impl Context<'_> {
     /// As [`send`](Self::send).
     pub fn send_unchecked_text(&mut self, text: &[u8]) -> Result<(), SendError> {
         let mut connection = self.prepare();
-        connection.make_space(text.len() + HEADER_BYTES, Sender::Handler)?;
+        connection.make_space(text.len() + HEADER_BYTES, SenderKind::Handler)?;
         connection.write_corked(1, |_, cork| encode_server_frame(Opcode::Text, text, cork));
         Ok(())
     }
@@ -157,7 +157,7 @@ impl Context<'_> {
     /// # Errors
     /// As [`send`](Self::send).
     pub fn send_encoded(&mut self, message: &EncodedMessage) -> Result<(), SendError> {
-        self.prepare().send_encoded(message, Sender::Handler, &mut Corked::default())
+        self.prepare().send_encoded(message, SenderKind::Handler, &mut CorkedFrames::default())
     }
 
     /// Sends the text that `write` appends to a buffer. `write` must not change what the buffer already contains, and
@@ -188,7 +188,7 @@ impl Context<'_> {
             return Ok(state.answers.push_with(kind, &mut state.cork, write));
         }
         let mut connection = self.prepare();
-        connection.make_space(HEADER_BYTES, Sender::Handler)?;
+        connection.make_space(HEADER_BYTES, SenderKind::Handler)?;
         if connection.pool.is_some() {
             return send_compressed_with(&mut connection, kind, write);
         }

@@ -7,7 +7,7 @@ use futures_util::{Sink, Stream};
 use wingbeat_websocket::{CloseCode, OwnedMessage};
 
 use crate::send_error::SendError;
-use crate::websocket::{Incoming, Stage, WebSocket};
+use crate::websocket::{Incoming, WebSocket, WebSocketState};
 
 /// Like [`WebSocket::recv`]: returns complete messages, and ends when the connection is closed. There are no errors;
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.
@@ -48,7 +48,7 @@ impl Sink<OwnedMessage> for WebSocket {
 
     fn start_send(self: Pin<&mut Self>, message: OwnedMessage) -> Result<(), SendError> {
         let this = self.get_mut();
-        let Stage::Open(sending) = &mut this.stage else { return Err(SendError::Closed) };
+        let WebSocketState::Open(sending) = &mut this.stage else { return Err(SendError::Closed) };
         *sending = Some(this.handle.begin_send(message.into())?);
         Ok(())
     }
@@ -67,9 +67,9 @@ impl Sink<OwnedMessage> for WebSocket {
 impl WebSocket {
     /// Waits until the last message is in the output queue, and the queue has space for another.
     fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let Stage::Open(Some(sending)) = &mut self.stage else { return Poll::Ready(Ok(())) };
+        let WebSocketState::Open(Some(sending)) = &mut self.stage else { return Poll::Ready(Ok(())) };
         let sent = ready!(Pin::new(sending).poll(cx)).unwrap_or(Err(SendError::Closed));
-        self.stage = Stage::Open(None);
+        self.stage = WebSocketState::Open(None);
         Poll::Ready(sent)
     }
 }

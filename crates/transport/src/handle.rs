@@ -11,7 +11,7 @@ use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::worker::inbox::{Command, Inbox};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::Activity;
+use crate::worker::watchdog::WorkerActivity;
 
 /// A handle to a connection, for any thread. It does not keep the connection open. A clone increments a reference
 /// count. [`Turn::send_to`](crate::Turn::send_to) and similar methods need only the [`id`](Self::id), which is `Copy`.
@@ -45,9 +45,9 @@ impl ConnectionHandle {
     #[doc(hidden)]
     #[inline]
     pub fn continue_callback<T>(&self, poll: impl FnOnce() -> T) -> T {
-        self.inbox.observed().note(Activity::AfterAwait, self.id.index);
+        self.inbox.observed().note(WorkerActivity::AfterAwait, self.id.index);
         let polled = poll();
-        self.inbox.observed().note(Activity::Task, 0);
+        self.inbox.observed().note(WorkerActivity::Task, 0);
         polled
     }
 

@@ -69,7 +69,7 @@ pub trait Handler: Any + Send {
     /// [`SocketOptions::has_fragments`](crate::SocketOptions::has_fragments) is set. The parts of a message arrive in
     /// order, and before the next message. Control frames may come between them.
     fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
-        static LOGGED: Names = Names::new(BTreeSet::new());
+        static LOGGED: WarnedHandlers = WarnedHandlers::new(BTreeSet::new());
         if is_new(self.name(), &LOGGED) {
             tracing::warn!(
                 handler = self.name(),
@@ -81,7 +81,7 @@ pub trait Handler: Any + Send {
     /// Called for each text message instead of [`handle_message`](Self::handle_message), if
     /// [`SocketOptions::checks_text`](crate::SocketOptions::checks_text) is off. The text may be invalid UTF-8.
     fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut Context<'_>) {
-        static LOGGED: Names = Names::new(BTreeSet::new());
+        static LOGGED: WarnedHandlers = WarnedHandlers::new(BTreeSet::new());
         if is_new(self.name(), &LOGGED) {
             tracing::warn!(
                 handler = self.name(),
@@ -131,9 +131,9 @@ pub trait Handler: Any + Send {
 
 /// The names of the handlers for which a warning was logged. A single flag would not be enough, because all types that
 /// use a trait's default method share its `static` variables.
-type Names = Mutex<BTreeSet<&'static str>>;
+type WarnedHandlers = Mutex<BTreeSet<&'static str>>;
 
 /// Adds `name` to `names`. Returns whether it was not there.
-fn is_new(name: &'static str, names: &Names) -> bool {
+fn is_new(name: &'static str, names: &WarnedHandlers) -> bool {
     names.lock().insert(name)
 }

@@ -17,11 +17,11 @@ use wingbeat_websocket::{
 /// starts with a fresh context.
 #[derive(Clone, Debug)]
 pub struct EncodedMessage {
-    frames: Arc<Frames>,
+    frames: Arc<EncodedFrames>,
 }
 
 #[derive(Debug)]
-struct Frames {
+struct EncodedFrames {
     plain: Bytes,
     header_bytes: usize,
     /// Compressed frames, by window bits. An inner `None` means that the message is sent uncompressed.
@@ -78,7 +78,7 @@ impl EncodedMessage {
 
     fn from_frame(frame: Vec<u8>, payload_bytes: usize) -> Self {
         let header_bytes = frame.len() - payload_bytes;
-        Self { frames: Arc::new(Frames { plain: frame.into(), header_bytes, deflated: OnceLock::new() }) }
+        Self { frames: Arc::new(EncodedFrames { plain: frame.into(), header_bytes, deflated: OnceLock::new() }) }
     }
 
     /// The frame: header and payload.

@@ -49,7 +49,7 @@ pub enum Incoming {
 /// The state of a [`WebSocket`]. An enum takes less memory than two fields, and suffices because no send is pending
 /// once the connection has ended.
 #[derive(Debug)]
-pub(crate) enum Stage {
+pub(crate) enum WebSocketState {
     /// The connection is open. If the [sink](futures_util::Sink) has accepted a message, the channel returns the result
     /// of that send once there is space for the next message.
     Open(Option<oneshot::Receiver<Result<(), SendError>>>),
@@ -76,7 +76,7 @@ pub struct WebSocket {
     pub(crate) handle: ConnectionHandle,
     messages: mpsc::Receiver<Incoming>,
     closed: oneshot::Receiver<Closed>,
-    pub(crate) stage: Stage,
+    pub(crate) stage: WebSocketState,
     subprotocol: Option<Box<str>>,
 }
 
@@ -160,16 +160,16 @@ impl WebSocket {
     /// Cancel-safe.
     pub async fn closed(&mut self) -> &Closed {
         self.messages.close();
-        if let Stage::Open(_) = self.stage {
+        if let WebSocketState::Open(_) = self.stage {
             // Reading may be paused because the queue was full. It must continue, because the peer's Close comes after
             // these messages.
             self.ask_for_more();
             let lost = |_| Closed::unanswered(crate::Cause::Lost, None);
-            self.stage = Stage::Ended((&mut self.closed).await.unwrap_or_else(lost));
+            self.stage = WebSocketState::Ended((&mut self.closed).await.unwrap_or_else(lost));
         }
         match &self.stage {
-            Stage::Ended(closed) => closed,
-            Stage::Open(_) => unreachable!("it was set above"),
+            WebSocketState::Ended(closed) => closed,
+            WebSocketState::Open(_) => unreachable!("it was set above"),
         }
     }
 
@@ -225,7 +225,7 @@ where
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();
         let guard = TaskGuard::new(handle.inbox.tasks());
-        let serving = serve(WebSocket { handle, messages, closed, stage: Stage::Open(None), subprotocol });
+        let serving = serve(WebSocket { handle, messages, closed, stage: WebSocketState::Open(None), subprotocol });
         // Use `map`, because an `async` block would store the application's future twice: as a capture, and while it is
         // awaited.
         tokio::spawn(serving.map(|()| drop(guard)));
@@ -306,6 +306,6 @@ mod tests {
 
     #[test]
     fn what_a_sink_waits_for_takes_no_space_of_its_own() {
-        assert_eq!(size_of::<Stage>(), size_of::<Option<Closed>>());
+        assert_eq!(size_of::<WebSocketState>(), size_of::<Option<Closed>>());
     }
 }

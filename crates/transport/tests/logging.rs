@@ -229,7 +229,7 @@ fn a_limit_is_logged_at_most_once_a_second() {
     };
     assert_eq!([exceed(), exceed(), exceed()], [1, 1, 1]);
     clock.advance(std::time::Duration::from_secs(1));
-    assert_eq!((exceed(), count(&["message_size", "unsaid=2"])), (2, 1));
+    assert_eq!((exceed(), count(&["message_size", "suppressed=2"])), (2, 1));
 }
 
 /// Responds with a stream that always has more to write.

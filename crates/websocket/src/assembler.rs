@@ -7,7 +7,7 @@ use crate::error::ProtocolError;
 use crate::limits::Limits;
 use crate::message::{MessageKind, Received};
 use crate::partial_frame::PartialFrame;
-use crate::utf8::{Invalid, PayloadBuffer};
+use crate::utf8::{NotUtf8, PayloadBuffer};
 
 /// An incomplete message. It exists from the first byte of a message until the last.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ const TRUSTED_FROM_BYTES: usize = 64 << 10;
 const LENT_FROM_BYTES: usize = 128 << 10;
 
 /// How far the message is complete after a piece of input.
-pub(crate) enum Progress {
+pub(crate) enum AssemblyProgress {
     /// The frame is incomplete.
     Frame,
     /// The frame is complete, the message is not. A continuation must follow; control frames may arrive before it.
@@ -42,7 +42,7 @@ pub(crate) enum Progress {
 }
 
 /// A complete message.
-pub(crate) enum Gathered {
+pub(crate) enum AssembledMessage {
     /// An uncompressed message, which can be returned to the caller as it is.
     Whole(Received<'static>),
     /// Compressed bytes, still to be inflated (RFC 7692 §7.2.2).
@@ -88,15 +88,15 @@ impl Assembler {
         &mut self,
         input: &'a mut [u8],
         lend: &mut dyn FnMut(usize) -> Vec<u8>,
-    ) -> Result<(Progress, &'a mut [u8]), ProtocolError> {
-        let Some(frame) = &mut self.frame else { return Ok((Progress::Fragment, input)) };
+    ) -> Result<(AssemblyProgress, &'a mut [u8]), ProtocolError> {
+        let Some(frame) = &mut self.frame else { return Ok((AssemblyProgress::Fragment, input)) };
         let (piece, rest) = frame.take(input);
         let needed = self.payload.len() + piece.bytes().len();
         let remaining_bytes = frame.remaining_bytes();
         if needed > self.payload.capacity() {
             self.grow(needed.saturating_add(trusted_bytes(needed, remaining_bytes)), lend);
         }
-        self.payload.push(piece).map_err(|Invalid| ProtocolError::InvalidUtf8)?;
+        self.payload.push(piece).map_err(|NotUtf8| ProtocolError::InvalidUtf8)?;
         Ok((self.end_piece(), rest))
     }
 
@@ -133,32 +133,32 @@ impl Assembler {
     }
 
     /// Call this after `count` bytes were read into the [`space`](Self::space).
-    pub(crate) fn take_read(&mut self, count: usize) -> Result<Progress, ProtocolError> {
-        let Some(frame) = &mut self.frame else { return Ok(Progress::Fragment) };
-        self.payload.take_read(count, frame).map_err(|Invalid| ProtocolError::InvalidUtf8)?;
+    pub(crate) fn take_read(&mut self, count: usize) -> Result<AssemblyProgress, ProtocolError> {
+        let Some(frame) = &mut self.frame else { return Ok(AssemblyProgress::Fragment) };
+        self.payload.take_read(count, frame).map_err(|NotUtf8| ProtocolError::InvalidUtf8)?;
         Ok(self.end_piece())
     }
 
-    fn end_piece(&mut self) -> Progress {
+    fn end_piece(&mut self) -> AssemblyProgress {
         match &self.frame {
-            Some(frame) if frame.remaining_bytes() > 0 => Progress::Frame,
+            Some(frame) if frame.remaining_bytes() > 0 => AssemblyProgress::Frame,
             frame => {
                 let is_last = frame.as_ref().is_some_and(|frame| frame.fin);
                 self.frame = None;
-                if is_last { Progress::Message } else { Progress::Fragment }
+                if is_last { AssemblyProgress::Message } else { AssemblyProgress::Fragment }
             }
         }
     }
 
     /// Converts the buffer into the complete message.
-    pub(crate) fn finish(self) -> Result<Gathered, ProtocolError> {
+    pub(crate) fn finish(self) -> Result<AssembledMessage, ProtocolError> {
         if self.is_deflated {
-            return Ok(Gathered::Deflated(self.kind, self.payload.into_bytes()));
+            return Ok(AssembledMessage::Deflated(self.kind, self.payload.into_bytes()));
         }
-        Ok(Gathered::Whole(match self.kind {
+        Ok(AssembledMessage::Whole(match self.kind {
             MessageKind::Binary => Received::Binary(Cow::Owned(self.payload.into_bytes())),
             MessageKind::Text => {
-                let text = self.payload.into_text().map_err(|Invalid| ProtocolError::InvalidUtf8)?;
+                let text = self.payload.into_text().map_err(|NotUtf8| ProtocolError::InvalidUtf8)?;
                 Received::Text(Cow::Owned(text))
             }
         }))

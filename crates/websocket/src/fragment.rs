@@ -15,11 +15,11 @@ pub struct Fragment<'a> {
     pub is_first: bool,
     /// Whether the message ends with this part. Only the last part may be empty.
     pub is_final: bool,
-    pub(crate) data: Data<'a>,
+    pub(crate) data: FragmentPayload<'a>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Data<'a> {
+pub(crate) enum FragmentPayload<'a> {
     /// Complete characters: UTF-8 that has been checked.
     Text(Cow<'a, str>),
     Bytes(Cow<'a, [u8]>),
@@ -30,8 +30,8 @@ impl Fragment<'_> {
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         match &self.data {
-            Data::Text(text) => text.as_bytes(),
-            Data::Bytes(bytes) => bytes,
+            FragmentPayload::Text(text) => text.as_bytes(),
+            FragmentPayload::Bytes(bytes) => bytes,
         }
     }
 
@@ -40,8 +40,8 @@ impl Fragment<'_> {
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match &self.data {
-            Data::Text(text) => Some(text),
-            Data::Bytes(_) => None,
+            FragmentPayload::Text(text) => Some(text),
+            FragmentPayload::Bytes(_) => None,
         }
     }
 
@@ -50,8 +50,8 @@ impl Fragment<'_> {
     pub fn into_owned(self) -> Fragment<'static> {
         let Self { kind, is_first, is_final, data } = self;
         let data = match data {
-            Data::Text(text) => Data::Text(Cow::Owned(text.into_owned())),
-            Data::Bytes(bytes) => Data::Bytes(Cow::Owned(bytes.into_owned())),
+            FragmentPayload::Text(text) => FragmentPayload::Text(Cow::Owned(text.into_owned())),
+            FragmentPayload::Bytes(bytes) => FragmentPayload::Bytes(Cow::Owned(bytes.into_owned())),
         };
         Fragment { kind, is_first, is_final, data }
     }

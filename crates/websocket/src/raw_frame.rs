@@ -42,8 +42,8 @@ pub struct RawFrame<'a> {
 
 impl<'a> RawFrame<'a> {
     /// A frame with this header, as [`FrameFinder`] has read it.
-    const fn new(header: Header, payload: &'a [u8]) -> Self {
-        let Header { first, mask, payload_bytes, header_bytes } = header;
+    const fn new(header: RawHeader, payload: &'a [u8]) -> Self {
+        let RawHeader { first, mask, payload_bytes, header_bytes } = header;
         let (fin, reserved, opcode) = (first & 0x80 != 0, first >> 4 & 7, first & 0xF);
         Self { fin, reserved, opcode, mask, payload_bytes, header_bytes, payload }
     }
@@ -103,7 +103,7 @@ impl<'a> RawFrame<'a> {
 /// ```
 #[derive(Debug)]
 pub struct FrameFinder {
-    unfinished: Option<Unfinished>,
+    unfinished: Option<PartialRawFrame>,
     /// The bytes of an incomplete header.
     header: [u8; MAX_HEADER_BYTES],
     header_bytes: u8,
@@ -130,8 +130,8 @@ impl Default for FrameFinder {
 
 /// A frame whose payload is incomplete. The part that has arrived is in [`FrameFinder::payload`].
 #[derive(Debug)]
-struct Unfinished {
-    header: Header,
+struct PartialRawFrame {
+    header: RawHeader,
     /// The masking key, rotated so that its first byte belongs to the next byte of the payload.
     mask: Mask,
     remaining_bytes: u64,
@@ -162,7 +162,7 @@ impl FrameFinder {
         if self.unfinished.is_some() {
             return Some(self.take_payload(input, report));
         }
-        let header = Header::read(input)?;
+        let header = RawHeader::read(input)?;
         let behind = &input[header.header_bytes..];
         let is_whole = header.payload_bytes <= behind.len() as u64;
         if header.is_control() && !is_whole {
@@ -172,11 +172,12 @@ impl FrameFinder {
         Some(header.header_bytes + self.take_payload(behind, report))
     }
 
-    /// As [`find`](Self::find), but does not copy a masked payload that is complete. It unmasks the payload in place, and
-    /// clears the masking key. So `input` still contains the same frame.
+    /// As [`find`](Self::find), but does not copy a masked payload that is complete. It unmasks the payload in place,
+    /// and clears the masking key. So `input` still contains the same frame.
     pub fn find_in_place(&mut self, input: &mut [u8], report: impl FnOnce(RawFrame<'_>)) -> Option<usize> {
         if self.unfinished.is_none()
-            && let Some(header @ Header { mask: Some(key), payload_bytes, header_bytes, .. }) = Header::read(input)
+            && let Some(header @ RawHeader { mask: Some(key), payload_bytes, header_bytes, .. }) =
+                RawHeader::read(input)
             && payload_bytes <= (input.len() - header_bytes) as u64
         {
             let (head, behind) = input.split_at_mut(header_bytes);
@@ -189,15 +190,15 @@ impl FrameFinder {
         self.find(input, report)
     }
 
-    fn begin(&mut self, header: Header) {
+    fn begin(&mut self, header: RawHeader) {
         self.payload.clear();
         let mask = header.mask.map_or(Mask::NONE, Mask::new);
-        self.unfinished = Some(Unfinished { header, mask, remaining_bytes: header.payload_bytes });
+        self.unfinished = Some(PartialRawFrame { header, mask, remaining_bytes: header.payload_bytes });
     }
 
     /// Takes the next piece of the payload and returns its size.
     fn take_payload(&mut self, input: &[u8], report: impl FnOnce(RawFrame<'_>)) -> usize {
-        let Some(Unfinished { header, mask, remaining_bytes }) = &mut self.unfinished else { return 0 };
+        let Some(PartialRawFrame { header, mask, remaining_bytes }) = &mut self.unfinished else { return 0 };
         let count = usize::try_from(*remaining_bytes).map_or(input.len(), |remaining| remaining.min(input.len()));
         *remaining_bytes -= count as u64;
         let is_whole = *remaining_bytes == 0;
@@ -237,7 +238,7 @@ impl FrameFinder {
         let before = usize::from(self.header_bytes);
         let count = input.len().min(MAX_HEADER_BYTES - before);
         self.header[before..before + count].copy_from_slice(&input[..count]);
-        let Some(header) = Header::read(&self.header[..before + count]) else {
+        let Some(header) = RawHeader::read(&self.header[..before + count]) else {
             self.header_bytes += count as u8;
             return count;
         };
@@ -258,7 +259,7 @@ impl FrameFinder {
     /// incomplete header is dropped.
     pub fn finish(&mut self, report: impl FnOnce(RawFrame<'_>)) {
         self.header_bytes = 0;
-        let Some(Unfinished { header, .. }) = self.unfinished.take() else { return };
+        let Some(PartialRawFrame { header, .. }) = self.unfinished.take() else { return };
         report(RawFrame::new(header, &self.payload));
         // Free a large buffer instead of keeping it for the next frame.
         if self.payload.capacity() > KEPT_BYTES && !self.is_lent {
@@ -275,14 +276,14 @@ const KEPT_BYTES: usize = 4 << 10;
 
 /// A frame header (§5.2), valid or not.
 #[derive(Clone, Copy, Debug)]
-struct Header {
+struct RawHeader {
     first: u8,
     mask: Option<[u8; 4]>,
     payload_bytes: u64,
     header_bytes: usize,
 }
 
-impl Header {
+impl RawHeader {
     fn read(input: &[u8]) -> Option<Self> {
         let (&[first, second], behind) = input.split_first_chunk()?;
         let (payload_bytes, behind) = match second & 0x7F {

@@ -11,7 +11,7 @@ pub(crate) use crate::utf8_check::check;
 
 /// The error for text that is not UTF-8, and that no further bytes can make valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Invalid;
+pub(crate) struct NotUtf8;
 
 /// The start of a character whose rest has not arrived: at most three bytes that can begin a character.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,16 +34,16 @@ impl PartialCharacter {
 
     /// Returns the complete characters of `piece` and stores the start of an incomplete one at its end. `self` must be
     /// empty.
-    pub(crate) fn take_whole<'p>(&mut self, piece: &'p [u8]) -> Result<&'p str, Invalid> {
+    pub(crate) fn take_whole<'p>(&mut self, piece: &'p [u8]) -> Result<&'p str, NotUtf8> {
         let (whole, tail) = piece.split_at(piece.len() - unfinished(piece));
         if !tail.is_empty() {
             self.keep(tail)?;
         }
-        check(whole).ok_or(Invalid)
+        check(whole).ok_or(NotUtf8)
     }
 
     /// Checks the next `piece` and passes all characters that are now complete to `each`, in at most two parts.
-    pub(crate) fn push<'p>(&mut self, piece: &'p [u8], mut each: impl FnMut(&str)) -> Result<(), Invalid> {
+    pub(crate) fn push<'p>(&mut self, piece: &'p [u8], mut each: impl FnMut(&str)) -> Result<(), NotUtf8> {
         let mut rest: &'p [u8] = piece;
         if self.len > 0 {
             rest = self.finish_character(rest, &mut each)?;
@@ -51,7 +51,7 @@ impl PartialCharacter {
         let border = rest.len() - unfinished(rest);
         let (whole, tail) = rest.split_at(border);
         if !whole.is_empty() {
-            each(check(whole).ok_or(Invalid)?);
+            each(check(whole).ok_or(NotUtf8)?);
         }
         if !tail.is_empty() {
             self.keep(tail)?;
@@ -60,7 +60,7 @@ impl PartialCharacter {
     }
 
     /// Completes the stored character with the start of `piece` and returns the rest of `piece`.
-    fn finish_character<'p>(&mut self, piece: &'p [u8], each: &mut impl FnMut(&str)) -> Result<&'p [u8], Invalid> {
+    fn finish_character<'p>(&mut self, piece: &'p [u8], each: &mut impl FnMut(&str)) -> Result<&'p [u8], NotUtf8> {
         let held = usize::from(self.len);
         let missing = (width(self.bytes[0]) - held).min(piece.len());
         let (now, rest) = piece.split_at(missing);
@@ -79,9 +79,9 @@ impl PartialCharacter {
     }
 
     /// Stores the start of a character, or fails if no character starts with these bytes.
-    fn keep(&mut self, start: &[u8]) -> Result<(), Invalid> {
+    fn keep(&mut self, start: &[u8]) -> Result<(), NotUtf8> {
         if !may_begin_character(start) {
-            return Err(Invalid);
+            return Err(NotUtf8);
         }
         self.bytes[..start.len()].copy_from_slice(start);
         self.len = start.len() as u8;
@@ -121,7 +121,7 @@ impl PayloadBuffer {
     }
 
     /// Appends a copy of `piece`.
-    pub(crate) fn push(&mut self, piece: Unmasked<'_>) -> Result<(), Invalid> {
+    pub(crate) fn push(&mut self, piece: Unmasked<'_>) -> Result<(), NotUtf8> {
         let bytes = piece.bytes();
         let space = &mut self.bytes[self.len..];
         let (front, back) = bytes.split_at(space.len().min(bytes.len()));
@@ -142,14 +142,14 @@ impl PayloadBuffer {
     }
 
     /// Call this after `count` bytes were read into the [`space`](Self::space). `frame` is the incomplete frame.
-    pub(crate) fn take_read(&mut self, count: usize, frame: &mut PartialFrame) -> Result<(), Invalid> {
+    pub(crate) fn take_read(&mut self, count: usize, frame: &mut PartialFrame) -> Result<(), NotUtf8> {
         let (piece, _) = frame.take(&mut self.bytes[self.len..][..count]);
         // Use the length of `piece` instead of `count`: bytes after the frame are neither unmasked nor checked.
         let (count, is_ascii) = (piece.bytes().len(), piece.ascii().is_some());
         self.take(count, is_ascii)
     }
 
-    fn take(&mut self, count: usize, is_ascii: bool) -> Result<(), Invalid> {
+    fn take(&mut self, count: usize, is_ascii: bool) -> Result<(), NotUtf8> {
         let is_whole = self.checked == self.len;
         self.len += count;
         if !self.is_text {
@@ -161,9 +161,9 @@ impl PayloadBuffer {
         }
         let rest = &self.bytes[self.checked..self.len];
         let (whole, tail) = rest.split_at(rest.len() - unfinished(rest));
-        check(whole).ok_or(Invalid)?;
+        check(whole).ok_or(NotUtf8)?;
         self.checked += whole.len();
-        if tail.is_empty() || may_begin_character(tail) { Ok(()) } else { Err(Invalid) }
+        if tail.is_empty() || may_begin_character(tail) { Ok(()) } else { Err(NotUtf8) }
     }
 
     pub(crate) fn into_bytes(mut self) -> Vec<u8> {
@@ -172,9 +172,9 @@ impl PayloadBuffer {
     }
 
     /// The text, if it does not end inside a character.
-    pub(crate) fn into_text(self) -> Result<String, Invalid> {
+    pub(crate) fn into_text(self) -> Result<String, NotUtf8> {
         if !self.is_text || self.checked != self.len {
-            return Err(Invalid);
+            return Err(NotUtf8);
         }
         // SAFETY: `take` has checked the first `checked` bytes, which are all bytes, and nothing changes them after
         // that.
@@ -219,7 +219,7 @@ mod tests {
     fn push_all(pieces: &[&[u8]]) -> Result<(String, bool), usize> {
         let (mut pending, mut text) = (PartialCharacter::default(), String::new());
         for (index, piece) in pieces.iter().enumerate() {
-            pending.push(piece, |characters| text.push_str(characters)).map_err(|Invalid| index)?;
+            pending.push(piece, |characters| text.push_str(characters)).map_err(|NotUtf8| index)?;
         }
         Ok((text, pending.is_empty()))
     }
@@ -229,7 +229,7 @@ mod tests {
     fn collect(pieces: &[&[u8]]) -> Result<Option<String>, usize> {
         let mut payload = PayloadBuffer::new(true);
         for (index, piece) in pieces.iter().enumerate() {
-            payload.push(Mask::NONE.apply(&mut piece.to_vec())).map_err(|Invalid| index)?;
+            payload.push(Mask::NONE.apply(&mut piece.to_vec())).map_err(|NotUtf8| index)?;
         }
         Ok(payload.into_text().ok())
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::toolchain::{Toolchain, skip};
 use super::{Exception, run_emulated};
-use crate::autobahn::Selection;
+use crate::autobahn::CaseSelection;
 use crate::conformance::REFERENCE_APP;
 use crate::install::{self, Tool};
 use crate::server::Server;
@@ -51,7 +51,7 @@ pub(crate) fn programs(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut tally = Tally::of(&workspace.run(&mut node)?);
 
     let server = Server::start(&app, workspace.is_verbose)?;
-    tally += Selection::without_compression(format!("ws://{}/echo", server.address)).run(workspace)?;
+    tally += CaseSelection::without_compression(format!("ws://{}/echo", server.address)).run(workspace)?;
     Ok(tally)
 }
 

@@ -10,11 +10,11 @@ use super::Ended;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings};
 
-type Socket = WebSocketOwned<(), Xorshift64, TcpStream, false>;
+type WtxSocket = WebSocketOwned<(), Xorshift64, TcpStream, false>;
 
 pub(super) async fn serve(stream: TcpStream, role: Role, settings: Settings) -> Ended {
     let random = Xorshift64::from(simple_seed());
-    let mut socket: Socket = WebSocketOwned::new((), false, random, stream, WebSocketBuffer::new());
+    let mut socket: WtxSocket = WebSocketOwned::new((), false, random, stream, WebSocketBuffer::new());
     socket.set_max_payload_len(MAX_MESSAGE_BYTES);
     match role {
         Role::Echo => echo(socket).await?,
@@ -41,7 +41,7 @@ pub(super) async fn serve(stream: TcpStream, role: Role, settings: Settings) -> 
     Ok(())
 }
 
-async fn echo(mut socket: Socket) -> ::wtx::Result<()> {
+async fn echo(mut socket: WtxSocket) -> ::wtx::Result<()> {
     let mut buffer = Vector::new();
     let (mut common, mut reader, mut writer) = socket.split_mut();
     loop {

@@ -33,9 +33,9 @@ impl sinks::Message for Frame {
 }
 
 /// Wraps yawc's WebSocket in a `Stream` that returns errors. The crate's own `Stream` hides them.
-struct Socket(WebSocket<TcpStream>);
+struct YawcSocket(WebSocket<TcpStream>);
 
-impl Stream for Socket {
+impl Stream for YawcSocket {
     type Item = Result<Frame, WebSocketError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -43,7 +43,7 @@ impl Stream for Socket {
     }
 }
 
-impl Sink<Frame> for Socket {
+impl Sink<Frame> for YawcSocket {
     type Error = WebSocketError;
 
     fn poll_ready(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
@@ -70,7 +70,7 @@ pub(super) async fn serve(stream: TcpStream, role: Role, settings: Settings) -> 
         true => options.with_read_buffer_capacity(LEAN_BYTES).with_write_buffer_capacity(LEAN_BYTES),
         false => options.with_read_buffer_capacity(TUNED_BYTES.0).with_backpressure_boundary(TUNED_BYTES.1),
     };
-    let socket = Socket(WebSocket::from_stream(stream, Side::Server, options)?);
+    let socket = YawcSocket(WebSocket::from_stream(stream, Side::Server, options)?);
     match role {
         Role::Echo => sinks::echo(socket).await?,
         Role::Subscriber => sinks::subscribe(socket, settings.hub.subscribe()).await?,

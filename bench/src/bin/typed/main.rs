@@ -29,7 +29,7 @@ struct OrderChannel;
 
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-enum Said {
+enum OrderEvent {
     Echo(Order),
     Shout(Order),
 }
@@ -47,7 +47,7 @@ struct AfterJoin {
 
 impl Channel for OrderChannel {
     type Socket = ShopSocket;
-    type In = Said;
+    type In = OrderEvent;
 
     async fn join(_: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         if let Visit { user: Some(user) } = payload.parse()? {
@@ -66,10 +66,10 @@ impl Channel for OrderChannel {
         Outcome::NoReply
     }
 
-    async fn handle_in(&mut self, said: Said, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, said: OrderEvent, cx: &mut Context<Self>) -> Outcome {
         match said {
-            Said::Echo(order) => Outcome::ok(order),
-            Said::Shout(order) => {
+            OrderEvent::Echo(order) => Outcome::ok(order),
+            OrderEvent::Shout(order) => {
                 cx.broadcast_event(Heard::Shout(order));
                 Outcome::NoReply
             }

@@ -10,14 +10,14 @@ use super::{CLIENTS, LARGE_BYTES, STAY};
 use crate::load::target::Target;
 
 /// A long-poll session, and the HTTP connection for its requests.
-struct Session {
+struct PollingClient {
     stream: TcpStream,
     token: String,
 }
 
 /// Opens the sessions, and sends the head of a large POST for each.
 pub(super) fn begin_posts(target: &Target) -> io::Result<Vec<TcpStream>> {
-    let sessions = (0..CLIENTS).map(|index| Session::open(target, index)).collect::<io::Result<Vec<_>>>()?;
+    let sessions = (0..CLIENTS).map(|index| PollingClient::open(target, index)).collect::<io::Result<Vec<_>>>()?;
     sessions.into_iter().map(|mut session| session.send("POST", LARGE_BYTES, "").map(|()| session.stream)).collect()
 }
 
@@ -26,7 +26,7 @@ pub(super) fn begin_posts(target: &Target) -> io::Result<Vec<TcpStream>> {
 pub(super) fn broadcast_to_polls(target: &Target, time: Duration) -> io::Result<()> {
     let mut sessions = Vec::new();
     for index in 0..CLIENTS {
-        let mut session = Session::open(target, index)?;
+        let mut session = PollingClient::open(target, index)?;
         session.post(r#"["1","1","polled","phx_join",{}]"#)?;
         session.send("GET", 0, "")?;
         session.receive(200)?;
@@ -40,7 +40,7 @@ pub(super) fn broadcast_to_polls(target: &Target, time: Duration) -> io::Result<
     Ok(())
 }
 
-impl Session {
+impl PollingClient {
     fn open(target: &Target, index: usize) -> io::Result<Self> {
         let mut session = Self { stream: target.connect(index)?, token: String::new() };
         session.send("GET", 0, "")?;

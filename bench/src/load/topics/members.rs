@@ -97,12 +97,12 @@ impl TopicKind {
 
 /// The connections of all members. The same connections can be used for several measurements.
 #[derive(Debug)]
-pub struct Members {
+pub struct SmallTopics {
     target: Target,
     kind: TopicKind,
     poll: Poll,
     /// All members. Those of one topic are next to each other in this list.
-    members: Vec<Member>,
+    members: Vec<TopicMember>,
     topics: Vec<Topic>,
     /// The number of the next broadcast.
     sent: u64,
@@ -111,7 +111,7 @@ pub struct Members {
 }
 
 #[derive(Debug)]
-struct Member {
+struct TopicMember {
     stream: TcpStream,
     /// The start of an incomplete frame.
     input: Vec<u8>,
@@ -126,7 +126,7 @@ struct Topic {
     planned: Option<Instant>,
 }
 
-impl Members {
+impl SmallTopics {
     /// Connects the members of this many topics. Each joins, and pushes one broadcast as a warm-up.
     pub fn join(target: &Target, kind: TopicKind, topics: usize) -> io::Result<Self> {
         let mut streams = target.open(SOCKET_PATH, topics * MEMBERS_PER_TOPIC)?;
@@ -140,7 +140,7 @@ impl Members {
             stream.set_nonblocking(true)?;
             let mut stream = TcpStream::from_std(stream);
             poll.registry().register(&mut stream, Token(index), Interest::READABLE)?;
-            Ok(Member { stream, input: Vec::new(), awaited: None })
+            Ok(TopicMember { stream, input: Vec::new(), awaited: None })
         };
         let members: Vec<_> = streams.into_iter().enumerate().map(member).collect::<io::Result<_>>()?;
         let topics = (0..topics).map(|number| Topic { name: kind.topic(number), planned: None }).collect();
@@ -223,7 +223,7 @@ impl Members {
     }
 }
 
-impl Member {
+impl TopicMember {
     /// Reads and checks the messages that have arrived.
     fn receive(&mut self, kind: TopicKind, topic: &str) -> io::Result<()> {
         self.read()?;

@@ -1,5 +1,6 @@
 //! Loads for many small topics of the reference app: broadcasts that members push, and commands of the admin routes.
-//! The server has to find the few workers that a message concerns, so these loads also count how often its threads wake.
+//! The server has to find the few workers that a message concerns, so these loads also count how often its threads
+//! wake.
 
 mod commands;
 mod members;
@@ -13,7 +14,7 @@ use super::target::Target;
 use crate::process::wake_ups;
 
 pub use commands::{Command, CommandLoad};
-pub use members::{Members, TopicKind};
+pub use members::{SmallTopics, TopicKind};
 
 /// The result of a measurement.
 #[derive(Clone, Debug)]

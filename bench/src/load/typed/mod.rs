@@ -43,7 +43,7 @@ pub struct TypedLoad {
 
 /// Which topic the clients join, and whether they have a presence in it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum JoinPattern {
     /// Each client has its own topic, and a presence there.
     Alone,
     /// All clients have a presence in the same topic.
@@ -60,12 +60,12 @@ impl TypedLoad {
 
     /// Measures pushes with replies. Each connection has its own topic.
     pub fn echo(&self, target: &Target, connections: usize, pace: Pace) -> io::Result<Report> {
-        self.echo_on(self.join(target, 0..connections, Place::Alone)?, target, pace)
+        self.echo_on(self.join(target, 0..connections, JoinPattern::Alone)?, target, pace)
     }
 
     /// Measures the deliveries of broadcasts, which one of the `members` sends in bursts of `pace.window`.
     pub fn broadcast(&self, target: &Target, members: usize, pace: Pace) -> io::Result<Report> {
-        let mut streams = self.join(target, 0..members, Place::Together)?;
+        let mut streams = self.join(target, 0..members, JoinPattern::Together)?;
         let frame = self.dialect.shout_frame(SHARED_TOPIC, &self.order);
         streams[0].write_all(&frame)?;
         let (delivery_len, window) = (self.check_shout(&mut streams)?, pace.window);
@@ -80,8 +80,8 @@ impl TypedLoad {
     /// `seconds` seconds. These others read their broadcasts only afterwards, so that the generator is free to read
     /// each reply at once.
     pub fn quiet(&self, target: &Target, others: usize, seconds: u32) -> io::Result<Report> {
-        let quiet = self.join(target, 0..QUIET_CLIENTS, Place::Alone)?;
-        let mut audience = self.join(target, QUIET_CLIENTS..QUIET_CLIENTS + others, Place::Audience)?;
+        let quiet = self.join(target, 0..QUIET_CLIENTS, JoinPattern::Alone)?;
+        let mut audience = self.join(target, QUIET_CLIENTS..QUIET_CLIENTS + others, JoinPattern::Audience)?;
         let (mut sender, frame) = (&audience[0], self.dialect.shout_frame(SHARED_TOPIC, &self.order));
         let report = thread::scope(|scope| {
             // This thread's errors are ignored: if a write fails, the check below does not get that broadcast, and
@@ -102,16 +102,17 @@ impl TypedLoad {
     /// Measures the server's memory with `from` and with `to` clients. Each has its own topic, and has pushed once.
     pub fn idle(&self, target: &Target, from: usize, to: usize) -> io::Result<MemorySlope> {
         slope(target, from, to, |already, count| {
-            let mut streams = self.join(target, already..already + count, Place::Alone)?;
+            let mut streams = self.join(target, already..already + count, JoinPattern::Alone)?;
             self.check_echo(&mut streams, already)?;
             Ok(streams)
         })
     }
 
-    fn join(&self, target: &Target, clients: Range<usize>, place: Place) -> io::Result<Vec<TcpStream>> {
+    fn join(&self, target: &Target, clients: Range<usize>, place: JoinPattern) -> io::Result<Vec<TcpStream>> {
         let mut streams = self.dialect.open(target, clients.start, clients.len())?;
-        let topic = |index| if place == Place::Alone { own_topic(clients.start + index) } else { SHARED_TOPIC.into() };
-        let user = |index| (place != Place::Audience).then(|| format!("user-{:06}", clients.start + index));
+        let topic =
+            |index| if place == JoinPattern::Alone { own_topic(clients.start + index) } else { SHARED_TOPIC.into() };
+        let user = |index| (place != JoinPattern::Audience).then(|| format!("user-{:06}", clients.start + index));
         let frame = |index| self.dialect.join_frame(&topic(index), &json!({ "user": user(index) }));
         ask(&mut streams, frame, |index, answer| self.dialect.check_joined(&answer, &topic(index)))?;
         discard_presences(&mut streams)?;

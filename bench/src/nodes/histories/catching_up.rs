@@ -15,7 +15,7 @@ use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
 
 use super::{App, Failure, LogBroker, MESSAGE_BYTES, payload, visit};
-use crate::nodes::rates::Node;
+use crate::nodes::rates::InProcessNode;
 
 const ENTRIES: u64 = 1_000_000;
 
@@ -92,7 +92,7 @@ async fn fill_redis(server: &Server, entry: &[u8]) -> Result<(), Failure> {
 
 async fn fill_postgres(server: &Server, entry: &[u8]) -> Result<(), Failure> {
     // Starts a node only so that it creates the database schema.
-    let node = Node::start(Arc::new(Postgres::connect(server.url())))?;
+    let node = InProcessNode::start(Arc::new(Postgres::connect(server.url())))?;
     node.handle.ready().await;
     drop(node);
     let (sql, connection) = tokio_postgres::connect(&server.url(), tokio_postgres::NoTls).await?;

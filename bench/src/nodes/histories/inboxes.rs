@@ -1,5 +1,5 @@
-//! Gives each of many users an inbox that keeps messages for a day. A feed then writes ten times the limit of the shared
-//! log, all nodes shut down, and every user asks a new node for the message that they have missed.
+//! Gives each of many users an inbox that keeps messages for a day. A feed then writes ten times the limit of the
+//! shared log, all nodes shut down, and every user asks a new node for the message that they have missed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -106,7 +106,7 @@ impl Socket for User {
     type State = ();
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Inbox>("inbox:*");
+        routes.channel::<UserInbox>("inbox:*");
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
@@ -114,9 +114,9 @@ impl Socket for User {
     }
 }
 
-struct Inbox;
+struct UserInbox;
 
-impl Channel for Inbox {
+impl Channel for UserInbox {
     type Socket = User;
     type In = RawEvent;
 

@@ -18,7 +18,7 @@ use wingbeat_redis::Redis;
 use wingbeat_rooms::{Member, Room, RoomChannel, RoomContext, RoomError, RoomOptions, WithRoom};
 use wingbeat_transport::{Drain, not_found};
 
-use crate::load::rooms::{CONTROL_TOPIC, Counts, Order, topic};
+use crate::load::rooms::{CONTROL_TOPIC, ControlCommand, Counts, topic};
 
 /// The prefixes of topics: plain channels, rooms, and rooms that tick. All have the same length.
 pub(super) const PLAIN: &str = "bare";
@@ -26,7 +26,7 @@ pub(super) const ROOM: &str = "room";
 pub(super) const TICKING: &str = "tick";
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
-pub(super) const STATE_BYTES: usize = size_of::<Counter>();
+pub(super) const STATE_BYTES: usize = size_of::<CountingRoom>();
 
 /// The time after which an idle room is unloaded. It is longer than any measurement, so that all rooms stay in memory.
 const UNLOAD_AFTER: Duration = Duration::from_secs(3600);
@@ -41,8 +41,8 @@ static ARE_TICKS_BROADCAST: AtomicBool = AtomicBool::new(false);
 pub async fn serve(listen: SocketAddr, broker: Option<String>) -> Result<(), Box<dyn Error>> {
     let options = RoomOptions::new().with_unload_after(UNLOAD_AFTER);
     let endpoint = Endpoint::new(Config::from_env()?.with_listen(listen))
-        .with_room::<Counter>(&format!("{ROOM}:*"), options.clone())
-        .with_room::<Counter>(&format!("{TICKING}:*"), options.with_tick(TICK))
+        .with_room::<CountingRoom>(&format!("{ROOM}:*"), options.clone())
+        .with_room::<CountingRoom>(&format!("{TICKING}:*"), options.with_tick(TICK))
         .socket::<Anyone>("/socket");
     let endpoint = match broker {
         None => endpoint,
@@ -64,8 +64,8 @@ impl Socket for Anyone {
 
     fn channels(routes: &mut Routes<Self>) {
         routes.channel::<PlainChannel>(&format!("{PLAIN}:*"));
-        routes.channel::<RoomChannel<Self, Counter>>(&format!("{ROOM}:*"));
-        routes.channel::<RoomChannel<Self, Counter>>(&format!("{TICKING}:*"));
+        routes.channel::<RoomChannel<Self, CountingRoom>>(&format!("{ROOM}:*"));
+        routes.channel::<RoomChannel<Self, CountingRoom>>(&format!("{TICKING}:*"));
         routes.channel::<ControlChannel>(CONTROL_TOPIC);
     }
 
@@ -76,7 +76,7 @@ impl Socket for Anyone {
 
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-enum Said {
+enum ShoutEvent {
     Shout(Message),
 }
 
@@ -89,24 +89,24 @@ struct PlainChannel;
 
 impl Channel for PlainChannel {
     type Socket = Anyone;
-    type In = Said;
+    type In = ShoutEvent;
 
     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         Ok(Self.into())
     }
 
-    async fn handle_in(&mut self, Said::Shout(message): Said, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, ShoutEvent::Shout(message): ShoutEvent, cx: &mut Context<Self>) -> Outcome {
         cx.broadcast("shout", message);
         Outcome::NoReply
     }
 }
 
 /// A room that counts its calls and ticks.
-struct Counter(u64);
+struct CountingRoom(u64);
 
-impl Room for Counter {
+impl Room for CountingRoom {
     type State = ();
-    type In = Said;
+    type In = ShoutEvent;
 
     async fn load(_: &Topic, _: &mut RoomContext<Self>) -> Result<Self, RoomError> {
         ROOMS.fetch_add(1, Ordering::Relaxed);
@@ -119,7 +119,7 @@ impl Room for Counter {
 
     async fn handle_call(
         &mut self,
-        Said::Shout(message): Said,
+        ShoutEvent::Shout(message): ShoutEvent,
         from: Option<&Member>,
         cx: &mut RoomContext<Self>,
     ) -> Outcome {
@@ -145,7 +145,7 @@ impl Room for Counter {
     }
 }
 
-impl Drop for Counter {
+impl Drop for CountingRoom {
     fn drop(&mut self) {
         ROOMS.fetch_sub(1, Ordering::Relaxed);
     }
@@ -155,29 +155,30 @@ struct ControlChannel;
 
 impl Channel for ControlChannel {
     type Socket = Anyone;
-    type In = Order;
+    type In = ControlCommand;
 
     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         Ok(Self.into())
     }
 
-    async fn handle_in(&mut self, order: Order, cx: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, order: ControlCommand, cx: &mut Context<Self>) -> Outcome {
         match order {
-            Order::Load { prefix, numbers } => {
+            ControlCommand::Load { prefix, numbers } => {
                 if let Err(refusal) = load(cx.endpoint(), &prefix, numbers).await {
                     return refusal.into();
                 }
             }
-            Order::BroadcastTicks {} => ARE_TICKS_BROADCAST.store(true, Ordering::Relaxed),
-            Order::Count {} => {}
+            ControlCommand::BroadcastTicks {} => ARE_TICKS_BROADCAST.store(true, Ordering::Relaxed),
+            ControlCommand::Count {} => {}
         }
         Outcome::ok(Counts { rooms: ROOMS.load(Ordering::Relaxed), ticks: TICKS.load(Ordering::Relaxed) })
     }
 }
 
 async fn load(endpoint: &EndpointHandle, prefix: &str, numbers: Range<usize>) -> Result<(), Refusal> {
-    let call =
-        |number| wingbeat_rooms::call::<Counter>(endpoint, topic(prefix, number), Said::Shout(Message::default()));
+    let call = |number| {
+        wingbeat_rooms::call::<CountingRoom>(endpoint, topic(prefix, number), ShoutEvent::Shout(Message::default()))
+    };
     for start in numbers.clone().step_by(LOADS_AT_ONCE) {
         try_join_all((start..numbers.end.min(start + LOADS_AT_ONCE)).map(call)).await?;
     }

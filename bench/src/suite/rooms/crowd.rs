@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::app::ROOM;
 use super::broker::Broker;
-use crate::load::members::Members;
+use crate::load::members::RejoiningClients;
 use crate::load::rooms::{Control, topic};
 use crate::nodes::BrokerKind;
 use crate::suite::programs::Program;
@@ -37,12 +37,12 @@ pub(super) fn measure(program: &Program, placement: Placement, kind: BrokerKind,
     let start = || Server::start(&program.with("rooms", &["--broker", &broker.url()]), placement);
     let (owner, heirs) = (start()?, [start()?, start()?]);
     let targets = heirs.each_ref().map(Server::target);
-    let quiet = [0, 1].map(|index| Members::start(&[topic(ROOM, ROOMS + index)], &targets[index], &[]));
+    let quiet = [0, 1].map(|index| RejoiningClients::start(&[topic(ROOM, ROOMS + index)], &targets[index], &[]));
     let quiet = quiet.into_iter().collect::<io::Result<Vec<_>>>()?;
     wait_until(|| Ok(quiet.iter().all(|member| member.joined() == 1)))?;
 
     let (topics, since) = ((0..ROOMS).map(|number| topic(ROOM, number)).collect::<Vec<_>>(), Instant::now());
-    let members = Members::start(&topics, &owner.target(), &targets)?;
+    let members = RejoiningClients::start(&topics, &owner.target(), &targets)?;
     wait_until(|| Ok(members.joined() == ROOMS))?;
     let (joined_after, errors_on_owner) = (members.last_join_at() - since, members.errors());
 

@@ -13,7 +13,7 @@ use super::programs::{self, Kind, Program};
 use super::server::{Placement, Server};
 use super::table::Table;
 use super::{Suite, verdict};
-use crate::load::topics::{Command, CommandLoad, Members, TopicKind, TopicReport};
+use crate::load::topics::{Command, CommandLoad, SmallTopics, TopicKind, TopicReport};
 use results::Results;
 
 const TOPICS: usize = 2000;
@@ -24,24 +24,29 @@ const BROADCAST_RATE: f64 = 2000.0;
 const COMMAND_RATE: f64 = 1000.0;
 
 /// The cells of the benchmark. Consecutive cells with the same kind of topic share their servers and members.
-const CELLS: [Cell; 9] = [
-    Cell::new("plain, fixed rate", TopicKind::Plain, Traffic::FixedRate, Limit::CpuRatio(1.5)),
-    Cell::new("plain, full rate", TopicKind::Plain, Traffic::FullRate, Limit::None),
-    Cell::new("no members", TopicKind::Plain, Traffic::Command(Command::BroadcastToNobody), Limit::NoWakeUp),
-    Cell::new("kick", TopicKind::Plain, Traffic::Command(Command::Kick), Limit::None),
-    Cell::new("disconnect", TopicKind::Plain, Traffic::Command(Command::Disconnect), Limit::None),
-    Cell::new("history, fixed rate", TopicKind::History, Traffic::FixedRate, Limit::CpuRatio(2.0)),
-    Cell::new("history, full rate", TopicKind::History, Traffic::FullRate, Limit::None),
-    Cell::new("presence, fixed rate", TopicKind::Presence, Traffic::FixedRate, Limit::CpuRatio(2.0)),
-    Cell::new("presence, full rate", TopicKind::Presence, Traffic::FullRate, Limit::None),
+const CELLS: [TopicsCell; 9] = [
+    TopicsCell::new("plain, fixed rate", TopicKind::Plain, Traffic::FixedRate, ScalingGoal::CpuRatio(1.5)),
+    TopicsCell::new("plain, full rate", TopicKind::Plain, Traffic::FullRate, ScalingGoal::None),
+    TopicsCell::new(
+        "no members",
+        TopicKind::Plain,
+        Traffic::Command(Command::BroadcastToNobody),
+        ScalingGoal::NoWakeUp,
+    ),
+    TopicsCell::new("kick", TopicKind::Plain, Traffic::Command(Command::Kick), ScalingGoal::None),
+    TopicsCell::new("disconnect", TopicKind::Plain, Traffic::Command(Command::Disconnect), ScalingGoal::None),
+    TopicsCell::new("history, fixed rate", TopicKind::History, Traffic::FixedRate, ScalingGoal::CpuRatio(2.0)),
+    TopicsCell::new("history, full rate", TopicKind::History, Traffic::FullRate, ScalingGoal::None),
+    TopicsCell::new("presence, fixed rate", TopicKind::Presence, Traffic::FixedRate, ScalingGoal::CpuRatio(2.0)),
+    TopicsCell::new("presence, full rate", TopicKind::Presence, Traffic::FullRate, ScalingGoal::None),
 ];
 
 #[derive(Clone, Copy, Debug)]
-struct Cell {
+struct TopicsCell {
     name: &'static str,
     topics: TopicKind,
     traffic: Traffic,
-    limit: Limit,
+    limit: ScalingGoal,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +59,7 @@ enum Traffic {
 
 /// The goal that a cell must meet with the largest number of workers.
 #[derive(Clone, Copy, Debug)]
-enum Limit {
+enum ScalingGoal {
     None,
     /// The limit of the CPU time, relative to that of a server with two workers.
     CpuRatio(f64),
@@ -63,12 +68,12 @@ enum Limit {
     NoWakeUp,
 }
 
-impl Cell {
-    const fn new(name: &'static str, topics: TopicKind, traffic: Traffic, limit: Limit) -> Self {
+impl TopicsCell {
+    const fn new(name: &'static str, topics: TopicKind, traffic: Traffic, limit: ScalingGoal) -> Self {
         Self { name, topics, traffic, limit }
     }
 
-    fn measure(&self, server: &Server, members: &mut Members, duration: Duration) -> io::Result<TopicReport> {
+    fn measure(&self, server: &Server, members: &mut SmallTopics, duration: Duration) -> io::Result<TopicReport> {
         match self.traffic {
             Traffic::FixedRate => members.broadcast(Some(BROADCAST_RATE), duration),
             Traffic::FullRate => members.broadcast(None, duration),
@@ -91,7 +96,7 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
             for program in &programs {
                 let program = program.with(&program.name, &["--threads", &workers.to_string()]);
                 let server = Server::start(&program, placement)?;
-                servers.push((program.kind, Members::join(&server.target(), cells[0].topics, TOPICS)?, server));
+                servers.push((program.kind, SmallTopics::join(&server.target(), cells[0].topics, TOPICS)?, server));
             }
             for (cell, results) in cells.iter().zip(&mut results) {
                 for (kind, members, server) in &mut servers {

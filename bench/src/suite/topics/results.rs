@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Cell, Limit, WORKERS};
+use super::{ScalingGoal, TopicsCell, WORKERS};
 use crate::load::topics::TopicReport;
 use crate::suite::Format;
 use crate::suite::measurements::median;
@@ -24,14 +24,14 @@ const COLUMNS: [&str; 9] =
 
 #[derive(Debug)]
 pub(super) struct Results {
-    cell: Cell,
+    cell: TopicsCell,
     /// The server, its number of workers, and its report, in the order of the rounds.
     reports: Vec<(Kind, usize, TopicReport)>,
 }
 
 /// The medians of one cell with one number of workers. Ratios are medians of the ratios within each round.
 #[derive(Debug, Serialize)]
-struct Row {
+struct TopicsRow {
     cell: &'static str,
     workers: usize,
     /// Deliveries or commands per second.
@@ -50,7 +50,7 @@ struct Row {
 }
 
 impl Results {
-    pub(super) fn new(cell: Cell) -> Self {
+    pub(super) fn new(cell: TopicsCell) -> Self {
         Self { cell, reports: Vec::new() }
     }
 
@@ -85,12 +85,12 @@ impl Results {
             Goal::new(format!("{}: {what}", self.cell.name), number(figure, 2), is_met)
         };
         let own = match self.cell.limit {
-            Limit::None => None,
-            Limit::CpuRatio(limit) => {
+            ScalingGoal::None => None,
+            ScalingGoal::CpuRatio(limit) => {
                 let what = format!("{MOST_WORKERS} workers take at most {limit} times the CPU of {FEW_WORKERS}");
                 Some(goal(what, most.cpu_ratio, limit))
             }
-            Limit::NoWakeUp => {
+            ScalingGoal::NoWakeUp => {
                 let what = format!("{MOST_WORKERS} workers have at most {TIMER_WAKE_UPS} wake-ups more than one");
                 let more = most.wake_ups.zip(self.row(1).wake_ups).map(|(most, one)| most - one);
                 Some(goal(what, more, TIMER_WAKE_UPS))
@@ -101,14 +101,14 @@ impl Results {
         own.into_iter().chain(worst.map(|worst| goal(what, Some(worst), MAX_BASELINE_RATIO)))
     }
 
-    fn row(&self, workers: usize) -> Row {
+    fn row(&self, workers: usize) -> TopicsRow {
         let ours = || self.rounds(Kind::Ours, workers);
         let of = |figure: fn(&TopicReport) -> Option<f64>| median(ours().filter_map(figure).collect());
         let cpu_ratio_to = |kind, workers| {
             let rounds = ours().zip(self.rounds(kind, workers));
             median(rounds.filter_map(|(ours, other)| Some(ours.report.cpu_ns? / other.report.cpu_ns?)).collect())
         };
-        Row {
+        TopicsRow {
             cell: self.cell.name,
             workers,
             rate: of(|round| Some(round.report.rate)),

@@ -25,7 +25,7 @@ enum Command {
     },
     /// Carries out a plan, and prints the result as JSON.
     Run {
-        client: Client,
+        client: ClientChoice,
         /// HOST:PORT of the server.
         address: String,
         /// The plan, as JSON.
@@ -34,7 +34,7 @@ enum Command {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Client {
+enum ClientChoice {
     Websocket,
     Callbacks,
     ConnectionHttp1,
@@ -50,12 +50,12 @@ async fn main() -> Result<(), Failure> {
         Command::Run { client, address, plan } => (client, address, serde_json::from_str(&plan)?),
     };
     let result = match client {
-        Client::Websocket => raw_clients::websocket(&address, &plan).await,
-        Client::Callbacks => raw_clients::callbacks(&address, &plan).await,
-        Client::ConnectionHttp1 => raw_clients::connection(&address, Protocols::Http1, &plan).await,
-        Client::ConnectionHttp2 => raw_clients::connection(&address, Protocols::Http2, &plan).await,
-        Client::ChannelsWebsocket => channel_clients::run(&address, Transport::WebSocket, &plan).await,
-        Client::ChannelsLongPoll => channel_clients::run(&address, Transport::LongPoll, &plan).await,
+        ClientChoice::Websocket => raw_clients::websocket(&address, &plan).await,
+        ClientChoice::Callbacks => raw_clients::callbacks(&address, &plan).await,
+        ClientChoice::ConnectionHttp1 => raw_clients::connection(&address, Protocols::Http1, &plan).await,
+        ClientChoice::ConnectionHttp2 => raw_clients::connection(&address, Protocols::Http2, &plan).await,
+        ClientChoice::ChannelsWebsocket => channel_clients::run(&address, Transport::WebSocket, &plan).await,
+        ClientChoice::ChannelsLongPoll => channel_clients::run(&address, Transport::LongPoll, &plan).await,
     };
     println!("{}", serde_json::to_string(&result?)?);
     Ok(())

@@ -16,11 +16,11 @@ use super::{Bucket, Refill, nanos};
 pub struct BucketTable<K> {
     max_keys: usize,
     sweep_every: u64,
-    table: Mutex<Table<K>>,
+    table: Mutex<KeyedBuckets<K>>,
 }
 
 #[derive(Debug)]
-struct Table<K> {
+struct KeyedBuckets<K> {
     buckets: HashMap<K, Bucket>,
     next_sweep: u64,
 }
@@ -30,7 +30,7 @@ impl<K: Eq + Hash> BucketTable<K> {
     /// reads every bucket.
     #[must_use]
     pub fn new(max_keys: usize, sweep_every: Duration) -> Self {
-        let table = Mutex::new(Table { buckets: HashMap::new(), next_sweep: 0 });
+        let table = Mutex::new(KeyedBuckets { buckets: HashMap::new(), next_sweep: 0 });
         Self { max_keys, sweep_every: nanos(sweep_every), table }
     }
 
@@ -40,7 +40,7 @@ impl<K: Eq + Hash> BucketTable<K> {
     /// The same as of [`Bucket::take`].
     pub fn take(&self, key: K, refill: Refill, count: usize, now: u64) -> Result<(), Duration> {
         let mut table = self.table.lock();
-        let Table { buckets, next_sweep } = &mut *table;
+        let KeyedBuckets { buckets, next_sweep } = &mut *table;
         if buckets.len() >= self.max_keys && !buckets.contains_key(&key) {
             if now < *next_sweep {
                 return Ok(());

@@ -1,4 +1,4 @@
-//! The long-poll transport, for networks that block WebSockets (`docs/guide/protocol-long-poll.md`). One HTTP
+//! The long-poll transport, for networks that block WebSockets (`docs/guide/protocol.md`). One HTTP
 //! request waits for messages of the server while another carries messages to it. There is never more than one of each,
 //! so that messages keep their order. [`LongPoll`] has the same methods as a WebSocket, so the driver treats both
 //! alike.
@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
-use self::request::{Answer, PolledMessage, Requester, numbered_post};
+use self::request::{LongPollResponse, PolledMessage, Requester, numbered_post};
 pub(crate) use self::request::{NoSession, upload_time};
 use crate::error::{BoxError, PushError};
 use crate::options::ClientSocketOptions;
@@ -52,9 +52,9 @@ pub(crate) struct LongPoll {
     /// The number of consecutive polls without a response.
     failures: usize,
     /// The request that waits for messages of the server.
-    polling: Option<BoxFuture<'static, Option<Answer>>>,
+    polling: Option<BoxFuture<'static, Option<LongPollResponse>>>,
     /// The request that carries messages to the server.
-    posting: Option<BoxFuture<'static, Option<Answer>>>,
+    posting: Option<BoxFuture<'static, Option<LongPollResponse>>>,
     /// The number of POSTs so far.
     posts: u64,
     /// Messages that wait to be sent, and their size.
@@ -165,7 +165,7 @@ impl LongPoll {
         }
     }
 
-    fn handle_answer(&mut self, answer: Option<Answer>) {
+    fn handle_answer(&mut self, answer: Option<LongPollResponse>) {
         let Some(answer) = answer else {
             let retry = RETRY_MILLIS.get(self.failures).filter(|_| self.can_repeat);
             self.failures += 1;
@@ -288,7 +288,7 @@ fn poll(
     token: &str,
     cursor: Option<u64>,
     after: Option<Duration>,
-) -> BoxFuture<'static, Option<Answer>> {
+) -> BoxFuture<'static, Option<LongPollResponse>> {
     let (requester, token) = (requester.clone(), token.to_owned());
     Box::pin(async move {
         if let Some(after) = after {
@@ -314,7 +314,7 @@ mod tests {
             ),
             (r#"{"status":200,"messages":["no base64",{"binary":"nor this"}]}"#, [text("no base64"), text("nor this")]),
         ] {
-            let Answer { messages, marks_bytes, .. } = serde_json::from_str(answer).unwrap();
+            let LongPollResponse { messages, marks_bytes, .. } = serde_json::from_str(answer).unwrap();
             let frames: Vec<_> = messages.into_iter().map(|message| frame(message, marks_bytes)).collect();
             assert_eq!(frames, expected, "{answer}");
         }

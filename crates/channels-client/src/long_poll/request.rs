@@ -41,7 +41,7 @@ pub(super) fn numbered_post(number: u64, content_type: &'static str, body: Strin
 
 /// The server's response to a poll or a batch.
 #[derive(Default, Deserialize)]
-pub(super) struct Answer {
+pub(super) struct LongPollResponse {
     pub(super) status: u16,
     /// The token that identifies the session in later requests.
     pub(super) token: Option<String>,
@@ -101,13 +101,14 @@ impl Requester {
         *lock(&self.progress_at)
     }
 
-    /// Sends one request, a poll unless there is a `post`, and parses the response. Dropping the future cancels the request.
+    /// Sends one request, a poll unless there is a `post`, and parses the response. Dropping the future cancels the
+    /// request.
     pub(super) async fn request(
         &self,
         token: Option<&str>,
         cursor: Option<u64>,
         post: Option<HttpPost>,
-    ) -> Result<Answer, BoxError> {
+    ) -> Result<LongPollResponse, BoxError> {
         let mut query = String::new();
         if let Some(token) = token {
             query = format!("&token={}", utf8_percent_encode(token, NON_ALPHANUMERIC));
@@ -126,8 +127,10 @@ impl Requester {
         let HttpResponse { status, retry_after, body } =
             self.client.request(&query, post, self.timeout, note_progress).await?;
         match serde_json::from_slice(&body) {
-            Ok(answer) => Ok(Answer { retry_after, ..answer }),
-            Err(_) if retry_after.is_some() && status >= 400 => Ok(Answer { status, retry_after, ..Answer::default() }),
+            Ok(answer) => Ok(LongPollResponse { retry_after, ..answer }),
+            Err(_) if retry_after.is_some() && status >= 400 => {
+                Ok(LongPollResponse { status, retry_after, ..LongPollResponse::default() })
+            }
             // Do not include the parser's error: it may quote the body, which contains the session's token.
             Err(_) => {
                 Err(format!("expected the JSON of a long poll, but the server answered {status} with another body")

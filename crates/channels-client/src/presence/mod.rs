@@ -6,8 +6,8 @@ mod state;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
-use self::state::{Change, State, Tracker};
 pub use self::state::{Entry, Meta, Presences};
+use self::state::{KeyChange, PresenceMirror, StatePayload};
 use crate::callback::call;
 use crate::channel::Channel;
 use crate::lock::lock;
@@ -36,16 +36,16 @@ pub struct Presence {
     inner: Arc<PresenceInner>,
 }
 
-type OnJoin = Box<dyn FnMut(&str, Option<&Entry>, &Entry) + Send>;
-type OnLeave = Box<dyn FnMut(&str, &Entry, &Entry) + Send>;
-type OnSync = Box<dyn FnMut(&Presences) + Send>;
+type OnPresenceJoin = Box<dyn FnMut(&str, Option<&Entry>, &Entry) + Send>;
+type OnPresenceLeave = Box<dyn FnMut(&str, &Entry, &Entry) + Send>;
+type OnPresenceSync = Box<dyn FnMut(&Presences) + Send>;
 
 #[derive(Default)]
 struct PresenceInner {
-    tracker: Mutex<Tracker>,
-    on_join: Mutex<Option<OnJoin>>,
-    on_leave: Mutex<Option<OnLeave>>,
-    on_sync: Mutex<Option<OnSync>>,
+    tracker: Mutex<PresenceMirror>,
+    on_join: Mutex<Option<OnPresenceJoin>>,
+    on_leave: Mutex<Option<OnPresenceLeave>>,
+    on_sync: Mutex<Option<OnPresenceSync>>,
 }
 
 impl Presence {
@@ -97,7 +97,7 @@ impl Presence {
 impl PresenceInner {
     fn handle_state(&self, received: &ReceivedEvent<'_>) {
         match received.payload.parse() {
-            Ok(State(state)) => {
+            Ok(StatePayload(state)) => {
                 let changes = lock(&self.tracker).handle_state(state, received.join_ref);
                 self.notify(changes);
             }
@@ -124,13 +124,13 @@ impl PresenceInner {
 
     /// Calls the callbacks for `changes`. The lock of `tracker` is not held during a callback, so callbacks may call
     /// [`Presence::list`].
-    fn notify(&self, changes: Vec<Change>) {
+    fn notify(&self, changes: Vec<KeyChange>) {
         for change in changes {
             match change {
-                Change::Joined(key, before, joined) => {
+                KeyChange::Joined(key, before, joined) => {
                     call_slot(&self.on_join, |callback| callback(&key, before.as_deref(), &joined));
                 }
-                Change::Left(key, left, gone) => call_slot(&self.on_leave, |callback| callback(&key, &left, &gone)),
+                KeyChange::Left(key, left, gone) => call_slot(&self.on_leave, |callback| callback(&key, &left, &gone)),
             }
         }
         call_slot(&self.on_sync, |callback| {

@@ -50,7 +50,7 @@ impl Meta {
 
 /// The payload of `presence_diff`.
 #[derive(Clone, Debug, Default, Deserialize)]
-pub(super) struct Diff {
+pub(super) struct DiffPayload {
     #[serde(deserialize_with = "deserialize_presences")]
     pub(super) joins: Presences,
     #[serde(deserialize_with = "deserialize_presences")]
@@ -59,7 +59,7 @@ pub(super) struct Diff {
 
 /// The payload of `presence_state`.
 #[derive(Deserialize)]
-pub(super) struct State(#[serde(deserialize_with = "deserialize_presences")] pub(super) Presences);
+pub(super) struct StatePayload(#[serde(deserialize_with = "deserialize_presences")] pub(super) Presences);
 
 fn deserialize_presences<'de, D: Deserializer<'de>>(from: D) -> Result<Presences, D::Error> {
     let entries = BTreeMap::<String, Entry>::deserialize(from)?;
@@ -68,7 +68,7 @@ fn deserialize_presences<'de, D: Deserializer<'de>>(from: D) -> Result<Presences
 
 /// A change of one key.
 #[derive(Debug, PartialEq)]
-pub(super) enum Change {
+pub(super) enum KeyChange {
     /// The key, its previous entry, and an entry with only the new metas.
     Joined(String, Option<Arc<Entry>>, Arc<Entry>),
     /// The key, an entry with the remaining metas, and an entry with the removed ones.
@@ -77,17 +77,17 @@ pub(super) enum Change {
 
 /// Holds who is present. A diff can arrive before the state of its join; then it waits for that state.
 #[derive(Debug, Default)]
-pub(super) struct Tracker {
+pub(super) struct PresenceMirror {
     pub(super) presences: Arc<Presences>,
     /// The ref of the join that the latest state belongs to.
     join_ref: Option<u64>,
     /// Diffs that arrived before the state of their join, with the ref of that join.
-    early: VecDeque<(Option<u64>, Diff)>,
+    early: VecDeque<(Option<u64>, DiffPayload)>,
 }
 
-impl Tracker {
+impl PresenceMirror {
     /// Replaces everything with the complete state that follows the join `join_ref`.
-    pub(super) fn handle_state(&mut self, state: Presences, join_ref: Option<u64>) -> Vec<Change> {
+    pub(super) fn handle_state(&mut self, state: Presences, join_ref: Option<u64>) -> Vec<KeyChange> {
         self.join_ref = join_ref;
         let presences = Arc::make_mut(&mut self.presences);
         let mut changes = sync_state(presences, state);
@@ -99,7 +99,7 @@ impl Tracker {
     }
 
     /// Applies a diff. Returns `None` if it must wait for the state of its join.
-    pub(super) fn handle_diff(&mut self, diff: Diff, join_ref: Option<u64>) -> Option<Vec<Change>> {
+    pub(super) fn handle_diff(&mut self, diff: DiffPayload, join_ref: Option<u64>) -> Option<Vec<KeyChange>> {
         if self.join_ref.is_some() && self.join_ref == join_ref {
             return Some(sync_diff(Arc::make_mut(&mut self.presences), diff));
         }
@@ -111,8 +111,8 @@ impl Tracker {
     }
 }
 
-fn sync_state(presences: &mut Presences, state: Presences) -> Vec<Change> {
-    let mut diff = Diff { joins: Presences::new(), leaves: presences.clone() };
+fn sync_state(presences: &mut Presences, state: Presences) -> Vec<KeyChange> {
+    let mut diff = DiffPayload { joins: Presences::new(), leaves: presences.clone() };
     for (key, entry) in state {
         let before = diff.leaves.remove(&key);
         let joined = before.as_ref().map_or_else(|| entry.metas.clone(), |before| metas_only_in(&entry, before));
@@ -127,7 +127,7 @@ fn sync_state(presences: &mut Presences, state: Presences) -> Vec<Change> {
     sync_diff(presences, diff)
 }
 
-fn sync_diff(presences: &mut Presences, Diff { joins, leaves }: Diff) -> Vec<Change> {
+fn sync_diff(presences: &mut Presences, DiffPayload { joins, leaves }: DiffPayload) -> Vec<KeyChange> {
     let mut changes = Vec::with_capacity(joins.len() + leaves.len());
     for (key, joined) in joins {
         let before = presences.get(&key).cloned();
@@ -143,7 +143,7 @@ fn sync_diff(presences: &mut Presences, Diff { joins, leaves }: Diff) -> Vec<Cha
             },
         );
         presences.insert(key.clone(), all);
-        changes.push(Change::Joined(key, before, joined));
+        changes.push(KeyChange::Joined(key, before, joined));
     }
     for (key, gone) in leaves {
         let Some(before) = presences.get(&key) else { continue };
@@ -153,7 +153,7 @@ fn sync_diff(presences: &mut Presences, Diff { joins, leaves }: Diff) -> Vec<Cha
         } else {
             presences.insert(key.clone(), left.clone());
         }
-        changes.push(Change::Left(key, left, gone));
+        changes.push(KeyChange::Left(key, left, gone));
     }
     changes
 }
@@ -187,12 +187,12 @@ mod tests {
         entry.metas.iter().map(|meta| &*meta.phx_ref).collect()
     }
 
-    fn told(changes: Vec<Change>) -> Vec<String> {
+    fn told(changes: Vec<KeyChange>) -> Vec<String> {
         let told = changes.into_iter().map(|change| match change {
-            Change::Joined(key, before, joined) => {
+            KeyChange::Joined(key, before, joined) => {
                 format!("{key} {}+{}", before.map_or_else(|| "-".into(), |before| refs(&before)), refs(&joined))
             }
-            Change::Left(key, left, gone) => format!("{key} {}-{}", refs(&left), refs(&gone)),
+            KeyChange::Left(key, left, gone) => format!("{key} {}-{}", refs(&left), refs(&gone)),
         });
         told.collect()
     }
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn ch_t35_diffs_put_older_metas_first_and_ignore_unknown_keys() {
         let mut known = presences(&json!({ "u": "a" }));
-        let diff = |joins, leaves| Diff { joins: presences(&joins), leaves: presences(&leaves) };
+        let diff = |joins, leaves| DiffPayload { joins: presences(&joins), leaves: presences(&leaves) };
         let changes = sync_diff(&mut known, diff(json!({ "u": "b", "__proto__": "c" }), json!({ "u": "a", "w": "x" })));
         assert_eq!(told(changes), ["__proto__ -+c", "u a+b", "u b-a"]);
         assert_eq!(known, presences(&json!({ "u": "b", "__proto__": "c" })));
@@ -224,8 +224,8 @@ mod tests {
 
     #[test]
     fn ch_t34_diffs_wait_for_the_state_of_their_own_join() {
-        let mut tracker = Tracker::default();
-        let join = |joins| Diff { joins: presences(&joins), leaves: Presences::new() };
+        let mut tracker = PresenceMirror::default();
+        let join = |joins| DiffPayload { joins: presences(&joins), leaves: Presences::new() };
         assert!(tracker.handle_diff(join(json!({ "gone": "z" })), Some(1)).is_none());
         assert!(tracker.handle_diff(join(json!({ "u": "b" })), Some(3)).is_none());
         assert!(tracker.handle_diff(join(json!({ "u": "a" })), Some(3)).is_none());

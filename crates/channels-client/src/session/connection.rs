@@ -6,13 +6,13 @@ use std::time::Duration;
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
-use super::{Action, ConnectionState, Deadline, OutgoingMessage, PendingMessage, Purpose, Session};
+use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError};
 use crate::retry_after;
 use crate::state::ChannelState;
 use crate::system::Instant;
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Connects and stays connected until [`disconnect`](Self::disconnect).
     pub(crate) fn connect(&mut self, now: Instant) {
         // If a `disconnect` still waits for pushes, close its connection now, because the application expects a new
@@ -63,7 +63,7 @@ impl<A> Session<A> {
         match self.connection {
             ConnectionState::Open => {
                 self.connection = ConnectionState::Closing;
-                self.actions.push_back(Action::Close(code, reason));
+                self.actions.push_back(SessionAction::Close(code, reason));
             }
             ConnectionState::Opening => self.hang_up(code, "", now),
             ConnectionState::Down => self.fail_joiners(),
@@ -153,7 +153,7 @@ impl<A> Session<A> {
     fn open(&mut self, now: Instant) {
         if self.connection == ConnectionState::Closing {
             // The old connection still sends the messages in its output buffer.
-            self.actions.push_back(Action::Release);
+            self.actions.push_back(SessionAction::Release);
             self.handle_closed(CloseCode::ABNORMAL, now);
             // The application has closed the old connection, so its end does not count as a failed attempt.
             self.reconnect.tries = 0;
@@ -162,12 +162,12 @@ impl<A> Session<A> {
         self.reconnect.succeeded_at = None;
         self.connection = ConnectionState::Opening;
         let by_long_poll = self.by_long_poll || self.fallback.as_mut().is_some_and(super::Fallback::choose);
-        self.actions.push_back(Action::Connect { by_long_poll });
+        self.actions.push_back(SessionAction::Connect { by_long_poll });
     }
 
     /// Drops the current connection at once and treats it as lost.
     pub(crate) fn hang_up(&mut self, code: CloseCode, reason: &'static str, now: Instant) {
-        self.actions.push_back(Action::HangUp(code, reason));
+        self.actions.push_back(SessionAction::HangUp(code, reason));
         self.handle_closed(CloseCode::ABNORMAL, now);
     }
 
@@ -179,7 +179,7 @@ impl<A> Session<A> {
 
     /// Call this when input has arrived, even if it is only part of a message.
     pub(crate) fn note_heard(&mut self, now: Instant) {
-        (self.has_heard, self.has_heard_in_trial) = (true, true);
+        (self.has_received, self.has_received_in_trial) = (true, true);
         self.pass_probe(now);
     }
 
@@ -188,12 +188,12 @@ impl<A> Session<A> {
     pub(crate) fn note_backlog(&mut self, sent_bytes: u64, waiting_bytes: usize) {
         // Sent output shows that the server is alive only if output was already waiting when the heartbeat was sent.
         // Other output proves nothing, because the kernel accepts it even if the server is dead.
-        self.has_heard |= self.sent_before_heartbeat.is_some_and(|before| sent_bytes > before);
+        self.has_received |= self.sent_before_heartbeat.is_some_and(|before| sent_bytes > before);
         (self.sent_bytes, self.waiting_bytes) = (sent_bytes, waiting_bytes);
     }
 
     pub(super) fn handle_heartbeat_due(&mut self, now: Instant) {
-        (self.has_heard, self.sent_before_heartbeat) = (false, (self.waiting_bytes > 0).then_some(self.sent_bytes));
+        (self.has_received, self.sent_before_heartbeat) = (false, (self.waiting_bytes > 0).then_some(self.sent_bytes));
         self.heartbeat = self.timers.set_timeout(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
         self.send_heartbeat(Some(Purpose::Heartbeat));
     }
@@ -201,7 +201,7 @@ impl<A> Session<A> {
     pub(super) fn handle_heartbeat_overdue(&mut self, now: Instant) {
         // The server has sent or read something, so it is alive: on a slow network the heartbeat or its reply waits
         // behind other messages. Send a new heartbeat, so that the server does not close the connection as idle.
-        if self.has_heard {
+        if self.has_received {
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Heartbeat));
             return self.handle_heartbeat_due(now);
         }
@@ -210,7 +210,7 @@ impl<A> Session<A> {
 
     /// Drops a connection on which the server has not answered a heartbeat.
     pub(super) fn give_up_connection(&mut self, now: Instant) {
-        self.actions.push_back(Action::HangUp(CloseCode::NORMAL, "heartbeat timeout"));
+        self.actions.push_back(SessionAction::HangUp(CloseCode::NORMAL, "heartbeat timeout"));
         self.handle_down(CloseCode::ABNORMAL, &ChannelError::HeartbeatTimeout, now);
     }
 
@@ -219,7 +219,7 @@ impl<A> Session<A> {
         if self.is_open() {
             self.send_heartbeat(Some(Purpose::Ping(answer)));
         } else {
-            self.actions.push_back(Action::Answer(answer, Err(PushError::Disconnected)));
+            self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Disconnected)));
         }
     }
 
@@ -232,7 +232,7 @@ impl<A> Session<A> {
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth));
             let pending = PendingMessage { channel: None, purpose: Purpose::Reauth, unsent: None, overdue: None };
             self.messages.insert(message_ref, pending);
-            self.actions.push_back(Action::Send(OutgoingMessage {
+            self.actions.push_back(SessionAction::Send(OutgoingMessage {
                 join_ref: None,
                 message_ref,
                 topic,
@@ -248,7 +248,7 @@ impl<A> Session<A> {
         if let Some(purpose) = purpose {
             self.messages.insert(message_ref, PendingMessage { channel: None, purpose, unsent: None, overdue: None });
         }
-        self.actions.push_back(Action::Send(OutgoingMessage {
+        self.actions.push_back(SessionAction::Send(OutgoingMessage {
             join_ref: None,
             message_ref,
             topic: Topic::from(events::PHOENIX),
@@ -260,14 +260,14 @@ impl<A> Session<A> {
     pub(super) fn handle_trial_overdue(&mut self, now: Instant) {
         // Input has arrived, so the WebSocket works, and the reply to the test heartbeat may only wait behind other
         // messages. Wait once more before falling back to long poll.
-        if self.has_heard_in_trial {
+        if self.has_received_in_trial {
             return self.await_trial(now);
         }
         self.hang_up(CloseCode::GOING_AWAY, "", now);
     }
 
     fn await_trial(&mut self, now: Instant) {
-        self.has_heard_in_trial = false;
+        self.has_received_in_trial = false;
         self.timers.cancel(&mut self.trial);
         if let Some(fallback) = &self.fallback {
             self.trial = self.timers.set_timeout(now, fallback.time_limit(), Deadline::TrialOverdue);

@@ -1,4 +1,4 @@
-//! The position in a history that a channel sends to the server (`docs/guide/protocol-extensions.md`).
+//! The position in a history that a channel sends to the server (`docs/guide/protocol.md`).
 
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -1,5 +1,5 @@
 //! Tracks a channel's position in the history of its topic, and requests the missed messages when it rejoins
-//! (`docs/guide/protocol-extensions.md`).
+//! (`docs/guide/protocol.md`).
 //!
 //! After each join the server sends the channel's starting position (`phx_history`), and then the missed messages. Each
 //! message has a position, and so have replies to heartbeats. The session accepts a position only if the channel is
@@ -10,7 +10,7 @@ use serde::Deserialize;
 use wingbeat_phoenix::{Incoming, Payload};
 
 use super::cursor::HistoryCursor;
-use super::{Action, ChannelId, Session};
+use super::{ChannelId, ProtocolSession, SessionAction};
 use crate::history::{HistoryOptions, HistoryState, NO_POSITION};
 use crate::state::ChannelState;
 
@@ -31,7 +31,7 @@ struct HeartbeatResponse {
     at: Option<Box<str>>,
 }
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Requests the missed messages, from the next join on.
     pub(crate) fn request_history(&mut self, channel: ChannelId, options: HistoryOptions) {
         if let Some(record) = self.channels.get_mut(&channel) {
@@ -57,12 +57,12 @@ impl<A> Session<A> {
             cursor.client = event.client.or(cursor.client.take());
             cursor.move_to(&event.at);
             let not_kept = (&*event.at == NO_POSITION).then(|| event.at.clone());
-            self.actions.push_back(Action::HistoryMoved { channel, at: event.at, state });
+            self.actions.push_back(SessionAction::HistoryMoved { channel, at: event.at, state });
             if let Some(at) = not_kept {
                 // This topic has no history, so the channel must ignore the positions in replies to heartbeats, which
                 // belong to other topics.
                 cursor.is_confirmed = false;
-                self.actions.push_back(Action::HistoryMoved { channel, at, state: Some(HistoryState::NotKept) });
+                self.actions.push_back(SessionAction::HistoryMoved { channel, at, state: Some(HistoryState::NotKept) });
             }
         }
         None
@@ -94,7 +94,7 @@ impl<A> Session<A> {
                 && record.state == ChannelState::Joined
             {
                 cursor.move_to(&at);
-                self.actions.push_back(Action::HistoryMoved { channel: *channel, at: at.clone(), state: None });
+                self.actions.push_back(SessionAction::HistoryMoved { channel: *channel, at: at.clone(), state: None });
             }
         }
     }

@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
-use super::timers::Timer;
-use super::{Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, Retry, Session};
+use super::timers::DeadlineKey;
+use super::{
+    ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
+    SessionAction,
+};
 use crate::error::{ChannelError, PushError};
 use crate::retry_after;
 use crate::state::ChannelState;
 use crate::system::Instant;
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Adds a channel of the application. It is not joined yet.
     pub(crate) fn add(&mut self, channel: ChannelId, topic: Topic) {
         let record = ChannelRecord {
@@ -29,7 +32,7 @@ impl<A> Session<A> {
             joiners: Vec::new(),
             leavers: Vec::new(),
             overdue: None,
-            rejoin: Retry::default(),
+            rejoin: RetryCounter::default(),
             buffer: VecDeque::new(),
             unsent_leave: None,
             has_overflowed: false,
@@ -43,7 +46,7 @@ impl<A> Session<A> {
     /// its `timeout`, also while there is no connection.
     pub(crate) fn join(&mut self, channel: ChannelId, answer: A, timeout: Duration, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else {
-            return self.actions.push_back(Action::Answer(answer, Err(PushError::Closed)));
+            return self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Closed)));
         };
         let known = match record.state {
             ChannelState::Joined => Some(Ok(record.response.clone().unwrap_or(Payload::empty()))),
@@ -52,7 +55,7 @@ impl<A> Session<A> {
             _ => None,
         };
         if let Some(known) = known {
-            return self.actions.push_back(Action::Answer(answer, known));
+            return self.actions.push_back(SessionAction::Answer(answer, known));
         }
         if !std::mem::replace(&mut record.has_begun, true) {
             record.timeout = timeout;
@@ -99,7 +102,7 @@ impl<A> Session<A> {
         };
         let pending = PendingMessage { channel: Some(channel), purpose: Purpose::Join, unsent: None, overdue: None };
         self.messages.insert(self.refs, pending);
-        self.actions.push_back(Action::Send(outgoing));
+        self.actions.push_back(SessionAction::Send(outgoing));
         self.finish_leave(channel);
     }
 
@@ -125,7 +128,7 @@ impl<A> Session<A> {
             }
         }
         self.answer_joiners(joiners, &answer);
-        self.actions.push_back(Action::Joined(channel, answer));
+        self.actions.push_back(SessionAction::Joined(channel, answer));
     }
 
     pub(super) fn handle_join_overdue(&mut self, channel: ChannelId, now: Instant) {
@@ -148,7 +151,7 @@ impl<A> Session<A> {
     pub(super) fn handle_joiner_overdue(&mut self, channel: ChannelId) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if let Some(index) = record.joiners.iter().position(|(_, timeout)| self.timers.has_fired(*timeout)) {
-            self.actions.push_back(Action::Answer(record.joiners.remove(index).0, Err(PushError::Timeout)));
+            self.actions.push_back(SessionAction::Answer(record.joiners.remove(index).0, Err(PushError::Timeout)));
         }
     }
 
@@ -191,7 +194,7 @@ impl<A> Session<A> {
         self.fail_sent(Some(channel));
         self.end_overflow(channel, now);
         self.schedule_rejoin(channel, None, now);
-        self.actions.push_back(Action::Errored(channel, reason));
+        self.actions.push_back(SessionAction::Errored(channel, reason));
     }
 
     /// Closes the channel permanently and tells the application.
@@ -204,9 +207,10 @@ impl<A> Session<A> {
         }
         self.fail_all(channel, &PushError::Closed);
         self.answer_joiners(record.joiners, &Err(PushError::Closed));
-        self.actions.push_back(Action::StateChanged(channel, ChannelState::Closed));
-        self.actions.push_back(Action::Closed(channel));
-        self.actions.extend(record.leavers.into_iter().map(|leaver| Action::Answer(leaver, Ok(Payload::empty()))));
+        self.actions.push_back(SessionAction::StateChanged(channel, ChannelState::Closed));
+        self.actions.push_back(SessionAction::Closed(channel));
+        self.actions
+            .extend(record.leavers.into_iter().map(|leaver| SessionAction::Answer(leaver, Ok(Payload::empty()))));
         if record.unsent_leave.is_some() {
             self.start_next_join(&record.topic);
         }
@@ -221,10 +225,10 @@ impl<A> Session<A> {
         self.answer_joiners(joiners, &Err(PushError::Disconnected));
     }
 
-    fn answer_joiners(&mut self, joiners: Vec<(A, Option<Timer>)>, answer: &Result<Payload, PushError>) {
+    fn answer_joiners(&mut self, joiners: Vec<(A, Option<DeadlineKey>)>, answer: &Result<Payload, PushError>) {
         for (joiner, mut timeout) in joiners {
             self.timers.cancel(&mut timeout);
-            self.actions.push_back(Action::Answer(joiner, answer.clone()));
+            self.actions.push_back(SessionAction::Answer(joiner, answer.clone()));
         }
     }
 
@@ -254,7 +258,7 @@ impl<A> Session<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.joins += 1;
         if can_send {
-            self.actions.push_back(Action::RequestPayload { channel, join: record.joins });
+            self.actions.push_back(SessionAction::RequestPayload { channel, join: record.joins });
         }
     }
 

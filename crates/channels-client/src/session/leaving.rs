@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
-use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, Session};
+use super::{ChannelId, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::state::ChannelState;
 use crate::system::Instant;
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Leaves a channel permanently. Its listeners get no further events. `answer` gets a reply when the server has
     /// confirmed, after the timeout, or at once if the server does not know the channel.
     ///
@@ -18,7 +18,7 @@ impl<A> Session<A> {
         self.leave_replaced(channel);
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else {
-            self.actions.extend(answer.map(|answer| Action::Answer(answer, Ok(Payload::empty()))));
+            self.actions.extend(answer.map(|answer| SessionAction::Answer(answer, Ok(Payload::empty()))));
             return;
         };
         record.leavers.extend(answer);
@@ -76,7 +76,7 @@ impl<A> Session<A> {
 
     pub(super) fn send_leave(&mut self, channel: ChannelId, join_ref: Option<u64>, message_ref: u64) {
         if let Some(record) = self.channels.get(&channel) {
-            self.actions.push_back(Action::Send(OutgoingMessage {
+            self.actions.push_back(SessionAction::Send(OutgoingMessage {
                 join_ref,
                 message_ref,
                 topic: record.topic.clone(),

@@ -4,12 +4,12 @@
 //! - **A ref belongs to one message**, from the command until the reply, the timeout or the loss of the connection.
 //! - **A join is sent only while the connection is open.** It is never queued, because its payload could be outdated by
 //!   then.
-//! - **A channel is errored only if the server has ended it, or a leave is on its way.** Otherwise the client would forget
-//!   a channel that the server keeps.
+//! - **A channel is errored only if the server has ended it, or a leave is on its way.** Otherwise the client would
+//!   forget a channel that the server keeps.
 //! - **Everything that waits has a limit**, and its wait ends at a deadline or when the connection opens or ends.
 //!
-//! Call a command or `handle_*`, then carry out what [`Session::take_action`] returns, in this order, until it returns
-//! `None`.
+//! Call a command or `handle_*`, then carry out what [`ProtocolSession::take_action`] returns, in this order, until it
+//! returns `None`.
 
 mod connection;
 mod cursor;
@@ -35,7 +35,7 @@ use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
 use self::probe::Probe;
-use self::timers::{Timer, Timers};
+use self::timers::{DeadlineKey, Timers};
 use crate::delays::Delays;
 use crate::error::{ChannelError, PushError};
 use crate::history::HistoryState;
@@ -47,7 +47,7 @@ pub(crate) type ChannelId = u64;
 
 /// Timeouts, delays and limits, from [`ClientSocketOptions`](crate::ClientSocketOptions).
 #[derive(Clone, Debug)]
-pub(crate) struct Policy {
+pub(crate) struct SessionPolicy {
     pub(crate) timeout: Duration,
     pub(crate) heartbeat_interval: Duration,
     pub(crate) heartbeat_timeout: Duration,
@@ -62,8 +62,8 @@ pub(crate) struct Policy {
 /// Something that the driver must do. The driver carries out actions in the order in which the session returns them.
 /// `A` is the receiver of a reply.
 #[derive(Debug)]
-pub(crate) enum Action<A> {
-    /// Get the params from the application, call [`Session::handle_dialing`], and open a connection.
+pub(crate) enum SessionAction<A> {
+    /// Get the params from the application, call [`ProtocolSession::handle_dialing`], and open a connection.
     Connect {
         by_long_poll: bool,
     },
@@ -74,12 +74,12 @@ pub(crate) enum Action<A> {
     /// Let the closing connection send its remaining output in the background, because a new connection replaces it.
     Release,
     Send(OutgoingMessage),
-    /// Get the payload of a join from the application, and pass it to [`Session::handle_join_payload`].
+    /// Get the payload of a join from the application, and pass it to [`ProtocolSession::handle_join_payload`].
     RequestPayload {
         channel: ChannelId,
         join: u64,
     },
-    /// Get fresh credentials from the application, and pass them to [`Session::reauth`].
+    /// Get fresh credentials from the application, and pass them to [`ProtocolSession::reauth`].
     RequestCredentials,
     ReauthFailed(PushError),
     Answer(A, Result<Payload, PushError>),
@@ -116,8 +116,8 @@ pub(crate) struct OutgoingMessage {
     pub(crate) payload: Payload,
 }
 
-pub(crate) struct Session<A> {
-    policy: Policy,
+pub(crate) struct ProtocolSession<A> {
+    policy: SessionPolicy,
     random: SeededRandom,
     /// The ref of the newest message. Refs count from 1.
     refs: u64,
@@ -126,7 +126,7 @@ pub(crate) struct Session<A> {
     connection: ConnectionState,
     /// The close code and reason of a `disconnect` that still waits for earlier pushes.
     pending_close: Option<(CloseCode, String)>,
-    reconnect: Retry,
+    reconnect: RetryCounter,
     /// The delay that the server has asked for before the next attempt to connect. It is set just before
     /// `handle_closed`, which uses it.
     retry_after: Option<Duration>,
@@ -134,9 +134,9 @@ pub(crate) struct Session<A> {
     /// Whether the application has chosen long poll.
     by_long_poll: bool,
     /// When to send the next heartbeat, or when the reply to the last one is overdue.
-    heartbeat: Option<Timer>,
+    heartbeat: Option<DeadlineKey>,
     /// Whether input has arrived since the last heartbeat was sent, or the server has read output that waited.
-    has_heard: bool,
+    has_received: bool,
     /// How many bytes of output the connection has sent so far. `waiting_bytes` is how many still wait.
     sent_bytes: u64,
     waiting_bytes: usize,
@@ -145,16 +145,16 @@ pub(crate) struct Session<A> {
     probe: Probe,
     /// The deadline for a new WebSocket to open, and then for the server to reply to a heartbeat on it; see
     /// [`Fallback`].
-    trial: Option<Timer>,
+    trial: Option<DeadlineKey>,
     /// Whether anything has arrived since `trial` was set.
-    has_heard_in_trial: bool,
+    has_received_in_trial: bool,
     channels: BTreeMap<ChannelId, ChannelRecord<A>>,
     /// The channel that receives the events of a topic: the one that joined last.
     topics: BTreeMap<Topic, ChannelId>,
     /// Messages that wait for a reply or to be sent, by ref.
     messages: BTreeMap<u64, PendingMessage<A>>,
     timers: Timers<Deadline>,
-    actions: VecDeque<Action<A>>,
+    actions: VecDeque<SessionAction<A>>,
 }
 
 /// The state of the connection, as the session knows it.
@@ -169,14 +169,14 @@ enum ConnectionState {
 
 /// Counts attempts, for the delay before the next one.
 #[derive(Debug, Default)]
-struct Retry {
+struct RetryCounter {
     tries: u32,
     /// When the connection opened, or the channel was joined.
     succeeded_at: Option<Instant>,
-    timer: Option<Timer>,
+    timer: Option<DeadlineKey>,
 }
 
-impl Retry {
+impl RetryCounter {
     /// Call this after a loss or a failed attempt. Returns the number of the next attempt.
     fn next_attempt(&mut self, now: Instant) -> u32 {
         let lasted = self.succeeded_at.take().map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
@@ -205,11 +205,11 @@ struct ChannelRecord<A> {
     response: Option<Payload>,
     /// The callers that wait for the next reply to a join. Each has its own timeout, because a lost connection cancels
     /// the join's timer `overdue`, and the callers must still time out.
-    joiners: Vec<(A, Option<Timer>)>,
+    joiners: Vec<(A, Option<DeadlineKey>)>,
     /// The receivers that wait until the channel is closed.
     leavers: Vec<A>,
-    overdue: Option<Timer>,
-    rejoin: Retry,
+    overdue: Option<DeadlineKey>,
+    rejoin: RetryCounter,
     /// Refs of pushes that wait for the channel to be joined.
     buffer: VecDeque<u64>,
     /// The ref of a leave that is not sent yet, because the join and the pushes in `buffer` must be sent first.
@@ -226,7 +226,7 @@ struct PendingMessage<A> {
     purpose: Purpose<A>,
     /// The event and payload, until they are sent.
     unsent: Option<(Box<str>, Payload)>,
-    overdue: Option<Timer>,
+    overdue: Option<DeadlineKey>,
 }
 
 impl<A> PendingMessage<A> {
@@ -260,8 +260,8 @@ enum Deadline {
     Overdue(u64),
 }
 
-impl<A> Session<A> {
-    pub(crate) fn new(policy: Policy, seed: u64, by_long_poll: bool, fallback: Option<Fallback>) -> Self {
+impl<A> ProtocolSession<A> {
+    pub(crate) fn new(policy: SessionPolicy, seed: u64, by_long_poll: bool, fallback: Option<Fallback>) -> Self {
         Self {
             timers: Timers::new(policy.min_grace),
             policy,
@@ -270,18 +270,18 @@ impl<A> Session<A> {
             is_wanted: false,
             connection: ConnectionState::Down,
             pending_close: None,
-            reconnect: Retry::default(),
+            reconnect: RetryCounter::default(),
             retry_after: None,
             fallback,
             by_long_poll,
             heartbeat: None,
-            has_heard: false,
+            has_received: false,
             sent_bytes: 0,
             waiting_bytes: 0,
             sent_before_heartbeat: None,
             probe: Probe::default(),
             trial: None,
-            has_heard_in_trial: false,
+            has_received_in_trial: false,
             channels: BTreeMap::new(),
             topics: BTreeMap::new(),
             messages: BTreeMap::new(),
@@ -290,7 +290,7 @@ impl<A> Session<A> {
     }
 
     /// Returns the next action, if there is one.
-    pub(crate) fn take_action(&mut self) -> Option<Action<A>> {
+    pub(crate) fn take_action(&mut self) -> Option<SessionAction<A>> {
         self.actions.pop_front()
     }
 
@@ -345,7 +345,7 @@ impl<A> Session<A> {
                 None
             }
             events::EXPIRING if incoming.topic == events::PHOENIX => {
-                self.actions.push_back(Action::RequestCredentials);
+                self.actions.push_back(SessionAction::RequestCredentials);
                 None
             }
             events::HISTORY => self.handle_history(incoming),
@@ -417,11 +417,11 @@ impl<A> Session<A> {
             && record.state != state
         {
             record.state = state;
-            self.actions.push_back(Action::StateChanged(channel, state));
+            self.actions.push_back(SessionAction::StateChanged(channel, state));
         }
     }
 
-    fn reset(timers: &mut Timers<Deadline>, retry: &mut Retry) {
+    fn reset(timers: &mut Timers<Deadline>, retry: &mut RetryCounter) {
         (retry.tries, retry.succeeded_at) = (0, None);
         timers.cancel(&mut retry.timer);
     }

@@ -2,12 +2,12 @@
 //! failed push. So the channel refuses new pushes until all earlier pushes have a result, and then joins again. Until
 //! then the channel stays joined, because the replies to the earlier pushes are on their way.
 
-use super::{Action, ChannelId, ConnectionState, Purpose, Session};
+use super::{ChannelId, ConnectionState, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError};
 use crate::state::ChannelState;
 use crate::system::Instant;
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Call this when a push of `channel` was refused before it reached the session.
     pub(crate) fn handle_overflow(&mut self, channel: ChannelId, now: Instant) {
         if let Some(record) = self.channels.get_mut(&channel) {
@@ -21,7 +21,9 @@ impl<A> Session<A> {
     pub(super) fn refuse_from(&mut self, message_ref: u64, channel: ChannelId, now: Instant) {
         let mut refused = vec![message_ref];
         self.actions.retain(|action| match action {
-            Action::Send(later) if self.messages.get(&later.message_ref).is_some_and(|it| it.is_push_of(channel)) => {
+            SessionAction::Send(later)
+                if self.messages.get(&later.message_ref).is_some_and(|it| it.is_push_of(channel)) =>
+            {
                 refused.push(later.message_ref);
                 false
             }
@@ -42,7 +44,7 @@ impl<A> Session<A> {
         // Only a joined channel needs a new join. In any other state, the next push follows a new join anyway.
         if record.state == ChannelState::Joined && self.connection == ConnectionState::Open {
             record.replaced_ref = record.join_ref;
-            self.actions.push_back(Action::Errored(channel, ChannelError::BufferFull));
+            self.actions.push_back(SessionAction::Errored(channel, ChannelError::BufferFull));
             self.begin_join(channel, now);
         }
     }

@@ -1,13 +1,13 @@
-//! Tests the connection after a hint that it may be dead: a message has timed out, or a page is online or visible again.
-//! The regular heartbeats would take up to a minute to notice.
+//! Tests the connection after a hint that it may be dead: a message has timed out, or a page is online or visible
+//! again. The regular heartbeats would take up to a minute to notice.
 //!
 //! A probe is an extra heartbeat with a short timeout, and any input ends it. It must not end a connection that is only
 //! slow, so it waits longer after much output, and after an earlier probe has failed.
 
 use std::time::Duration;
 
-use super::timers::Timer;
-use super::{Deadline, Session};
+use super::timers::DeadlineKey;
+use super::{Deadline, ProtocolSession};
 use crate::long_poll::upload_time;
 use crate::system::Instant;
 
@@ -18,7 +18,7 @@ const MIN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct Probe {
     /// When the current probe began, if there is one.
     begun_at: Option<Instant>,
-    overdue: Option<Timer>,
+    overdue: Option<DeadlineKey>,
     /// When the latest input arrived.
     heard_at: Option<Instant>,
     /// A time, and the extra timeout for a probe that begins at that time. The extra timeout shrinks by the time that
@@ -32,7 +32,7 @@ impl Probe {
     }
 }
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Tests the connection, unless a test is running.
     pub(crate) fn probe(&mut self, now: Instant) {
         if !self.is_open() || self.probe.begun_at.is_some() {

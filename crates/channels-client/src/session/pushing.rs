@@ -4,12 +4,15 @@
 
 use wingbeat_phoenix::{Incoming, Payload, events};
 
-use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session, parse_ref};
+use super::{
+    ChannelId, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, PushMessage, SessionAction,
+    parse_ref,
+};
 use crate::error::PushError;
 use crate::state::ChannelState;
 use crate::system::Instant;
 
-impl<A> Session<A> {
+impl<A> ProtocolSession<A> {
     /// Sends an event, or queues it until the channel is joined. If it times out in the queue, it is not sent.
     pub(crate) fn push(&mut self, channel: ChannelId, message: PushMessage, answer: A, now: Instant) {
         let is_open = self.is_open();
@@ -28,7 +31,7 @@ impl<A> Session<A> {
         };
         let is_sent_now = match is_sent_now {
             Ok(is_sent_now) => is_sent_now,
-            Err(refusal) => return self.actions.push_back(Action::Answer(answer, Err(refusal))),
+            Err(refusal) => return self.actions.push_back(SessionAction::Answer(answer, Err(refusal))),
         };
         self.refs = message_ref;
         let pending = PendingMessage {
@@ -43,14 +46,15 @@ impl<A> Session<A> {
         }
     }
 
-    /// Sends the answer to a question of the join `join_ref`, unless that join has ended. The server's reply is ignored.
+    /// Sends the answer to a question of the join `join_ref`, unless that join has ended. The server's reply is
+    /// ignored.
     pub(crate) fn answer(&mut self, channel: ChannelId, join_ref: u64, payload: Payload) {
         let is_current = self.is_open() && self.accepted_join(channel) == Some(join_ref);
         let Some(topic) = self.channels.get(&channel).filter(|_| is_current).map(|record| record.topic.clone()) else {
             return;
         };
         let (join_ref, message_ref, event) = (Some(join_ref), self.next_ref(), events::ANSWER.into());
-        self.actions.push_back(Action::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }));
+        self.actions.push_back(SessionAction::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }));
     }
 
     /// Sends the pushes that have waited for the join.
@@ -73,7 +77,13 @@ impl<A> Session<A> {
             && let Some((event, payload)) = pending.unsent.take()
         {
             let (join_ref, topic) = (record.join_ref, record.topic.clone());
-            self.actions.push_back(Action::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }));
+            self.actions.push_back(SessionAction::Send(OutgoingMessage {
+                join_ref,
+                message_ref,
+                topic,
+                event,
+                payload,
+            }));
         }
     }
 
@@ -123,15 +133,15 @@ impl<A> Session<A> {
         }
         match (pending.purpose, channel) {
             (Purpose::Push(to), Some(channel)) => {
-                self.actions.push_back(Action::Answer(to, answer));
+                self.actions.push_back(SessionAction::Answer(to, answer));
                 self.end_overflow(channel, now);
             }
-            (Purpose::Push(to) | Purpose::Ping(to), _) => self.actions.push_back(Action::Answer(to, answer)),
+            (Purpose::Push(to) | Purpose::Ping(to), _) => self.actions.push_back(SessionAction::Answer(to, answer)),
             (Purpose::Join, Some(channel)) => self.handle_join_answer(channel, answer, now),
             (Purpose::Leave, Some(channel)) => self.close(channel),
             (Purpose::Heartbeat, _) => self.await_heartbeat(now),
             (Purpose::Trial, _) => self.handle_trial_passed(),
-            (Purpose::Reauth, _) => self.actions.extend(answer.err().map(Action::ReauthFailed)),
+            (Purpose::Reauth, _) => self.actions.extend(answer.err().map(SessionAction::ReauthFailed)),
             (Purpose::Join | Purpose::Leave, None) => {}
         }
     }
@@ -153,7 +163,7 @@ impl<A> Session<A> {
         for mut pending in meant.iter().filter_map(|message_ref| self.messages.remove(message_ref)) {
             self.timers.cancel(&mut pending.overdue);
             if let Purpose::Push(to) | Purpose::Ping(to) = pending.purpose {
-                self.actions.push_back(Action::Answer(to, Err(error.clone())));
+                self.actions.push_back(SessionAction::Answer(to, Err(error.clone())));
             }
         }
     }

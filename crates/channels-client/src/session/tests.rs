@@ -14,15 +14,18 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// A client's session, its clock, and a line for each action that the session has returned.
 struct TestClient {
-    session: Session<&'static str>,
+    session: ProtocolSession<&'static str>,
     now: Instant,
     actions: Vec<String>,
 }
 
 impl TestClient {
-    fn with(policy: Policy, fallback: Option<Fallback>) -> Self {
-        let mut client =
-            Self { session: Session::new(policy, 7, false, fallback), now: Instant::now(), actions: Vec::new() };
+    fn with(policy: SessionPolicy, fallback: Option<Fallback>) -> Self {
+        let mut client = Self {
+            session: ProtocolSession::new(policy, 7, false, fallback),
+            now: Instant::now(),
+            actions: Vec::new(),
+        };
         client.session.connect(client.now);
         client.record_actions();
         client
@@ -95,29 +98,31 @@ impl TestClient {
     fn record_actions(&mut self) {
         while let Some(action) = self.session.take_action() {
             let line = match action {
-                Action::Connect { by_long_poll } => {
+                SessionAction::Connect { by_long_poll } => {
                     self.session.handle_dialing(self.now);
                     if by_long_poll { "poll" } else { "connect" }.to_owned()
                 }
-                Action::Close(code, reason) => format!("close {code} {reason}"),
-                Action::HangUp(code, reason) => format!("hang up {code} {reason}"),
-                Action::Release => "release".to_owned(),
-                Action::RequestCredentials => "credentials".to_owned(),
-                Action::ReauthFailed(error) => format!("reauth: {error}"),
-                Action::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }) => {
+                SessionAction::Close(code, reason) => format!("close {code} {reason}"),
+                SessionAction::HangUp(code, reason) => format!("hang up {code} {reason}"),
+                SessionAction::Release => "release".to_owned(),
+                SessionAction::RequestCredentials => "credentials".to_owned(),
+                SessionAction::ReauthFailed(error) => format!("reauth: {error}"),
+                SessionAction::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }) => {
                     format!("> {} {message_ref} {topic} {event} {}", join_ref.unwrap_or(0), payload.as_json().unwrap())
                 }
-                Action::RequestPayload { channel, join } => {
+                SessionAction::RequestPayload { channel, join } => {
                     self.session.handle_join_payload(channel, join, Ok(Payload::empty()), self.now);
                     continue;
                 }
-                Action::Answer(who, Ok(response)) => format!("{who}: {}", response.as_json().unwrap()),
-                Action::Answer(who, Err(error)) => format!("{who}: {error}"),
-                Action::Errored(channel, error) => format!("{channel} errored: {error}"),
-                Action::Closed(channel) => format!("{channel} closed"),
-                Action::HistoryMoved { channel, at, state: Some(state) } => format!("{channel} {state:?} at {at}"),
-                Action::HistoryMoved { channel, at, state: None } => format!("{channel} at {at}"),
-                Action::StateChanged(..) | Action::Joined(..) => continue,
+                SessionAction::Answer(who, Ok(response)) => format!("{who}: {}", response.as_json().unwrap()),
+                SessionAction::Answer(who, Err(error)) => format!("{who}: {error}"),
+                SessionAction::Errored(channel, error) => format!("{channel} errored: {error}"),
+                SessionAction::Closed(channel) => format!("{channel} closed"),
+                SessionAction::HistoryMoved { channel, at, state: Some(state) } => {
+                    format!("{channel} {state:?} at {at}")
+                }
+                SessionAction::HistoryMoved { channel, at, state: None } => format!("{channel} at {at}"),
+                SessionAction::StateChanged(..) | SessionAction::Joined(..) => continue,
             };
             self.actions.push(line);
         }
@@ -129,8 +134,8 @@ impl TestClient {
     }
 }
 
-fn policy() -> Policy {
-    Policy {
+fn policy() -> SessionPolicy {
+    SessionPolicy {
         timeout: 10 * SECOND,
         heartbeat_interval: 30 * SECOND,
         heartbeat_timeout: 30 * SECOND,
@@ -179,7 +184,7 @@ fn cl_j2_reconnects_after_every_close_that_it_did_not_request() {
 
 #[test]
 fn cl_j2_an_option_keeps_it_disconnected_after_1000() {
-    let mut client = TestClient::with(Policy { reconnects_after_normal_close: false, ..policy() }, None);
+    let mut client = TestClient::with(SessionPolicy { reconnects_after_normal_close: false, ..policy() }, None);
     client.open_connection();
     client.actions.clear();
     client.joined(1, "room:1");
@@ -384,7 +389,7 @@ fn leaving_waits_for_the_server_and_ends_waiting_calls() {
 #[test]
 fn the_longest_durations_never_end() {
     let never = || Delays::new([Duration::MAX]);
-    let policy = Policy { heartbeat_timeout: Duration::MAX, reconnect: never(), rejoin: never(), ..policy() };
+    let policy = SessionPolicy { heartbeat_timeout: Duration::MAX, reconnect: never(), rejoin: never(), ..policy() };
     let mut client = TestClient::with(policy, Some(Fallback::new(Duration::MAX, FallbackMemory::default())));
     client.open_connection();
     client.session.add(1, "room:1".into());
@@ -407,7 +412,7 @@ fn the_longest_durations_never_end() {
 
 #[test]
 fn a_heartbeat_interval_of_the_longest_duration_sends_none() {
-    let mut client = TestClient::with(Policy { heartbeat_interval: Duration::MAX, ..policy() }, None);
+    let mut client = TestClient::with(SessionPolicy { heartbeat_interval: Duration::MAX, ..policy() }, None);
     client.open_connection();
     client.expect(&["connect"]);
     assert_eq!(client.session.next_deadline(), None);

@@ -11,25 +11,25 @@ use wingbeat_base::grace_period;
 use crate::system::Instant;
 
 /// Identifies a deadline, to cancel it.
-pub(super) type Timer = (Instant, u64);
+pub(super) type DeadlineKey = (Instant, u64);
 
 /// All deadlines in order, each with the value to return when it is due.
 #[derive(Debug)]
 pub(super) struct Timers<T> {
     /// Deadlines at which the client acts.
-    delays: BTreeMap<Timer, T>,
+    delays: BTreeMap<DeadlineKey, T>,
     /// Deadlines at which the client stops waiting for the server.
-    timeouts: BTreeMap<Timer, T>,
+    timeouts: BTreeMap<DeadlineKey, T>,
     /// How many deadlines were added. Tells apart deadlines at the same time.
     added: u64,
     min_grace: Duration,
     /// The latest grace period.
-    grace: Option<Grace>,
+    grace: Option<RunningGrace>,
 }
 
 /// The grace period of all timeouts that had passed when it began.
 #[derive(Clone, Copy, Debug)]
-struct Grace {
+struct RunningGrace {
     begin: Instant,
     end: Instant,
     number: u8,
@@ -40,29 +40,29 @@ impl<T> Timers<T> {
         Self { delays: BTreeMap::new(), timeouts: BTreeMap::new(), added: 0, min_grace, grace: None }
     }
 
-    /// Adds a deadline `wait` after `now`. Of two deadlines at the same time, the one that was added first is due first.
-    /// Returns `None` if the deadline is too far away for an `Instant`: it is never due. Applications write
+    /// Adds a deadline `wait` after `now`. Of two deadlines at the same time, the one that was added first is due
+    /// first. Returns `None` if the deadline is too far away for an `Instant`: it is never due. Applications write
     /// [`Duration::MAX`] for that.
-    pub(super) fn set(&mut self, now: Instant, wait: Duration, what: T) -> Option<Timer> {
+    pub(super) fn set(&mut self, now: Instant, wait: Duration, what: T) -> Option<DeadlineKey> {
         let timer = self.new_timer(now, wait)?;
         self.delays.insert(timer, what);
         Some(timer)
     }
 
     /// The same as [`set`](Self::set), with a grace period after the deadline.
-    pub(super) fn set_timeout(&mut self, now: Instant, wait: Duration, what: T) -> Option<Timer> {
+    pub(super) fn set_timeout(&mut self, now: Instant, wait: Duration, what: T) -> Option<DeadlineKey> {
         let timer = self.new_timer(now, wait)?;
         self.timeouts.insert(timer, what);
         Some(timer)
     }
 
-    fn new_timer(&mut self, now: Instant, wait: Duration) -> Option<Timer> {
+    fn new_timer(&mut self, now: Instant, wait: Duration) -> Option<DeadlineKey> {
         self.added += 1;
         Some((now.checked_add(wait)?, self.added))
     }
 
     /// Cancels the deadline, if there is one.
-    pub(super) fn cancel(&mut self, timer: &mut Option<Timer>) {
+    pub(super) fn cancel(&mut self, timer: &mut Option<DeadlineKey>) {
         if let Some(timer) = timer.take()
             && self.timeouts.remove(&timer).is_none()
         {
@@ -71,7 +71,7 @@ impl<T> Timers<T> {
     }
 
     /// Whether this timeout has passed and was returned by [`take_due`](Self::take_due).
-    pub(super) fn has_fired(&self, timeout: Option<Timer>) -> bool {
+    pub(super) fn has_fired(&self, timeout: Option<DeadlineKey>) -> bool {
         timeout.is_some_and(|timeout| !self.timeouts.contains_key(&timeout))
     }
 
@@ -81,7 +81,7 @@ impl<T> Timers<T> {
     }
 
     /// The first timeout, delayed until the end of the latest grace period.
-    fn next_timeout(&self) -> Option<Timer> {
+    fn next_timeout(&self) -> Option<DeadlineKey> {
         let (at, added) = *self.timeouts.keys().next()?;
         Some((self.grace.map_or(at, |grace| grace.end.max(at)), added))
     }
@@ -100,10 +100,10 @@ impl<T> Timers<T> {
     /// Begins a grace period if the first timeout is due and needs one.
     fn begin_grace(&mut self, now: Instant) {
         let Some(late) = self.next_timeout().and_then(|(at, _)| now.checked_duration_since(at)) else { return };
-        let covers_first = |grace: &Grace| self.timeouts.keys().next().is_some_and(|(at, _)| *at <= grace.begin);
+        let covers_first = |grace: &RunningGrace| self.timeouts.keys().next().is_some_and(|(at, _)| *at <= grace.begin);
         let number = self.grace.filter(covers_first).map_or(0, |grace| grace.number);
         if let Some(length) = grace_period::next(number, late, self.min_grace) {
-            self.grace = Some(Grace { begin: now, end: now + length, number: number + 1 });
+            self.grace = Some(RunningGrace { begin: now, end: now + length, number: number + 1 });
         }
     }
 

@@ -8,13 +8,13 @@ use serde_json::json;
 use wingbeat_transport::{BodyError, ResponseBody};
 
 use super::idempotency;
-use super::request::Invalid;
+use super::request::InvalidField;
 use crate::cluster::AdapterError;
 use crate::pubsub::{BatchError, BroadcastError};
 
 /// Why a call failed.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct ApiFailure {
     pub(super) status: StatusCode,
     code: &'static str,
     /// The part of the request that is at fault.
@@ -23,7 +23,7 @@ pub(super) struct Failure {
     header: Option<(HeaderName, HeaderValue)>,
 }
 
-impl Failure {
+impl ApiFailure {
     fn new(status: StatusCode, code: &'static str, why: impl std::fmt::Display) -> Self {
         Self { status, code, field: None, message: why.to_string(), header: None }
     }
@@ -94,8 +94,8 @@ pub(super) fn respond(status: StatusCode, json: String) -> Response<ResponseBody
     response
 }
 
-impl From<Invalid> for Failure {
-    fn from(Invalid { field, why, is_too_large }: Invalid) -> Self {
+impl From<InvalidField> for ApiFailure {
+    fn from(InvalidField { field, why, is_too_large }: InvalidField) -> Self {
         match is_too_large {
             true => Self::too_large(&field, why),
             false => Self::new(StatusCode::BAD_REQUEST, "invalid", why).at(&field),
@@ -103,18 +103,18 @@ impl From<Invalid> for Failure {
     }
 }
 
-impl From<BodyError> for Failure {
+impl From<BodyError> for ApiFailure {
     fn from(error: BodyError) -> Self {
         match error {
             BodyError::TooLarge(max) => Self::too_large("body", format!("expected at most {max} bytes, found more")),
             BodyError::TooSlow => Self::new(StatusCode::REQUEST_TIMEOUT, "timeout", error).at("body"),
             BodyError::Busy => Self::unavailable(error.to_string()),
-            _ => Invalid::new("body", error.to_string()).into(),
+            _ => InvalidField::new("body", error.to_string()).into(),
         }
     }
 }
 
-impl From<BatchError> for Failure {
+impl From<BatchError> for ApiFailure {
     fn from(error: BatchError) -> Self {
         match error {
             BatchError::TooLarge(_) | BatchError::Adapter(AdapterError::TooLarge(_)) => Self::too_large("body", error),
@@ -131,7 +131,7 @@ impl From<BatchError> for Failure {
 }
 
 /// The error of a disconnect or a kick.
-impl From<BroadcastError> for Failure {
+impl From<BroadcastError> for ApiFailure {
     fn from(error: BroadcastError) -> Self {
         match error {
             BroadcastError::TooLarge(_) => Self::too_large("body", error),

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use http::HeaderMap;
 use sha2::{Digest as _, Sha256};
 
-use super::failure::Failure;
-use super::request::Invalid;
+use super::failure::ApiFailure;
+use super::request::InvalidField;
 use crate::cluster::BatchMessage;
-use crate::cluster::Confirmed;
-use crate::pubsub::{Attempt, BatchError};
+use crate::cluster::ConfirmReceiver;
+use crate::pubsub::{BatchAttempt, BatchError};
 
 pub(super) const HEADER: &str = "Idempotency-Key";
 
@@ -41,12 +41,12 @@ pub(super) struct KeyedCall {
 /// The keys of this node's recent calls.
 #[derive(Default)]
 pub(super) struct RecentCalls {
-    calls: HashMap<KeyHash, Begun>,
+    calls: HashMap<KeyHash, RememberedCall>,
     /// When each key is forgotten, oldest first.
     expiries: VecDeque<(Instant, KeyHash)>,
 }
 
-struct Begun {
+struct RememberedCall {
     id: u64,
     /// Whether the messages are known to be sent. If the broker must confirm them, this is `false` until a request has
     /// seen that confirmation.
@@ -55,16 +55,16 @@ struct Begun {
 
 impl KeyedCall {
     /// `None` if the request has no key.
-    pub(super) fn read(headers: &HeaderMap, messages: &[BatchMessage]) -> Result<Option<Self>, Invalid> {
+    pub(super) fn read(headers: &HeaderMap, messages: &[BatchMessage]) -> Result<Option<Self>, InvalidField> {
         let mut fields = headers.get_all(HEADER).iter();
         let Some(key) = fields.next() else { return Ok(None) };
         if fields.next().is_some() {
-            return Err(Invalid::new(HEADER, "expected this field once, found it twice"));
+            return Err(InvalidField::new(HEADER, "expected this field once, found it twice"));
         }
         // The IETF's draft for this header field puts the key in quotes, but most callers do not. Accept both forms.
         let ([b'"', key @ .., b'"'] | key) = key.as_bytes();
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
-            return Err(Invalid::new(HEADER, format!("expected 1 to {MAX_KEY_BYTES} bytes, found {}", key.len())));
+            return Err(InvalidField::new(HEADER, format!("expected 1 to {MAX_KEY_BYTES} bytes, found {}", key.len())));
         }
         let key = Sha256::digest(key);
         let mut call = Sha256::new_with_prefix(key);
@@ -85,25 +85,27 @@ impl RecentCalls {
         &mut self,
         KeyedCall { key, id }: KeyedCall,
         now: Instant,
-        send: impl FnOnce(Attempt) -> Result<Option<Confirmed>, BatchError>,
-    ) -> Result<Option<Confirmed>, Failure> {
+        send: impl FnOnce(BatchAttempt) -> Result<Option<ConfirmReceiver>, BatchError>,
+    ) -> Result<Option<ConfirmReceiver>, ApiFailure> {
         while let Some(&(_, oldest)) = self.expiries.front().filter(|(at, _)| *at <= now) {
             self.expiries.pop_front();
             self.calls.remove(&oldest);
         }
         match self.calls.get(&key) {
-            Some(begun) if begun.id != id => Err(Failure::key_reused()),
+            Some(begun) if begun.id != id => Err(ApiFailure::key_reused()),
             Some(begun) if begun.is_sent => Ok(None),
-            Some(_) => send(Attempt { id: Some(id), is_retry: true }).map_err(|error| {
-                Failure::unavailable(format!("the first call may still be sent, try again with the same key: {error}"))
+            Some(_) => send(BatchAttempt { id: Some(id), is_retry: true }).map_err(|error| {
+                ApiFailure::unavailable(format!(
+                    "the first call may still be sent, try again with the same key: {error}"
+                ))
             }),
             None if self.expiries.len() >= MAX_KEYS => {
                 let why = format!("expected at most {MAX_KEYS} calls with an {HEADER} in {KNOWN_FOR:?}, found more");
-                Err(Failure::rate_limited(&why, self.expiries[0].0 - now))
+                Err(ApiFailure::rate_limited(&why, self.expiries[0].0 - now))
             }
             None => {
-                let confirmed = send(Attempt { id: Some(id), is_retry: false })?;
-                self.calls.insert(key, Begun { id, is_sent: confirmed.is_none() });
+                let confirmed = send(BatchAttempt { id: Some(id), is_retry: false })?;
+                self.calls.insert(key, RememberedCall { id, is_sent: confirmed.is_none() });
                 self.expiries.push_back((now + KNOWN_FOR, key));
                 Ok(confirmed)
             }

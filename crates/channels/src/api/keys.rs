@@ -10,9 +10,9 @@ const MIN_KEY_CHARACTERS: usize = 16;
 
 /// The hashes of the API keys. All hashes are equally long, so the time of a comparison does not reveal the length of a
 /// key.
-pub(super) struct Keys(Vec<[u8; 32]>);
+pub(super) struct ApiKeys(Vec<[u8; 32]>);
 
-impl Keys {
+impl ApiKeys {
     /// Checks and hashes the keys. The error describes why a key is invalid, but does not contain the key.
     pub(super) fn new(keys: &[String]) -> Result<Self, String> {
         let hash = |key: &String| match key.len() {

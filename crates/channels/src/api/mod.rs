@@ -20,23 +20,23 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use failure::{Failure, respond};
+use failure::{ApiFailure, respond};
 use http::header::CONTENT_ENCODING;
 use http::{HeaderMap, Method, StatusCode};
 use idempotency::{KeyedCall, RecentCalls};
-use keys::Keys;
+use keys::ApiKeys;
 pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
 use presence::PageRequest;
-use request::{Invalid, Message};
+use request::{ApiMessage, InvalidField};
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
 
 use crate::cluster::BatchMessage;
 use crate::handle::EndpointHandle;
 use crate::handle::revocations::{self, Revocation};
 use crate::limits::{Rate, RateLimits, rate};
-use crate::pubsub::{Attempt, BatchError};
-use crate::telemetry::{self, Peer};
+use crate::pubsub::{BatchAttempt, BatchError};
+use crate::telemetry::{self, PeerIp};
 
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -50,17 +50,17 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 /// The statuses of all responses.
 const STATUSES: &[u16] = &[200, 400, 401, 405, 408, 413, 415, 422, 429, 503, 504];
 
-const ROUTES: [(&str, Route); 6] = [
-    ("broadcast", Route::Broadcast),
-    ("batch", Route::Batch),
-    ("disconnect", Route::Disconnect),
-    ("revoke", Route::Revoke),
-    ("kick", Route::Kick),
-    ("presence", Route::Presence),
+const ROUTES: [(&str, ApiRoute); 6] = [
+    ("broadcast", ApiRoute::Broadcast),
+    ("batch", ApiRoute::Batch),
+    ("disconnect", ApiRoute::Disconnect),
+    ("revoke", ApiRoute::Revoke),
+    ("kick", ApiRoute::Kick),
+    ("presence", ApiRoute::Presence),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Route {
+enum ApiRoute {
     Broadcast,
     Batch,
     Disconnect,
@@ -70,7 +70,7 @@ enum Route {
 }
 
 /// A valid request.
-enum Call {
+enum ApiCall {
     Send(Vec<BatchMessage>, Option<KeyedCall>),
     Disconnect(String),
     Revoke(String),
@@ -79,11 +79,11 @@ enum Call {
 }
 
 /// Answers the requests for one route.
-pub(crate) struct ApiMount(Arc<Api>, Route);
+pub(crate) struct ApiMount(Arc<Api>, ApiRoute);
 
 struct Api {
     handle: EndpointHandle,
-    keys: Keys,
+    keys: ApiKeys,
     max_body_bytes: usize,
     rate: Option<Rate>,
     is_dry_run: bool,
@@ -109,7 +109,7 @@ pub(crate) fn mounts(
     telemetry::start_api_calls(STATUSES);
     let api = Arc::new(Api {
         handle,
-        keys: Keys::new(&options.keys)?,
+        keys: ApiKeys::new(&options.keys)?,
         max_body_bytes: options.max_body_bytes,
         rate: limits.api_calls,
         is_dry_run: limits.dry_run,
@@ -119,7 +119,7 @@ pub(crate) fn mounts(
         rate_warnings: LogThrottle::new(WARN_EVERY),
         server_warnings: LogThrottle::new(WARN_EVERY),
     });
-    let routes = ROUTES.into_iter().filter(|(_, route)| *route != Route::Revoke || options.revocations.is_some());
+    let routes = ROUTES.into_iter().filter(|(_, route)| *route != ApiRoute::Revoke || options.revocations.is_some());
     Ok(routes.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).collect())
 }
 
@@ -141,61 +141,63 @@ impl HttpMount for ApiMount {
 }
 
 impl Api {
-    async fn answer(&self, route: Route, request: &Request, body: RequestBody) -> Result<String, Failure> {
-        self.keys.check(&request.head.headers).map_err(Failure::unauthorized)?;
-        let method = if route == Route::Presence { Method::GET } else { Method::POST };
+    async fn answer(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<String, ApiFailure> {
+        self.keys.check(&request.head.headers).map_err(ApiFailure::unauthorized)?;
+        let method = if route == ApiRoute::Presence { Method::GET } else { Method::POST };
         if request.head.method != method {
-            return Err(Failure::wrong_method(&method));
+            return Err(ApiFailure::wrong_method(&method));
         }
         self.admit(0)?;
         let call = self.read(route, request, body).await;
-        self.admit(if let Ok(Call::Send(messages, _)) = &call { messages.len() } else { 1 })?;
+        self.admit(if let Ok(ApiCall::Send(messages, _)) = &call { messages.len() } else { 1 })?;
         self.run(call?).await
     }
 
-    async fn read(&self, route: Route, request: &Request, body: RequestBody) -> Result<Call, Failure> {
+    async fn read(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<ApiCall, ApiFailure> {
         let body = body.read(self.max_body_bytes, BODY_TIMEOUT).await?;
         // A body counts as compressed only if it cannot be parsed: a proxy may have decompressed it and kept
         // `Content-Encoding`.
-        Call::parse(route, request, &body).map_err(|invalid| match compression(&request.head.headers) {
-            Some(coding) if invalid.field == "body" => Failure::compressed(coding),
+        ApiCall::parse(route, request, &body).map_err(|invalid| match compression(&request.head.headers) {
+            Some(coding) if invalid.field == "body" => ApiFailure::compressed(coding),
             _ => invalid.into(),
         })
     }
 
     /// Carries out the call, and returns the body of the response.
-    async fn run(&self, call: Call) -> Result<String, Failure> {
+    async fn run(&self, call: ApiCall) -> Result<String, ApiFailure> {
         let route = match call {
-            Call::Send(messages, keyed) => {
+            ApiCall::Send(messages, keyed) => {
                 let sent = messages.len();
                 self.send(messages, keyed).await?;
                 return Ok(format!(r#"{{"sent":{sent}}}"#));
             }
-            Call::Presence(_) if !self.handle.pubsub().is_connected() => {
-                return Err(Failure::unavailable("the broker is away, so other nodes' presences are unknown".into()));
+            ApiCall::Presence(_) if !self.handle.pubsub().is_connected() => {
+                return Err(ApiFailure::unavailable(
+                    "the broker is away, so other nodes' presences are unknown".into(),
+                ));
             }
-            Call::Presence(page) => {
+            ApiCall::Presence(page) => {
                 return Ok(serde_json::to_string(&page.list(&self.handle).await).expect("strings, numbers and JSON"));
             }
-            Call::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
-            Call::Revoke(id) => Box::pin(self.revoke(&id)).await.map(|()| None)?,
-            Call::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
+            ApiCall::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
+            ApiCall::Revoke(id) => Box::pin(self.revoke(&id)).await.map(|()| None)?,
+            ApiCall::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
         };
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
         match timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(route.as_deref())).await {
             Ok(true) => Ok("{}".into()),
-            _ => Err(Failure::incomplete("the broker did not confirm the command")),
+            _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
         }
     }
 
     /// Broadcasts the messages. If one of their topics has a history, waits until the broker has confirmed that the
     /// shared log has them.
-    async fn send(&self, messages: Vec<BatchMessage>, keyed: Option<KeyedCall>) -> Result<(), Failure> {
+    async fn send(&self, messages: Vec<BatchMessage>, keyed: Option<KeyedCall>) -> Result<(), ApiFailure> {
         let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt);
         let confirmed = match keyed {
             // Send while holding the lock, so that a retry on another thread cannot send the messages a second time.
             Some(call) => self.recent.lock().begin(call, Instant::now(), send)?,
-            None => send(Attempt::default())?,
+            None => send(BatchAttempt::default())?,
         };
         let Some(confirmed) = confirmed else { return Ok(()) };
         confirmed.await.ok().and_then(Result::ok).ok_or(BatchError::Unconfirmed)?;
@@ -207,10 +209,10 @@ impl Api {
 
     /// Revokes the tokens of `id`, and disconnects its clients. Returns only when the broker has the revocation, and
     /// late enough that a token which the caller signs afterwards is valid.
-    async fn revoke(&self, id: &str) -> Result<(), Failure> {
+    async fn revoke(&self, id: &str) -> Result<(), ApiFailure> {
         if !self.handle.has_space_for_revocation() {
             let mib = revocations::MAX_BYTES >> 20;
-            return Err(Failure::unavailable(format!(
+            return Err(ApiFailure::unavailable(format!(
                 "the revocations have reached their limit of {mib} MiB; to log out all users, replace the key of their tokens"
             )));
         }
@@ -224,7 +226,7 @@ impl Api {
     }
 
     /// Counts `calls` for the rate limit. With 0 it only checks the limit.
-    fn admit(&self, calls: usize) -> Result<(), Failure> {
+    fn admit(&self, calls: usize) -> Result<(), ApiFailure> {
         let Some(rate) = self.rate else { return Ok(()) };
         let taken = {
             // The bucket needs only one token, and goes into debt for the rest. Otherwise a batch that is larger than
@@ -242,34 +244,34 @@ impl Api {
         }
         match self.is_dry_run {
             true => Ok(()),
-            false => Err(Failure::rate_limited(&format!("callers exceed the rate limit of {rate}"), wait)),
+            false => Err(ApiFailure::rate_limited(&format!("callers exceed the rate limit of {rate}"), wait)),
         }
     }
 
-    fn log(&self, failure: &Failure, request: &Request) {
+    fn log(&self, failure: &ApiFailure, request: &Request) {
         let warnings = match failure.status {
             StatusCode::UNAUTHORIZED => &self.key_warnings,
             status if status.is_server_error() => &self.server_warnings,
             _ => return tracing::debug!(why = ?failure.message, "the HTTP API refused a request"),
         };
         if let Some(suppressed) = warnings.admit() {
-            let (status, peer) = (failure.status.as_u16(), Peer::new(request.peer_addr).field());
+            let (status, peer) = (failure.status.as_u16(), PeerIp::new(request.peer_addr).field());
             tracing::warn!(status, peer, why = failure.message, suppressed, "a call of the HTTP API failed");
         }
     }
 }
 
-impl Call {
-    fn parse(route: Route, request: &Request, body: &[u8]) -> Result<Self, Invalid> {
+impl ApiCall {
+    fn parse(route: ApiRoute, request: &Request, body: &[u8]) -> Result<Self, InvalidField> {
         let messages = match route {
-            Route::Broadcast => vec![request::broadcast(body)?],
-            Route::Batch => request::batch(body)?,
-            Route::Disconnect => return request::disconnect(body).map(Self::Disconnect),
-            Route::Revoke => return request::disconnect(body).map(Self::Revoke),
-            Route::Kick => return request::kick(body).map(|(id, topic)| Self::Kick(id, topic)),
-            Route::Presence => return PageRequest::parse(request.query().unwrap_or_default()).map(Self::Presence),
+            ApiRoute::Broadcast => vec![request::broadcast(body)?],
+            ApiRoute::Batch => request::batch(body)?,
+            ApiRoute::Disconnect => return request::disconnect(body).map(Self::Disconnect),
+            ApiRoute::Revoke => return request::disconnect(body).map(Self::Revoke),
+            ApiRoute::Kick => return request::kick(body).map(|(id, topic)| Self::Kick(id, topic)),
+            ApiRoute::Presence => return PageRequest::parse(request.query().unwrap_or_default()).map(Self::Presence),
         };
-        let convert = |Message { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
+        let convert = |ApiMessage { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
         let messages: Vec<_> = messages.into_iter().map(convert).collect();
         let keyed = KeyedCall::read(&request.head.headers, &messages)?;
         Ok(Self::Send(messages, keyed))

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use wingbeat_phoenix::{Topic, shorten};
 
-use super::request::{Invalid, check_name};
+use super::request::{InvalidField, check_name};
 use crate::handle::EndpointHandle;
 use crate::params::Params;
 use crate::presence::{Listed, PresenceCount, Presences};
@@ -32,18 +32,22 @@ pub(super) struct Page {
 
 impl PageRequest {
     /// Reads `topic=..&after=..&limit=..`.
-    pub(super) fn parse(query: &str) -> Result<Self, Invalid> {
-        let params = Params::parse(query).map_err(|error| Invalid::new("query", error.to_string()))?;
+    pub(super) fn parse(query: &str) -> Result<Self, InvalidField> {
+        let params = Params::parse(query).map_err(|error| InvalidField::new("query", error.to_string()))?;
         let text = |name| {
             let text =
-                params.param(name).map(|param| param.as_str().ok_or_else(|| Invalid::new(name, "expected text")));
+                params.param(name).map(|param| param.as_str().ok_or_else(|| InvalidField::new(name, "expected text")));
             text.transpose()
         };
-        let topic = text("topic")?.ok_or_else(|| Invalid::new("topic", "expected this parameter, found nothing"))?;
-        check_name(topic).map_err(|why| Invalid::new("topic", why))?;
+        let topic =
+            text("topic")?.ok_or_else(|| InvalidField::new("topic", "expected this parameter, found nothing"))?;
+        check_name(topic).map_err(|why| InvalidField::new("topic", why))?;
         let limit = text("limit")?.map_or(Ok(MAX_KEYS), |text| {
             let why = || format!("expected a number from 1 to {MAX_KEYS}, found {:?}", shorten(text));
-            text.parse().ok().filter(|limit| (1..=MAX_KEYS).contains(limit)).ok_or_else(|| Invalid::new("limit", why()))
+            text.parse()
+                .ok()
+                .filter(|limit| (1..=MAX_KEYS).contains(limit))
+                .ok_or_else(|| InvalidField::new("limit", why()))
         })?;
         Ok(Self { topic: topic.into(), after: text("after")?.map(str::to_owned), limit })
     }

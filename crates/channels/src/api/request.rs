@@ -34,14 +34,14 @@ const PROTOCOL: &str = "phx_";
 /// A broadcast that may be sent.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Message {
+pub(crate) struct ApiMessage {
     pub(crate) topic: String,
     pub(crate) event: String,
     /// A JSON object.
     pub(crate) payload: Box<RawValue>,
 }
 
-impl Message {
+impl ApiMessage {
     fn is_valid(&self) -> bool {
         check_topic(&self.topic).and(check_event(&self.event)).and(check_payload(self.payload.get())).is_ok()
     }
@@ -49,61 +49,61 @@ impl Message {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Batch {
-    messages: Vec<Object<Message>>,
+struct BatchBody {
+    messages: Vec<ObjectOnly<ApiMessage>>,
 }
 
 /// An invalid request, which the caller has to correct: the field at fault, and the reason.
 #[derive(Debug)]
-pub(crate) struct Invalid {
+pub(crate) struct InvalidField {
     pub(crate) field: String,
     pub(crate) why: String,
     /// Whether the field would be valid if it were smaller.
     pub(crate) is_too_large: bool,
 }
 
-impl Invalid {
+impl InvalidField {
     pub(crate) fn new(field: &str, why: impl Into<String>) -> Self {
         Self { field: field.into(), why: why.into(), is_too_large: false }
     }
 }
 
 /// Reads `{"topic", "event", "payload"}`.
-pub(crate) fn broadcast(body: &[u8]) -> Result<Message, Invalid> {
+pub(crate) fn broadcast(body: &[u8]) -> Result<ApiMessage, InvalidField> {
     let text = text(body)?;
-    match serde_json::from_str::<Object<Message>>(&text) {
-        Ok(Object(message)) if message.is_valid() => Ok(message),
+    match serde_json::from_str::<ObjectOnly<ApiMessage>>(&text) {
+        Ok(ObjectOnly(message)) if message.is_valid() => Ok(message),
         _ => message(&text, ""),
     }
 }
 
 /// Reads `{"messages": [..]}`.
-pub(crate) fn batch(body: &[u8]) -> Result<Vec<Message>, Invalid> {
+pub(crate) fn batch(body: &[u8]) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
-    if let Ok(Object(Batch { messages })) = serde_json::from_str(&text)
+    if let Ok(ObjectOnly(BatchBody { messages })) = serde_json::from_str(&text)
         && (1..=MAX_MESSAGES).contains(&messages.len())
-        && messages.iter().all(|Object(message)| message.is_valid())
+        && messages.iter().all(|ObjectOnly(message)| message.is_valid())
     {
-        return Ok(messages.into_iter().map(|Object(message)| message).collect());
+        return Ok(messages.into_iter().map(|ObjectOnly(message)| message).collect());
     }
     let [messages] = fields(&text, "", ["messages"])?;
     let items: Vec<&RawValue> = from_json(messages.json).map_err(|_| messages.expected("an array"))?;
     if !(1..=MAX_MESSAGES).contains(&items.len()) {
         let invalid = messages.invalid(format!("expected 1 to {MAX_MESSAGES} messages, found {}", items.len()));
-        return Err(Invalid { is_too_large: !items.is_empty(), ..invalid });
+        return Err(InvalidField { is_too_large: !items.is_empty(), ..invalid });
     }
     items.iter().enumerate().map(|(index, item)| message(item.get(), &format!("messages[{index}]"))).collect()
 }
 
 /// Reads `{"id"}`.
-pub(crate) fn disconnect(body: &[u8]) -> Result<String, Invalid> {
+pub(crate) fn disconnect(body: &[u8]) -> Result<String, InvalidField> {
     let text = text(body)?;
     let [id] = fields(&text, "", ["id"])?;
     id.id()
 }
 
 /// Reads `{"id", "topic"}`.
-pub(crate) fn kick(body: &[u8]) -> Result<(String, String), Invalid> {
+pub(crate) fn kick(body: &[u8]) -> Result<(String, String), InvalidField> {
     let text = text(body)?;
     let [id, topic] = fields(&text, "", ["id", "topic"])?;
     Ok((id.id()?, topic.name(check_name)?))
@@ -130,42 +130,42 @@ fn check_own(name: &str, is_reserved: bool) -> Result<(), String> {
 }
 
 /// The text of a body, without the byte order mark that some Windows programs write.
-fn text(body: &[u8]) -> Result<String, Invalid> {
+fn text(body: &[u8]) -> Result<String, InvalidField> {
     let body = body.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(body);
-    from_utf8(body.to_vec()).map_err(|error| Invalid::new("body", format!("expected JSON in UTF-8: {error}")))
+    from_utf8(body.to_vec()).map_err(|error| InvalidField::new("body", format!("expected JSON in UTF-8: {error}")))
 }
 
-fn message(json: &str, parent: &str) -> Result<Message, Invalid> {
+fn message(json: &str, parent: &str) -> Result<ApiMessage, InvalidField> {
     let [topic, event, payload] = fields(json, parent, ["topic", "event", "payload"])?;
-    Ok(Message { topic: topic.name(check_topic)?, event: event.name(check_event)?, payload: payload.object()? })
+    Ok(ApiMessage { topic: topic.name(check_topic)?, event: event.name(check_event)?, payload: payload.object()? })
 }
 
 /// One field of a JSON object in the request. `parent` is the path of that object, such as `messages[2]`, and is empty
 /// for the body itself.
-struct Field<'a> {
+struct RequestField<'a> {
     parent: &'a str,
     name: &'a str,
     json: &'a str,
 }
 
-impl Field<'_> {
-    fn invalid(&self, why: String) -> Invalid {
+impl RequestField<'_> {
+    fn invalid(&self, why: String) -> InvalidField {
         let dot = if self.parent.is_empty() { "" } else { "." };
-        Invalid::new(&format!("{}{dot}{}", self.parent, shorten(self.name)), why)
+        InvalidField::new(&format!("{}{dot}{}", self.parent, shorten(self.name)), why)
     }
 
-    fn expected(&self, what: &str) -> Invalid {
+    fn expected(&self, what: &str) -> InvalidField {
         self.invalid(format!("expected {what}, found {}", kind(self.json)))
     }
 
-    fn name(&self, check: fn(&str) -> Result<(), String>) -> Result<String, Invalid> {
+    fn name(&self, check: fn(&str) -> Result<(), String>) -> Result<String, InvalidField> {
         let name: String = from_json(self.json).map_err(|_| self.expected("a string"))?;
         check(&name).map_err(|why| self.invalid(why))?;
         Ok(name)
     }
 
     /// Reads an id, which is a string or a whole number: many backends have numbers as the ids of their users.
-    fn id(&self) -> Result<String, Invalid> {
+    fn id(&self) -> Result<String, InvalidField> {
         match self.json.parse::<f64>() {
             Ok(_) if self.json.bytes().all(|byte| byte.is_ascii_digit()) => {
                 check_name(self.json).map(|()| self.json.into()).map_err(|why| self.invalid(why))
@@ -178,7 +178,7 @@ impl Field<'_> {
         }
     }
 
-    fn object(&self) -> Result<Box<RawValue>, Invalid> {
+    fn object(&self) -> Result<Box<RawValue>, InvalidField> {
         check_payload(self.json).map_err(|why| self.invalid(why))?;
         RawValue::from_string(self.json.into()).map_err(|_| self.expected("an object"))
     }
@@ -186,14 +186,18 @@ impl Field<'_> {
 
 /// Finds the fields `names` of a JSON object. The object must have no other fields, and no field twice: another reader
 /// of the request, such as a gateway, could use the other of the two values.
-fn fields<'a, const N: usize>(json: &'a str, parent: &'a str, names: [&'a str; N]) -> Result<[Field<'a>; N], Invalid> {
-    let Members(members) = from_json(json).map_err(|error| {
+fn fields<'a, const N: usize>(
+    json: &'a str,
+    parent: &'a str,
+    names: [&'a str; N],
+) -> Result<[RequestField<'a>; N], InvalidField> {
+    let ObjectFields(members) = from_json(json).map_err(|error| {
         let found = if error.is_data() { format!(", found {}", kind(json)) } else { format!(": {error}") };
-        Invalid::new(if parent.is_empty() { "body" } else { parent }, format!("expected a JSON object{found}"))
+        InvalidField::new(if parent.is_empty() { "body" } else { parent }, format!("expected a JSON object{found}"))
     })?;
-    let mut fields = names.map(|name| Field { parent, name, json: "" });
+    let mut fields = names.map(|name| RequestField { parent, name, json: "" });
     for (name, value) in members {
-        let invalid = |why| Field { parent, name: &name, json: "" }.invalid(why);
+        let invalid = |why| RequestField { parent, name: &name, json: "" }.invalid(why);
         match fields.iter_mut().find(|field| field.name == name) {
             Some(field) if field.json.is_empty() => field.json = value.get(),
             Some(_) => return Err(invalid("expected this field once, found it twice".into())),
@@ -263,11 +267,11 @@ fn check_number(json: &str) -> Result<usize, String> {
 
 /// A struct that must be written as a JSON object. Without this wrapper, serde would also accept an array of its
 /// fields.
-struct Object<T>(T);
+struct ObjectOnly<T>(T);
 
 struct ObjectVisitor<T>(PhantomData<T>);
 
-impl<'a, T: Deserialize<'a>> Deserialize<'a> for Object<T> {
+impl<'a, T: Deserialize<'a>> Deserialize<'a> for ObjectOnly<T> {
     fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_map(ObjectVisitor(PhantomData)).map(Self)
     }
@@ -286,15 +290,15 @@ impl<'a, T: Deserialize<'a>> Visitor<'a> for ObjectVisitor<T> {
 }
 
 /// The fields of a JSON object in their order, with duplicates.
-struct Members<'a>(Vec<(String, &'a RawValue)>);
+struct ObjectFields<'a>(Vec<(String, &'a RawValue)>);
 
-impl<'a> Deserialize<'a> for Members<'a> {
+impl<'a> Deserialize<'a> for ObjectFields<'a> {
     fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_map(Self(Vec::new()))
     }
 }
 
-impl<'a> Visitor<'a> for Members<'a> {
+impl<'a> Visitor<'a> for ObjectFields<'a> {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,8 +1,8 @@
 //! A joined channel as a trait object, and its callbacks as futures that own the channel.
 //!
 //! An [`Activation`] owns the channel while a callback runs. The worker polls it once; if it has to wait, it becomes a
-//! task. [`Done`] returns the channel. Panics are caught around the callback's future, inside the activation, so that
-//! the channel can still run `terminate`.
+//! task. [`CallbackEnd`] returns the channel. Panics are caught around the callback's future, inside the activation, so
+//! that the channel can still run `terminate`.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::reason::Reason;
 use crate::refusal::Refusal;
 
 /// The future of a callback that has started. It owns the channel until the callback ends.
-pub(crate) type Activation = Pin<Box<dyn Future<Output = Done> + Send>>;
+pub(crate) type Activation = Pin<Box<dyn Future<Output = CallbackEnd> + Send>>;
 
 /// How a callback ended.
-pub(crate) enum Done {
+pub(crate) enum CallbackEnd {
     /// A join has waited for the broker to subscribe this node to the topic, and the broker has answered.
     Subscribed {
         is_confirmed: bool,
@@ -35,7 +35,7 @@ pub(crate) enum Done {
     Terminated,
 }
 
-impl Done {
+impl CallbackEnd {
     /// Returns the channel; `None` if it has not joined, or has terminated.
     pub(crate) fn into_actor(self) -> Option<Box<dyn Actor>> {
         match self {

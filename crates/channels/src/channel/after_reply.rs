@@ -17,7 +17,7 @@ use crate::delivery::SubscriberId;
 use crate::reason::Reason;
 
 /// One deferred call that `join` has made on its context. The arguments have already been checked.
-pub(super) enum Step {
+pub(super) enum JoinStep {
     Push(EncodedMessage),
     Broadcast { event: Box<str>, payload: Payload, except: Option<SubscriberId> },
     Track { key: String, meta: Payload },
@@ -27,28 +27,28 @@ pub(super) enum Step {
 /// The steps of one join. Most joins have none, and allocate nothing. The lock is there because a push borrows its
 /// context without `mut`.
 #[derive(Default)]
-pub(super) struct AfterReply(OnceLock<Box<Mutex<Vec<Step>>>>);
+pub(super) struct AfterReply(OnceLock<Box<Mutex<Vec<JoinStep>>>>);
 
 impl AfterReply {
-    pub(super) fn add(&self, step: Step) {
+    pub(super) fn add(&self, step: JoinStep) {
         self.0.get_or_init(Box::default).lock().push(step);
     }
 
     /// The presence keys that the steps will track.
     pub(super) fn keys(&self) -> Vec<String> {
-        let key = |step: &Step| if let Step::Track { key, .. } = step { Some(key.clone()) } else { None };
+        let key = |step: &JoinStep| if let JoinStep::Track { key, .. } = step { Some(key.clone()) } else { None };
         self.0.get().map(|steps| steps.lock().iter().filter_map(key).collect()).unwrap_or_default()
     }
 
     /// `None` if there are no steps.
-    pub(super) fn into_steps(self) -> Option<Vec<Step>> {
+    pub(super) fn into_steps(self) -> Option<Vec<JoinStep>> {
         self.0.into_inner().map(|steps| steps.into_inner())
     }
 }
 
 impl<C: Channel> Context<C> {
     /// Runs the steps that `join` has deferred, once the client has its reply.
-    pub(super) async fn take_steps(&mut self, steps: Vec<Step>) -> Outcome {
+    pub(super) async fn run_steps(&mut self, steps: Vec<JoinStep>) -> Outcome {
         if self.has_expired() {
             return Outcome::stop(Reason::Expired);
         }
@@ -57,10 +57,10 @@ impl<C: Channel> Context<C> {
         let mut pushes_presences = false;
         for step in steps {
             match step {
-                Step::Push(message) => self.send(message),
-                // `broadcast_but` logs the error.
-                Step::Broadcast { event, payload, except } => drop(self.broadcast_but(except, &event, payload)),
-                Step::Track { key, meta } => {
+                JoinStep::Push(message) => self.send(message),
+                // `broadcast_except` logs the error.
+                JoinStep::Broadcast { event, payload, except } => drop(self.broadcast_except(except, &event, payload)),
+                JoinStep::Track { key, meta } => {
                     // `join` has checked the presence limits, but other clients may have filled the topic or the key
                     // since then.
                     if let Err(error) = self.track(key, meta) {
@@ -73,7 +73,7 @@ impl<C: Channel> Context<C> {
                         return Outcome::stop(Reason::Other(error.to_string().into()));
                     }
                 }
-                Step::PushPresences => pushes_presences = true,
+                JoinStep::PushPresences => pushes_presences = true,
             }
         }
         if pushes_presences {

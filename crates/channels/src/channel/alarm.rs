@@ -16,7 +16,7 @@ use crate::worker::post;
 
 /// The timers of one channel. Most channels have none.
 #[derive(Default)]
-pub(crate) struct Alarms {
+pub(crate) struct ChannelAlarms {
     /// Fires when the channel has received no message for the time that `Context::set_timeout` has set. Every event or
     /// info cancels this timer.
     pub(crate) silence: Option<Alarm>,

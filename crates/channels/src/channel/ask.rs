@@ -25,12 +25,12 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 /// If you drop the future, the question no longer counts as open, and its answer is ignored. The client is not told.
 #[must_use = "a question is sent only when you await it"]
 pub struct Ask<T> {
-    unsent: Unsent,
+    unsent: UnsentQuestion,
     answer: PhantomData<fn() -> T>,
 }
 
 /// The part of a question that does not depend on the type of its answer.
-struct Unsent {
+struct UnsentQuestion {
     connection: ConnectionHandle,
     instance: u32,
     event: Box<str>,
@@ -49,7 +49,7 @@ impl<T> Ask<T> {
     pub(super) fn new(connection: ConnectionHandle, instance: u32, event: &str, payload: impl IntoPayload) -> Self {
         let payload = json_of(payload.into_payload()).map_err(|error| EncodeError::from(error).into());
         Self {
-            unsent: Unsent { connection, instance, event: event.into(), payload, limit: ASK_TIMEOUT },
+            unsent: UnsentQuestion { connection, instance, event: event.into(), payload, limit: ASK_TIMEOUT },
             answer: PhantomData,
         }
     }
@@ -72,19 +72,19 @@ impl<T: DeserializeOwned + 'static> IntoFuture for Ask<T> {
 
 impl<T> fmt::Debug for Ask<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Unsent { event, limit, .. } = &self.unsent;
+        let UnsentQuestion { event, limit, .. } = &self.unsent;
         f.debug_struct("Ask").field("event", event).field("limit", limit).finish_non_exhaustive()
     }
 }
 
-impl Unsent {
+impl UnsentQuestion {
     /// Sends the question, and returns the response of the client.
     async fn send(self) -> Result<Payload, AskError> {
         let Self { connection, instance, event, payload, limit } = self;
         let (asker, answer) = oneshot::channel();
         let question = Box::new(Question { instance, event, payload: payload?, asker });
         post::info(&connection, ChannelCommand::Ask(question)).map_err(AskError::of_post)?;
-        let mut waiting = Waiting { connection, answer };
+        let mut waiting = AwaitedAnswer { connection, answer };
         let answer = timeout(limit, &mut waiting.answer).await.map_err(|_| AskError::TimedOut(limit))?;
         answer.unwrap_or(Err(AskError::Ended))
     }
@@ -92,12 +92,12 @@ impl Unsent {
 
 /// A question that the worker has accepted. If this value is dropped before the answer arrives, the multiplexer forgets
 /// the question.
-struct Waiting {
+struct AwaitedAnswer {
     connection: ConnectionHandle,
     answer: oneshot::Receiver<Result<Payload, AskError>>,
 }
 
-impl Drop for Waiting {
+impl Drop for AwaitedAnswer {
     fn drop(&mut self) {
         if !self.answer.is_terminated() {
             self.answer.close();

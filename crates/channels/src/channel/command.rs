@@ -8,7 +8,7 @@ use wingbeat_phoenix::RefBuf;
 use super::alarm::FiredAlarm;
 use super::info::Info;
 use super::question::Question;
-use super::task::Finished;
+use super::task::TaskReport;
 use crate::refusal::Refusal;
 
 /// A command to the handler of a connection, for one of its channels.
@@ -21,9 +21,9 @@ pub(crate) enum ChannelCommand {
     /// credentials.
     HandleExpiryAlarm,
     /// Returns a channel whose callback ran as a task.
-    Finish(Box<Finished>),
+    Finish(Box<TaskReport>),
     /// Returns the result of a task that has checked new credentials of the socket.
-    Checked(Box<Checked>),
+    Checked(Box<RenewalResult>),
     /// Sends a question to the client.
     Ask(Box<Question>),
     /// Removes the open questions whose askers no longer wait for an answer.
@@ -31,7 +31,7 @@ pub(crate) enum ChannelCommand {
 }
 
 /// The result of checking a socket's new credentials, and the ref of the `reauth` message that carried them.
-pub(crate) struct Checked {
+pub(crate) struct RenewalResult {
     pub(crate) message_ref: RefBuf,
     pub(crate) expires_at: Result<Option<SystemTime>, Refusal>,
 }

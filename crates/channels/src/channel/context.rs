@@ -12,8 +12,8 @@ use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topi
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding};
 
 use super::Channel;
-use super::after_reply::{AfterReply, Step};
-use super::alarm::{Alarm, AlarmKind, Alarms};
+use super::after_reply::{AfterReply, JoinStep};
+use super::alarm::{Alarm, AlarmKind, ChannelAlarms};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
 use super::task::is_dismissed;
@@ -27,7 +27,7 @@ use crate::refusal::Refusal;
 use crate::serializers::encode;
 use crate::socket::Socket;
 use crate::socket::client::TypedClient;
-use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, Watched};
+use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, WatchedChannel};
 use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 
 /// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
@@ -87,18 +87,18 @@ pub struct Context<C: Channel> {
     pub(crate) topic: Topic,
     /// The ref of the client's join. Every message that this channel sends to its client carries it.
     pub(crate) join_ref: RefBuf,
-    pub(super) request: Request,
+    pub(super) request: CurrentMessage,
     pub(crate) instance: u32,
     pub(crate) has_joined: bool,
     /// Whether the client has received a list of presences. Only then does it apply diffs instead of buffering them.
     pub(crate) has_presences: bool,
     /// A message did not fit into the worker's inbox, so the channel ends and sends nothing more.
     pub(super) has_lost_message: AtomicBool,
-    pub(crate) rare: Option<Box<RareState>>,
+    pub(crate) rare: Option<Box<RareChannelState>>,
 }
 
 /// The client's message that the channel handles now.
-pub(super) enum Request {
+pub(super) enum CurrentMessage {
     None,
     /// The join, until its reply is sent.
     Join(AfterReply),
@@ -108,8 +108,8 @@ pub(super) enum Request {
 
 /// State that few channels need. It is boxed, so that all other channels use less memory.
 #[derive(Default)]
-pub(crate) struct RareState {
-    alarms: Alarms,
+pub(crate) struct RareChannelState {
+    alarms: ChannelAlarms,
     /// The subscriptions made by [`Context::subscribe`].
     subscriptions: Option<Box<ChannelSubscriptions>>,
     /// The presences that the channel tracks in its own topic.
@@ -118,7 +118,7 @@ pub(crate) struct RareState {
     author: Option<Author>,
 }
 
-impl RareState {
+impl RareChannelState {
     /// The initial state of a channel in a topic with history, where `author` identifies the client across reconnects.
     pub(super) fn returned(author: Author) -> Self {
         Self { author: Some(author), ..Self::default() }
@@ -260,7 +260,7 @@ impl<C: Channel> Context<C> {
     /// Outside `handle_in`, because there is no message to reply to.
     #[track_caller]
     pub fn socket_ref(&self) -> SocketRef {
-        let Request::Push(message_ref) = &self.request else {
+        let CurrentMessage::Push(message_ref) = &self.request else {
             panic!("socket_ref is for handle_in: there is no message to answer here")
         };
         SocketRef {
@@ -275,10 +275,11 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Sends `event` to this client only. In `join`, the message follows the reply, and is dropped if the join is refused.
+    /// Sends `event` to this client only. In `join`, the message follows the reply, and is dropped if the join is
+    /// refused.
     ///
-    /// If the callback has waited and the inbox of its worker is full, the message cannot be sent. The server then logs a
-    /// warning, drops the channel's later pushes, cancels the callback when it next waits, and ends the channel with
+    /// If the callback has waited and the inbox of its worker is full, the message cannot be sent. The server then logs
+    /// a warning, drops the channel's later pushes, cancels the callback when it next waits, and ends the channel with
     /// [`Reason::Crashed`](crate::Reason::Crashed). The client gets `phx_error` and joins again, so it never misses a
     /// message without knowing it.
     ///
@@ -302,8 +303,8 @@ impl<C: Channel> Context<C> {
     /// As [`push`](Self::push), but returns an error instead of ending the channel.
     ///
     /// # Errors
-    /// The payload is neither a JSON object nor bytes, the client's serializer cannot encode the message, or the inbox of
-    /// the connection's worker is full. The client misses the message then.
+    /// The payload is neither a JSON object nor bytes, the client's serializer cannot encode the message, or the inbox
+    /// of the connection's worker is full. The client misses the message then.
     pub fn try_push(&self, event: &str, payload: impl IntoPayload) -> Result<(), PushError> {
         let payload = payload.into_payload().map_err(EncodeError::from)?;
         Ok(self.try_send(self.encode_push(event, &payload)?, None)?)
@@ -325,7 +326,7 @@ impl<C: Channel> Context<C> {
     /// The list of steps that `join` defers until after its reply; `None` in all other callbacks.
     pub(super) fn after_reply(&self) -> Option<&AfterReply> {
         match &self.request {
-            Request::Join(after_reply) if !self.has_joined => Some(after_reply),
+            CurrentMessage::Join(after_reply) if !self.has_joined => Some(after_reply),
             _ => None,
         }
     }
@@ -335,7 +336,7 @@ impl<C: Channel> Context<C> {
     /// dropped if the client reads too slowly.
     fn try_send(&self, message: EncodedMessage, shedding: Option<Shedding>) -> Result<(), SendError> {
         if let Some(after_reply) = self.after_reply() {
-            after_reply.add(Step::Push(message));
+            after_reply.add(JoinStep::Push(message));
             return Ok(());
         }
         self.try_post(|connection| match shedding {
@@ -388,15 +389,15 @@ impl<C: Channel> Context<C> {
     /// ```
     ///
     /// # Panics
-    /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved). The panic
-    /// ends the channel.
+    /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved). The
+    /// panic ends the channel.
     #[track_caller]
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
         panic_if_reserved(self.try_broadcast(event, object_or_panic(payload)));
     }
 
-    /// As [`broadcast`](Self::broadcast), but returns an error instead of panicking. If the broadcast does not reach all
-    /// subscribers, this logs the same warning, and also returns an error.
+    /// As [`broadcast`](Self::broadcast), but returns an error instead of panicking. If the broadcast does not reach
+    /// all subscribers, this logs the same warning, and also returns an error.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -413,7 +414,7 @@ impl<C: Channel> Context<C> {
     /// As [`EndpointHandle::broadcast`]. In `join`, only an invalid payload or event is an error, because the broadcast
     /// is sent later.
     pub fn try_broadcast(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
-        self.broadcast_but(None, event, payload)
+        self.broadcast_except(None, event, payload)
     }
 
     /// As [`try_broadcast`](Self::try_broadcast), but also waits until the message can no longer be lost: see
@@ -450,13 +451,13 @@ impl<C: Channel> Context<C> {
     /// # Errors
     /// As [`try_broadcast`](Self::try_broadcast).
     pub fn try_broadcast_from(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
-        self.broadcast_but(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
+        self.broadcast_except(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
     }
 
     /// Refuses the event `disconnect`. Channels often broadcast events that a client has sent, and the client could
     /// have joined a topic with the name of another socket's id. It must not be able to disconnect that socket. The
     /// application can, with [`EndpointHandle::disconnect`].
-    pub(super) fn broadcast_but(
+    pub(super) fn broadcast_except(
         &self,
         except: Option<SubscriberId>,
         event: &str,
@@ -466,7 +467,7 @@ impl<C: Channel> Context<C> {
             return Err(BroadcastError::Reserved(events::DISCONNECT));
         }
         if let Some(after_reply) = self.after_reply() {
-            after_reply.add(Step::Broadcast { event: event.into(), payload: sendable(event, payload)?, except });
+            after_reply.add(JoinStep::Broadcast { event: event.into(), payload: sendable(event, payload)?, except });
             return Ok(());
         }
         self.endpoint().pubsub().broadcast(&self.topic, event, payload, except).inspect_err(|error| {
@@ -515,7 +516,8 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Sends the client an intercepted broadcast as `handle_out` has decided. A full inbox ends the channel, as in `push`.
+    /// Sends the client an intercepted broadcast as `handle_out` has decided. A full inbox ends the channel, as in
+    /// `push`.
     pub(crate) fn deliver(&self, delivery: Delivery, intercepted: &Intercepted) -> Outcome {
         if let Some(frame) = intercepted.frame(&delivery, self.client.serializer, &self.join_ref) {
             let slow = self.client.mounted.routes.slow(C::Socket::unscope(&self.topic));
@@ -544,10 +546,10 @@ impl<C: Channel> Context<C> {
     }
 
     /// What telemetry reports about this channel.
-    pub(super) fn watched(&self) -> Watched<'_> {
+    pub(super) fn watched(&self) -> WatchedChannel<'_> {
         let (telemetry, connection) = (self.client.telemetry(), self.client.connection.id());
         let (peer, socket_id) = (&self.client.peer, &self.client.id);
-        Watched { telemetry, connection, peer, socket_id, channel: type_name::<C>(), topic: &self.topic }
+        WatchedChannel { telemetry, connection, peer, socket_id, channel: type_name::<C>(), topic: &self.topic }
     }
 
     pub(crate) fn member(&self) -> MemberId {

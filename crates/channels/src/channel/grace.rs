@@ -10,10 +10,10 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{MessageBuf, Topic};
 use wingbeat_transport::{Claim, TaskGuard};
 
-use super::actor::{Activation, Done};
+use super::actor::{Activation, CallbackEnd};
 use super::info::Info;
 use super::outcome::Outcome;
-use super::right::Right;
+use super::right::AccessRight;
 use crate::callback::{discard, within};
 
 /// An event or info that was queued behind a waiting callback. The channel handles it even after its connection has
@@ -25,16 +25,16 @@ pub(crate) enum QueuedWork {
 
 /// How long each of the last callbacks of one channel may run, with a guard that makes a shutdown wait for them.
 #[derive(Clone)]
-pub(crate) struct Grace {
+pub(crate) struct ShutdownGrace {
     pub(crate) period: Duration,
     pub(crate) topic: Topic,
     pub(crate) guard: TaskGuard,
 }
 
-impl Grace {
+impl ShutdownGrace {
     /// Lets a callback run for the grace period, then drops it at its `await`. The period ends early if the server's
     /// budget needs the memory of `claim`.
-    async fn run(&self, mut activation: Activation, claim: Option<&Claim>) -> Option<Done> {
+    async fn run(&self, mut activation: Activation, claim: Option<&Claim>) -> Option<CallbackEnd> {
         let done = tokio::select! {
             biased;
             done = within(self.period, &mut activation) => done,
@@ -53,21 +53,23 @@ impl Grace {
         &self,
         activation: Activation,
         mut queued: VecDeque<QueuedWork>,
-        right: Option<&Right>,
+        right: Option<&AccessRight>,
         claim: Option<&Claim>,
-    ) -> Option<Done> {
+    ) -> Option<CallbackEnd> {
         let (begun, topic) = (Instant::now(), &self.topic);
         let mut done = self.run(activation, claim).await;
         while begun.elapsed() < self.period && !queued.is_empty() {
             let actor = match done {
-                Some(Done::Joined(actor, ..) | Done::Handled(actor, Outcome::NoReply | Outcome::Reply(_))) => actor,
+                Some(
+                    CallbackEnd::Joined(actor, ..) | CallbackEnd::Handled(actor, Outcome::NoReply | Outcome::Reply(_)),
+                ) => actor,
                 // The channel has ended by itself, so it would never have handled the queued messages. They need no
                 // warning.
                 Some(_) => return done,
                 None => break,
             };
-            if actor.has_expired() || right.and_then(Right::loss).is_some() {
-                return Some(Done::Handled(actor, Outcome::NoReply));
+            if actor.has_expired() || right.and_then(AccessRight::loss).is_some() {
+                return Some(CallbackEnd::Handled(actor, Outcome::NoReply));
             }
             let activation = match queued.pop_front()? {
                 QueuedWork::Info(info) => Ok(actor.handle_info(info)),
@@ -78,7 +80,7 @@ impl Grace {
             };
             done = match activation {
                 Ok(activation) => self.run(activation, claim).await,
-                Err(actor) => Some(Done::Crashed(actor)),
+                Err(actor) => Some(CallbackEnd::Crashed(actor)),
             };
         }
         if done.is_none() {
@@ -102,9 +104,9 @@ impl Grace {
     }
 
     /// Moves a `terminate` that has to wait into a task. Keeps `kept` alive until `terminate` has ended.
-    pub(crate) fn detach(self, terminating: Activation, right: Right, kept: impl Send + 'static) {
+    pub(crate) fn detach(self, terminating: Activation, right: AccessRight, kept: impl Send + 'static) {
         self.guard.clone().spawn(async move {
-            Right::watch_during(Some(&right), self.terminate(terminating)).await;
+            AccessRight::watch_during(Some(&right), self.terminate(terminating)).await;
             drop(kept);
         });
     }

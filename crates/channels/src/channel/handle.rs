@@ -14,7 +14,7 @@ use super::info::Info;
 use super::outcome::Reply;
 use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::serializers::encode;
-use crate::worker::{CheckedUpTo, Local, post};
+use crate::worker::{CheckedUpTo, LocalDelivery, post};
 
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -191,7 +191,7 @@ wingbeat_base::debug_as_sentence!(CallError);
 /// ```
 #[derive(Clone, Debug)]
 pub struct SocketRef {
-    pub(super) local: Arc<Local>,
+    pub(super) local: Arc<LocalDelivery>,
     pub(super) channel: MemberId,
     pub(super) id: Option<Box<str>>,
     pub(super) checked: CheckedUpTo,

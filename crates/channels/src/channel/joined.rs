@@ -10,9 +10,9 @@ use wingbeat_phoenix::{
     FromEvent, IntoPayload, Name, Payload, PayloadError, PayloadRef, Ref, RefBuf, Topic, events, shorten,
 };
 
-use super::actor::{Activation, Actor, Done};
+use super::actor::{Activation, Actor, CallbackEnd};
 use super::after_reply::AfterReply;
-use super::context::{RareState, Request};
+use super::context::{CurrentMessage, RareChannelState};
 use super::info::Info;
 use super::outcome::{Outcome, Reply};
 use super::{Channel, Context};
@@ -94,12 +94,12 @@ pub(crate) struct JoinRequest<'a> {
 pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
     let JoinRequest { client, topic, join_ref, instance, payload, author } = request;
     let client = TypedClient::of(client);
-    let rare = author.map(|author| Box::new(RareState::returned(author)));
+    let rare = author.map(|author| Box::new(RareChannelState::returned(author)));
     let mut cx = Context {
         client,
         topic,
         join_ref,
-        request: Request::Join(AfterReply::default()),
+        request: CurrentMessage::Join(AfterReply::default()),
         instance,
         has_joined: false,
         has_presences: false,
@@ -118,17 +118,17 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
                 cx.has_joined = true;
                 cx.client.tally().channels.increment();
                 let Joined { channel, reply, deaf_to } = joined;
-                Done::Joined(Box::new(JoinedChannel { channel, cx }), reply, deaf_to)
+                CallbackEnd::Joined(Box::new(JoinedChannel { channel, cx }), reply, deaf_to)
             }
             Some(Err(refusal)) => {
                 let _client = cx.client.name_in_log();
                 refusal.log("join", std::any::type_name::<C>(), Some(topic.as_str()));
-                Done::Refused(cx.explain(refusal))
+                CallbackEnd::Refused(cx.explain(refusal))
             }
             None => {
                 let _client = cx.client.name_in_log();
                 tracing::error!(channel = std::any::type_name::<C>(), topic = topic.as_str(), "join panicked");
-                Done::JoinCrashed
+                CallbackEnd::JoinCrashed
             }
         }
     })
@@ -142,12 +142,12 @@ struct JoinedChannel<C: Channel> {
 
 impl<C: Channel> Actor for JoinedChannel<C> {
     fn handle_replied(mut self: Box<Self>) -> Result<Activation, Box<dyn Actor>> {
-        let Request::Join(after_reply) = std::mem::replace(&mut self.cx.request, Request::None) else {
+        let CurrentMessage::Join(after_reply) = std::mem::replace(&mut self.cx.request, CurrentMessage::None) else {
             return Err(self);
         };
         let Some(steps) = after_reply.into_steps() else { return Err(self) };
         Ok(Box::pin(async move {
-            let handled = catch_or_stop(pin!(Some(self.cx.take_steps(steps)))).await;
+            let handled = catch_or_stop(pin!(Some(self.cx.run_steps(steps)))).await;
             self.done(handled)
         }))
     }
@@ -160,7 +160,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
     ) -> Result<Activation, Box<dyn Actor>> {
         if self.cx.expires() {
             if self.cx.has_expired() {
-                return Ok(Box::pin(std::future::ready(Done::Handled(self, Outcome::stop(Reason::Expired)))));
+                return Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Outcome::stop(Reason::Expired)))));
             }
             if name.as_str() == Some(events::REAUTH) {
                 return Ok(self.reauth(payload.to_payload(), message_ref));
@@ -263,7 +263,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
                 tracing::error!(channel = std::any::type_name::<C>(), topic = topic.as_str(), "terminate panicked");
             }
             discard(self);
-            Done::Terminated
+            CallbackEnd::Terminated
         })
     }
 }
@@ -272,13 +272,13 @@ impl<C: Channel> JoinedChannel<C> {
     #[inline]
     fn begin_handle_in(mut self: Box<Self>, event: C::In, message_ref: RefBuf, watch: Watch) -> Activation {
         self.cx.cancel_timeout();
-        self.cx.request = Request::Push(message_ref);
+        self.cx.request = CurrentMessage::Push(message_ref);
         Box::pin(async move {
             let _stopwatch = self.cx.stopwatch(|route| &route.handle_in);
             let handled =
                 catch_or_stop(pin!(Some(watch.within(async { self.channel.handle_in(event, &mut self.cx).await }))))
                     .await;
-            self.cx.request = Request::None;
+            self.cx.request = CurrentMessage::None;
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
             self.done(handled)
         })
@@ -290,7 +290,7 @@ impl<C: Channel> JoinedChannel<C> {
         // Acknowledges a `phx_answer` instead of failing. After a reconnect, a late answer can reach a node that has
         // not asked any question yet, and that node treats the answer as a push.
         if name.as_str() == Some(events::ANSWER) {
-            return Ok(Box::pin(std::future::ready(Done::Handled(self, Reply::status("ok").into()))));
+            return Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Reply::status("ok").into()))));
         }
         let (channel, topic, event) = (std::any::type_name::<C>(), &self.cx.topic, name.as_str().map(shorten));
         let admitted = self.cx.client.telemetry().wrong_payloads.admit();
@@ -315,19 +315,19 @@ impl<C: Channel> JoinedChannel<C> {
                 "the client sent an event of the wrong shape"
             );
         }
-        Ok(Box::pin(std::future::ready(Done::Handled(self, Refusal::from(error).explained().into()))))
+        Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Refusal::from(error).explained().into()))))
     }
 
     fn reauth(mut self: Box<Self>, payload: Payload, message_ref: RefBuf) -> Activation {
         self.cx.cancel_timeout();
         let (watched, payload_ref) = (self.cx.watched(), payload.borrow());
         let watch = Watch::handle_in(watched, C::LOG_HANDLE_IN, events::REAUTH, &message_ref, payload_ref);
-        self.cx.request = Request::Push(message_ref);
+        self.cx.request = CurrentMessage::Push(message_ref);
         Box::pin(async move {
             let renewed =
                 catch_or_stop(pin!(Some(watch.within(async { self.channel.reauth(payload, &mut self.cx).await }))))
                     .await;
-            self.cx.request = Request::None;
+            self.cx.request = CurrentMessage::None;
             let handled = renewed.map(|renewed| match renewed {
                 Ok(()) => Reply::status("ok").into(),
                 Err(refusal) => {
@@ -341,14 +341,14 @@ impl<C: Channel> JoinedChannel<C> {
         })
     }
 
-    fn done(mut self: Box<Self>, handled: Option<Outcome>) -> Done {
+    fn done(mut self: Box<Self>, handled: Option<Outcome>) -> CallbackEnd {
         match handled {
             // A push was lost, so the channel ends. `end_after_loss` has already logged this.
             _ if *self.cx.has_lost_message.get_mut() => {
                 self.cx.client.tally().exceptions.increment();
-                Done::Crashed(self)
+                CallbackEnd::Crashed(self)
             }
-            Some(outcome) => Done::Handled(self, outcome),
+            Some(outcome) => CallbackEnd::Handled(self, outcome),
             None => {
                 self.cx.client.tally().exceptions.increment();
                 let _client = self.cx.client.name_in_log();
@@ -357,7 +357,7 @@ impl<C: Channel> JoinedChannel<C> {
                     topic = self.cx.topic.as_str(),
                     "a callback panicked; the channel ends"
                 );
-                Done::Crashed(self)
+                CallbackEnd::Crashed(self)
             }
         }
     }

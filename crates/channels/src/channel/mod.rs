@@ -21,13 +21,13 @@ mod right;
 mod task;
 mod tracking;
 
-pub(crate) use actor::{Activation, Actor, Done};
+pub(crate) use actor::{Activation, Actor, CallbackEnd};
 pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm};
 pub use ask::Ask;
-pub(crate) use command::{ChannelCommand, Checked};
+pub(crate) use command::{ChannelCommand, RenewalResult};
 pub use context::{Context, PushError};
 pub use fallible::TryChannel;
-pub(crate) use grace::{Grace, QueuedWork};
+pub(crate) use grace::{QueuedWork, ShutdownGrace};
 pub use handle::{CallError, Caller, ChannelHandle, ReplyError, SocketRef};
 pub use info::Info;
 pub(crate) use joined::JoinRequest;
@@ -35,10 +35,10 @@ pub use joined::Joined;
 pub use outcome::{Outcome, Reply};
 pub use question::AskError;
 pub(crate) use question::{Asker, MAX_OPEN_QUESTIONS, Question};
-pub(crate) use raw::{Panicked, Raw, RawJoin};
+pub(crate) use raw::{AnyRawChannel, RawChannelPanic, RawJoin};
 pub use raw::{RawChannel, RawContext};
-pub(crate) use right::Right;
-pub(crate) use task::{Finished, SpareTask, Task, TimeLimit};
+pub(crate) use right::AccessRight;
+pub(crate) use task::{CallbackTask, SpareTask, TaskReport, TimeLimit};
 use tracing::Level;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{FromEvent, Payload, Topic};
@@ -130,13 +130,15 @@ pub trait Channel: Sized + Send + 'static {
 
     /// Admits the client to `topic` and returns its channel, or refuses with a reason that the client receives.
     ///
-    /// The reply is the first message of the topic. So the [pushes](Context::push), [broadcasts](Context::broadcast) and
-    /// [presence](Context::join_presence) of `join` take effect right after the `ok` reply, in order, and before any other
-    /// callback. Only the list of presences comes last. They are dropped if the join is refused, or if the client is gone
-    /// before the reply. In the second case, the channel still handles its queued messages, and runs `terminate`.
+    /// The reply is the first message of the topic. So the [pushes](Context::push), [broadcasts](Context::broadcast)
+    /// and [presence](Context::join_presence) of `join` take effect right after the `ok` reply, in order, and before
+    /// any other callback. Only the list of presences comes last. They are dropped if the join is refused, or if the
+    /// client is gone before the reply. In the second case, the channel still handles its queued messages, and runs
+    /// `terminate`.
     ///
     /// **The client gets only the broadcasts that come after the reply.** So if `join` reads state for the reply or
-    /// for a push, the client misses a change that happens between that read and the reply. There are two ways to avoid this:
+    /// for a push, the client misses a change that happens between that read and the reply. There are two ways to avoid
+    /// this:
     ///
     /// - Keep the state in a room. A member gets a snapshot, and then every later broadcast.
     /// - Read the state in [`handle_info`](Self::handle_info), as below. By then the client receives broadcasts. Give
@@ -218,8 +220,8 @@ pub trait Channel: Sized + Send + 'static {
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
-    /// Runs after the client has [renewed its socket](Socket::reauth), and before its later pushes. If a renewal can take
-    /// rights away, check them here. After `Outcome::stop(Reason::Expired)`, the client joins again.
+    /// Runs after the client has [renewed its socket](Socket::reauth), and before its later pushes. If a renewal can
+    /// take rights away, check them here. After `Outcome::stop(Reason::Expired)`, the client joins again.
     fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = cx;
         async { Outcome::NoReply }

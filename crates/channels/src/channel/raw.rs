@@ -84,14 +84,18 @@ impl<'a, S: Socket> RawContext<'a, S> {
 }
 
 /// A raw channel of any type. `Err` means that a callback panicked.
-pub(crate) trait Raw: Send {
-    fn handle_message(&mut self, message: &Message<'_>, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked>;
-    fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked>;
+pub(crate) trait AnyRawChannel: Send {
+    fn handle_message(
+        &mut self,
+        message: &Message<'_>,
+        send: SendFrame<'_>,
+    ) -> Result<ControlFlow<()>, RawChannelPanic>;
+    fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, RawChannelPanic>;
     fn handle_end(self: Box<Self>, reason: Reason, send: SendFrame<'_>);
 }
 
 /// A callback panicked.
-pub(crate) struct Panicked;
+pub(crate) struct RawChannelPanic;
 
 /// The topic of a raw channel, and the number that identifies this join among those of its connection.
 pub(crate) struct RawJoin {
@@ -105,10 +109,10 @@ pub(crate) fn join_raw<R: RawChannel>(
     join: RawJoin,
     message: &Message<'_>,
     send: SendFrame<'_>,
-) -> Result<Option<Box<dyn Raw>>, Panicked> {
+) -> Result<Option<Box<dyn AnyRawChannel>>, RawChannelPanic> {
     let client = TypedClient::of(client);
     let joined = guard(&client, || R::join(message, &mut join.context(&client, send)))?;
-    Ok(joined.map(|channel| Box::new(JoinedChannel { channel, client, join }) as Box<dyn Raw>))
+    Ok(joined.map(|channel| Box::new(JoinedRawChannel { channel, client, join }) as Box<dyn AnyRawChannel>))
 }
 
 impl RawJoin {
@@ -118,18 +122,22 @@ impl RawJoin {
 }
 
 /// A raw channel that has joined.
-struct JoinedChannel<R: RawChannel> {
+struct JoinedRawChannel<R: RawChannel> {
     channel: R,
     client: Arc<TypedClient<R::Socket>>,
     join: RawJoin,
 }
 
-impl<R: RawChannel> Raw for JoinedChannel<R> {
-    fn handle_message(&mut self, message: &Message<'_>, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked> {
+impl<R: RawChannel> AnyRawChannel for JoinedRawChannel<R> {
+    fn handle_message(
+        &mut self,
+        message: &Message<'_>,
+        send: SendFrame<'_>,
+    ) -> Result<ControlFlow<()>, RawChannelPanic> {
         guard(&self.client, || self.channel.handle_message(message, &mut self.join.context(&self.client, send)))
     }
 
-    fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked> {
+    fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, RawChannelPanic> {
         guard(&self.client, || self.channel.handle_info(info, &mut self.join.context(&self.client, send)))
     }
 
@@ -140,10 +148,10 @@ impl<R: RawChannel> Raw for JoinedChannel<R> {
     }
 }
 
-fn guard<T>(client: &Client, callback: impl FnOnce() -> T) -> Result<T, Panicked> {
+fn guard<T>(client: &Client, callback: impl FnOnce() -> T) -> Result<T, RawChannelPanic> {
     catch_unwind(AssertUnwindSafe(callback)).map_err(|_| {
         let _client = client.name_in_log();
         tracing::error!("a callback of a raw channel panicked; the channel ends");
-        Panicked
+        RawChannelPanic
     })
 }

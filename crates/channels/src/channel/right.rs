@@ -12,22 +12,22 @@ use wingbeat_phoenix::Topic;
 use super::task::dismiss_current;
 use crate::delivery::MemberId;
 use crate::reason::Reason;
-use crate::socket::{Client, Mounted};
-use crate::telemetry::{Peer, client_span};
+use crate::socket::{Client, MountState};
+use crate::telemetry::{PeerIp, client_span};
 use crate::worker::CheckedUpTo;
 
 /// Whether a channel whose client is gone may still run callbacks: see the [module](self).
-pub(crate) struct Right {
-    mounted: Arc<Mounted>,
+pub(crate) struct AccessRight {
+    mounted: Arc<MountState>,
     id: Option<Box<str>>,
-    peer: Peer,
+    peer: PeerIp,
     topic: Topic,
     channel: MemberId,
     checked: CheckedUpTo,
     expires_at: Option<Instant>,
 }
 
-impl Right {
+impl AccessRight {
     pub(crate) fn new(client: &Client, topic: &Topic, instance: u32, expires_at: Option<Instant>) -> Self {
         // Starts from the current time, unless a removal already concerns the client. An idle client was last checked
         // long ago. If the node has forgotten any removal since then, that old time would make the client count as

@@ -17,10 +17,10 @@ use tokio::sync::oneshot;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{Claim, ConnectionHandle, timeout};
 
-use super::actor::{Activation, Done};
+use super::actor::{Activation, CallbackEnd};
 use super::command::ChannelCommand;
-use super::grace::{Grace, QueuedWork};
-use super::right::Right;
+use super::grace::{QueuedWork, ShutdownGrace};
+use super::right::AccessRight;
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
 use crate::socket::Client;
@@ -42,53 +42,54 @@ pub(super) fn is_dismissed(client: &Client, topic: &Topic) -> bool {
     IS_DISMISSED.try_with(check).unwrap_or(false)
 }
 
-/// As [`Task::dismiss`], from inside the task.
+/// As [`CallbackTask::dismiss`], from inside the task.
 pub(super) fn dismiss_current() {
     let _ = IS_DISMISSED.try_with(|flag| flag.store(true, Ordering::Relaxed));
 }
 
 /// What a task reports to the multiplexer that started it.
-pub(crate) struct Finished {
+pub(crate) struct TaskReport {
     pub(crate) instance: u32,
     /// `None` if the task was dropped before it ended.
-    done: Option<Done>,
+    done: Option<CallbackEnd>,
     /// Receives the request to end the channel. That request may arrive after the callback has already ended.
-    cancelled: oneshot::Receiver<Cancel>,
+    cancelled: oneshot::Receiver<CancelRequest>,
     /// The channel's grace period. The guard in it makes a shutdown wait until this report is handled.
-    grace: Grace,
+    grace: ShutdownGrace,
     /// Sends the task its next callback, together with this report for reuse. Dropping the sender ends the task.
     next: Option<oneshot::Sender<(Activation, Box<Self>)>>,
 }
 
 /// A request to end a channel: the reason, and the queued messages that the channel should handle first.
-struct Cancel {
+struct CancelRequest {
     reason: Reason,
     queued: VecDeque<QueuedWork>,
     /// Counts the memory of the client's messages that the channel still holds in the server's budget for input.
     claim: Option<Box<Claim>>,
     /// Watches for a logout, a kick or an expiry. It is set only if the connection has ended.
-    right: Option<Box<Right>>,
+    right: Option<Box<AccessRight>>,
 }
 
-impl Cancel {
+impl CancelRequest {
     const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), claim: None, right: None };
 }
 
-impl Finished {
-    pub(crate) fn take_done(&mut self) -> Done {
-        self.done.take().unwrap_or(Done::Terminated)
+impl TaskReport {
+    pub(crate) fn take_done(&mut self) -> CallbackEnd {
+        self.done.take().unwrap_or(CallbackEnd::Terminated)
     }
 }
 
 /// Terminates a channel that is still in the report. This happens if the connection is closed, because no multiplexer
 /// takes the channel out then.
-impl Drop for Finished {
+impl Drop for TaskReport {
     fn drop(&mut self) {
-        let Some(done) = self.done.take().filter(|done| !matches!(done, Done::Subscribed { .. } | Done::Terminated))
+        let Some(done) =
+            self.done.take().filter(|done| !matches!(done, CallbackEnd::Subscribed { .. } | CallbackEnd::Terminated))
         else {
             return;
         };
-        let (cancel, grace) = (self.cancelled.try_recv().unwrap_or(Cancel::CLOSED), self.grace.clone());
+        let (cancel, grace) = (self.cancelled.try_recv().unwrap_or(CancelRequest::CLOSED), self.grace.clone());
         let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
         if poll_once(&mut ending).is_pending() && Handle::try_current().is_ok() {
             self.grace.guard.clone().spawn(ending);
@@ -97,18 +98,18 @@ impl Drop for Finished {
 }
 
 /// Sends `finished` to the multiplexer even if the task is dropped. Otherwise the topic would stay busy forever.
-struct Report {
+struct ReportGuard {
     connection: ConnectionHandle,
-    finished: Option<Box<Finished>>,
+    finished: Option<Box<TaskReport>>,
 }
 
-impl Drop for Report {
+impl Drop for ReportGuard {
     fn drop(&mut self) {
         self.send();
     }
 }
 
-impl Report {
+impl ReportGuard {
     fn send(&mut self) {
         if let Some(finished) = self.finished.take() {
             // If the worker has stopped, the report is dropped, which ends the channel.
@@ -118,8 +119,8 @@ impl Report {
 }
 
 /// A waiting callback that runs as a task. Dropping this ends the callback in the same way as a closed connection.
-pub(crate) struct Task {
-    cancel: Option<oneshot::Sender<Cancel>>,
+pub(crate) struct CallbackTask {
+    cancel: Option<oneshot::Sender<CancelRequest>>,
     is_dismissed: Arc<AtomicBool>,
     /// Set if the task runs no callback, and only waits until the client has read enough of its output. Dropping the
     /// sender ends that wait.
@@ -136,19 +137,19 @@ pub(crate) enum TimeLimit {
     Grace,
 }
 
-impl Task {
+impl CallbackTask {
     /// Continues `activation` as a task that reports to the channel's connection.
     pub(crate) fn spawn(
         activation: Activation,
         connection: ConnectionHandle,
         instance: u32,
         limit: TimeLimit,
-        grace: Grace,
+        grace: ShutdownGrace,
     ) -> Self {
         let (cancel, cancelled) = oneshot::channel();
         let guard = grace.guard.clone();
-        let finished = Box::new(Finished { instance, done: None, cancelled, grace, next: None });
-        let report = Report { connection, finished: Some(finished) };
+        let finished = Box::new(TaskReport { instance, done: None, cancelled, grace, next: None });
+        let report = ReportGuard { connection, finished: Some(finished) };
         let is_dismissed = Arc::<AtomicBool>::default();
         guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_all(activation, report, limit)));
         Self { cancel: Some(cancel), is_dismissed, wait: None }
@@ -166,7 +167,7 @@ impl Task {
     /// The task holds `claim`, the memory of the client's messages, while the callback runs. The grace period ends
     /// early if the server's budget needs that memory.
     pub(crate) fn cancel(&mut self, reason: Reason, claim: Option<Claim>) {
-        self.send(Cancel { reason, claim: claim.map(Box::new), ..Cancel::CLOSED });
+        self.send(CancelRequest { reason, claim: claim.map(Box::new), ..CancelRequest::CLOSED });
     }
 
     /// As [`cancel`](Self::cancel), for a connection that has ended. The channel also handles `queued` within its grace
@@ -175,13 +176,13 @@ impl Task {
         &mut self,
         queued: VecDeque<QueuedWork>,
         claim: Option<Claim>,
-        right: Right,
+        right: AccessRight,
         reason: Reason,
     ) {
-        self.send(Cancel { reason, queued, claim: claim.map(Box::new), right: Some(Box::new(right)) });
+        self.send(CancelRequest { reason, queued, claim: claim.map(Box::new), right: Some(Box::new(right)) });
     }
 
-    fn send(&mut self, cancel: Cancel) {
+    fn send(&mut self, cancel: CancelRequest) {
         if let Some(sender) = self.cancel.take() {
             let _ = sender.send(cancel);
         }
@@ -192,8 +193,8 @@ impl Task {
 /// A task whose callback has returned, and which can run another one. Only the same channel may reuse it: the task may
 /// have been cancelled or dismissed, and that must not affect the callback of another channel.
 pub(crate) struct SpareTask {
-    pub(crate) task: Task,
-    pub(crate) finished: Box<Finished>,
+    pub(crate) task: CallbackTask,
+    pub(crate) finished: Box<TaskReport>,
 }
 
 impl SpareTask {
@@ -206,7 +207,7 @@ impl SpareTask {
     }
 
     /// Continues `activation` in the offered task, or returns it if the channel `instance` has no such task.
-    pub(crate) fn resume(instance: u32, activation: Activation) -> Result<Task, Activation> {
+    pub(crate) fn resume(instance: u32, activation: Activation) -> Result<CallbackTask, Activation> {
         let Ok(Some(Self { task, mut finished })) = SPARE.try_with(Cell::take) else { return Err(activation) };
         let Some(next) = finished.next.take().filter(|_| finished.instance == instance) else { return Err(activation) };
         next.send((activation, finished)).map(|()| task).map_err(|(activation, _)| activation)
@@ -214,13 +215,13 @@ impl SpareTask {
 }
 
 /// Runs a callback, and then each further callback that [`SpareTask::resume`] sends to this task.
-async fn run_all(mut activation: Activation, mut report: Report, limit: TimeLimit) {
+async fn run_all(mut activation: Activation, mut report: ReportGuard, limit: TimeLimit) {
     while let Some(finished) = &mut report.finished {
         finished.done = {
             let mut running = pin!(run(activation, &mut finished.cancelled, limit, &finished.grace));
             Some(poll_fn(|cx| report.connection.continue_callback(|| running.as_mut().poll(cx))).await)
         };
-        if !matches!((limit, &finished.done), (TimeLimit::None, Some(Done::Handled(..)))) {
+        if !matches!((limit, &finished.done), (TimeLimit::None, Some(CallbackEnd::Handled(..)))) {
             return;
         }
         let (sender, next) = oneshot::channel();
@@ -233,10 +234,10 @@ async fn run_all(mut activation: Activation, mut report: Report, limit: TimeLimi
 
 async fn run(
     mut activation: Activation,
-    cancelled: &mut oneshot::Receiver<Cancel>,
+    cancelled: &mut oneshot::Receiver<CancelRequest>,
     limit: TimeLimit,
-    grace: &Grace,
-) -> Done {
+    grace: &ShutdownGrace,
+) -> CallbackEnd {
     let too_late = async {
         match limit {
             TimeLimit::None => pending().await,
@@ -250,37 +251,41 @@ async fn run(
     let cancel = tokio::select! {
         biased;
         done = &mut activation => return done,
-        cancel = cancelled => cancel.unwrap_or(Cancel::CLOSED),
+        cancel = cancelled => cancel.unwrap_or(CancelRequest::CLOSED),
         () = too_late => {
             discard(activation);
-            return Done::JoinTimedOut;
+            return CallbackEnd::JoinTimedOut;
         }
     };
     if let TimeLimit::Grace = limit {
-        Box::pin(Right::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
-        return Done::Terminated;
+        Box::pin(AccessRight::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
+        return CallbackEnd::Terminated;
     }
     // The future is boxed because few callbacks are cancelled. The tasks of all other callbacks then need no space for
     // it.
     Box::pin(end(activation, cancel, grace)).await;
-    Done::Terminated
+    CallbackEnd::Terminated
 }
 
 /// Lets the channel finish its work, and terminates it.
-async fn end(activation: Activation, Cancel { reason, queued, claim, right }: Cancel, grace: &Grace) {
+async fn end(
+    activation: Activation,
+    CancelRequest { reason, queued, claim, right }: CancelRequest,
+    grace: &ShutdownGrace,
+) {
     let right = right.as_deref();
     let work = async {
         let done = grace.run_with(activation, queued, right, claim.as_deref()).await;
         drop(claim);
-        if let Some(actor) = done.and_then(Done::into_actor) {
+        if let Some(actor) = done.and_then(CallbackEnd::into_actor) {
             let reason = match right {
                 Some(_) if actor.has_expired() => Reason::Expired,
-                _ => right.and_then(Right::loss).cloned().unwrap_or(reason),
+                _ => right.and_then(AccessRight::loss).cloned().unwrap_or(reason),
             };
             // `terminate` runs with a cleared flag, so that it can push last messages even to a client that was kicked
             // or has expired. It gets the reason, and can decide for itself.
             IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
         }
     };
-    Right::watch_during(right, work).await;
+    AccessRight::watch_during(right, work).await;
 }

@@ -6,7 +6,7 @@ use std::pin::pin;
 
 use wingbeat_phoenix::{IntoPayload, Outgoing};
 
-use super::after_reply::{AfterReply, Step};
+use super::after_reply::{AfterReply, JoinStep};
 use super::task::is_dismissed;
 use super::{Channel, Context};
 use crate::delivery::{Broadcast, Lagged};
@@ -20,8 +20,8 @@ use crate::worker::post;
 /// Presence: which users are in this topic.
 impl<C: Channel> Context<C> {
     /// Makes the client present in this topic as `key`, usually the user's id, until the channel ends or
-    /// [`untrack`](Self::untrack) is called. The meta is anything that serde serializes to a JSON object. All clients in
-    /// the topic get a diff, and this client also gets the list: this is [`track`](Self::track), followed by
+    /// [`untrack`](Self::untrack) is called. The meta is anything that serde serializes to a JSON object. All clients
+    /// in the topic get a diff, and this client also gets the list: this is [`track`](Self::track), followed by
     /// [`push_presences`](Self::push_presences).
     ///
     /// ```
@@ -48,8 +48,8 @@ impl<C: Channel> Context<C> {
                 let (key, meta) = (key.to_string(), meta.into_payload()?);
                 self.check_new_key(&key)?;
                 self.endpoint().presence_service().check(&self.topic, &key, &meta)?;
-                after_reply.add(Step::Track { key, meta });
-                after_reply.add(Step::PushPresences);
+                after_reply.add(JoinStep::Track { key, meta });
+                after_reply.add(JoinStep::PushPresences);
             }
             None => {
                 self.track(key, meta)?;
@@ -59,9 +59,9 @@ impl<C: Channel> Context<C> {
         Ok(())
     }
 
-    /// Tracks `key` in this topic, as [`join_presence`](Self::join_presence) does, but sends this client no list. Use it
-    /// for further keys of a channel, or if the client does not show presences. Returns the `phx_ref` by which clients
-    /// identify the presence. The presence begins at once, even in `join`.
+    /// Tracks `key` in this topic, as [`join_presence`](Self::join_presence) does, but sends this client no list. Use
+    /// it for further keys of a channel, or if the client does not show presences. Returns the `phx_ref` by which
+    /// clients identify the presence. The presence begins at once, even in `join`.
     ///
     /// If another channel tracks the same key, for example from another device or tab, the key gets one more meta.
     ///
@@ -181,7 +181,7 @@ impl<C: Channel> Context<C> {
     /// If the client's serializer cannot encode the message.
     pub async fn push_presences(&mut self) {
         if let Some(after_reply) = self.after_reply() {
-            return after_reply.add(Step::PushPresences);
+            return after_reply.add(JoinStep::PushPresences);
         }
         let service = self.client.endpoint().handle.presence_service();
         match service.rules.of(&self.topic).options.mode {

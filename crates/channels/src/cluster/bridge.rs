@@ -10,7 +10,7 @@ use wingbeat_phoenix::{PayloadRef, Topic, events};
 
 use super::adapter::AdapterError;
 use super::inbound::Inbound;
-use crate::worker::Local;
+use crate::worker::LocalDelivery;
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
 pub trait Bridge: Send + Sync {
@@ -83,6 +83,6 @@ impl Inbound {
 }
 
 /// Counts a packet to or from a Phoenix node that was dropped.
-pub(super) fn count_dropped(local: &Local) {
+pub(super) fn count_dropped(local: &LocalDelivery) {
     local.context.telemetry.shared_tally().phoenix_dropped.increment();
 }

@@ -75,10 +75,10 @@ mod tests {
     use super::*;
     use crate::cluster::Hub;
     use crate::delivery::BroadcastContext;
-    use crate::worker::Local;
+    use crate::worker::LocalDelivery;
 
     fn cluster() -> Cluster {
-        Cluster::new(Arc::new(Hub::new().node("one")), Arc::new(Local::new(BroadcastContext::default())))
+        Cluster::new(Arc::new(Hub::new().node("one")), Arc::new(LocalDelivery::new(BroadcastContext::default())))
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Connects a node to the shared log: a thread makes the calls that the [`Outbox`] and the [`Reader`] ask for,
+//! Connects a node to the shared log: a thread makes the calls that the [`Outbox`] and the [`SharedLogReader`] ask for,
 //! and gives them the results.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,11 +12,11 @@ use wingbeat_base::{LogThrottle, random_bytes};
 
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
 use super::nodes::Nodes;
-use super::outage::{Call, Outage};
+use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
-use crate::history::{Feed, KEPT_FOR, LogLimits, Loss, Message, Outbox, ReadStep, Reader, SendStep, now};
+use crate::history::{Feed, KEPT_FOR, LogLimits, LogMessage, Loss, Outbox, ReadStep, SendStep, SharedLogReader, now};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the broker's next confirmation. The time is short, because the program is about to end,
@@ -31,10 +31,10 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 const BROKER_LIMITS: LogLimits = LogLimits::new(KEPT_FOR, 64 << 20);
 
 /// Reports the result to the sender of a message.
-type Confirm = oneshot::Sender<Result<(), Unconfirmed>>;
+type ConfirmSender = oneshot::Sender<Result<(), Unconfirmed>>;
 
 /// Receives the result of a message. The channel closes without a result if the adapter is closed.
-pub(crate) type Confirmed = oneshot::Receiver<Result<(), Unconfirmed>>;
+pub(crate) type ConfirmReceiver = oneshot::Receiver<Result<(), Unconfirmed>>;
 
 /// The broker has not confirmed a message in time.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub(crate) trait Destination: Send + 'static {
 }
 
 /// Appends to the shared log and reads it.
-pub(crate) struct Driver {
+pub(crate) struct SharedLogDriver {
     log: Arc<dyn SharedLog>,
     feed: Arc<Feed>,
     /// The limits that the log needs for messages that the broker appends itself.
@@ -61,10 +61,10 @@ pub(crate) struct Driver {
     adapter: Weak<dyn Adapter>,
     nodes: Arc<Nodes>,
     telemetry: Arc<Telemetry>,
-    outage: Mutex<Outage>,
+    outage: Mutex<SharedLogOutage>,
     confirmed_at: Mutex<Instant>,
     /// The messages that wait for the shared log; `None` once the adapter is closed.
-    outbox: Mutex<Option<Outbox<Confirm>>>,
+    outbox: Mutex<Option<Outbox<ConfirmSender>>>,
     /// Wakes the task that appends: something was added to the outbox, or a message for other nodes may be due.
     filled: Arc<Notify>,
     /// Notified after each step of the outbox, and when the adapter is closed.
@@ -76,7 +76,7 @@ pub(crate) struct Driver {
     has_been_live: AtomicBool,
 }
 
-impl Driver {
+impl SharedLogDriver {
     /// Opens the shared log, if the adapter has one.
     pub(crate) fn open(feed: Arc<Feed>, cluster: &Cluster, telemetry: Arc<Telemetry>) -> Option<Self> {
         let (adapter, nodes, filled) = (cluster.adapter(), cluster.nodes().clone(), Arc::<Notify>::default());
@@ -152,7 +152,7 @@ impl Driver {
     }
 
     /// Adds a message to the outbox. The returned receiver gets the result.
-    pub(crate) fn push(&self, message: Message) -> Result<Confirmed, AdapterError> {
+    pub(crate) fn push(&self, message: LogMessage) -> Result<ConfirmReceiver, AdapterError> {
         let (confirm, confirmed) = oneshot::channel();
         let pushed = self.with_outbox(|outbox, now| outbox.push(message, confirm, now));
         pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
@@ -162,7 +162,11 @@ impl Driver {
 
     /// Adds all of `messages` to the outbox or none, for one entry. The returned receiver gets the result. See
     /// [`Outbox::push_together`] for `id`.
-    pub(crate) fn push_together(&self, messages: Vec<Message>, id: Option<u64>) -> Result<Confirmed, AdapterError> {
+    pub(crate) fn push_together(
+        &self,
+        messages: Vec<LogMessage>,
+        id: Option<u64>,
+    ) -> Result<ConfirmReceiver, AdapterError> {
         // All messages have the same result, so one receiver is enough.
         let (confirm, confirmed) = oneshot::channel();
         let confirms = std::iter::once(confirm).chain(std::iter::repeat_with(|| oneshot::channel().0));
@@ -214,7 +218,7 @@ impl Driver {
         }
     }
 
-    fn with_outbox<R>(&self, change: impl FnOnce(&mut Outbox<Confirm>, Instant) -> R) -> Option<R> {
+    fn with_outbox<R>(&self, change: impl FnOnce(&mut Outbox<ConfirmSender>, Instant) -> R) -> Option<R> {
         let now = Instant::now();
         self.outbox.lock().as_mut().map(|outbox| change(outbox, now))
     }
@@ -247,7 +251,7 @@ impl Driver {
                             if !is_new {
                                 self.with_outbox(|outbox, _| outbox.handle_duplicate())?;
                             }
-                            self.note_success(Call::Append);
+                            self.note_success(SharedLogCall::Append);
                             *self.confirmed_at.lock() = Instant::now();
                             // Ignore closed channels: most senders do not wait for the result.
                             let confirms = self.with_outbox(Outbox::handle_confirmed)?;
@@ -255,7 +259,7 @@ impl Driver {
                         }
                         Err(AdapterError::Closed) => return None,
                         Err(error) => {
-                            self.note_failure(Call::Append, &error);
+                            self.note_failure(SharedLogCall::Append, &error);
                             self.with_outbox(Outbox::handle_failure)?;
                         }
                     }
@@ -293,7 +297,7 @@ impl Driver {
         self.is_live.send_if_modified(|was_live| std::mem::replace(was_live, is_live) != is_live);
     }
 
-    fn give_up(&self, confirms: Vec<Confirm>, warnings: &LogThrottle) {
+    fn give_up(&self, confirms: Vec<ConfirmSender>, warnings: &LogThrottle) {
         self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
         confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(Unconfirmed))));
         if warnings.admit().is_some() {
@@ -305,7 +309,7 @@ impl Driver {
         }
     }
 
-    fn note_failure(&self, call: Call, error: &AdapterError) {
+    fn note_failure(&self, call: SharedLogCall, error: &AdapterError) {
         let is_connected = self.adapter.upgrade().is_some_and(|adapter| adapter.is_connected());
         if !self.outage.lock().handle_failure(call, &error.to_string(), is_connected, Instant::now()) {
             return tracing::debug!(%error, ?call, "a call to the shared log failed; trying again");
@@ -319,7 +323,7 @@ impl Driver {
         );
     }
 
-    fn note_success(&self, call: Call) {
+    fn note_success(&self, call: SharedLogCall) {
         if self.outage.lock().handle_success(call) {
             tracing::warn!("the broker accepts the shared log again");
         }
@@ -327,7 +331,7 @@ impl Driver {
 
     /// Reads the log into the feed, until the adapter is closed.
     async fn read(&self, destination: &impl Destination) {
-        let Some(mut reader) = self.with_outbox(|outbox, now| Reader::new(outbox, now)) else { return };
+        let Some(mut reader) = self.with_outbox(|outbox, now| SharedLogReader::new(outbox, now)) else { return };
         let (feed, behind_warnings) = (&*self.feed, LogThrottle::new(WARN_EVERY));
         loop {
             let step = reader.poll_step(feed, Instant::now());
@@ -365,7 +369,7 @@ impl Driver {
                     self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
                 }
                 ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
-                    self.note_success(Call::Read);
+                    self.note_success(SharedLogCall::Read);
                     reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
                 }),
             };
@@ -373,7 +377,7 @@ impl Driver {
                 Ok(()) => destination.wake_workers(),
                 Err(AdapterError::Closed) => return,
                 Err(error) => {
-                    self.note_failure(Call::Read, &error);
+                    self.note_failure(SharedLogCall::Read, &error);
                     reader.handle_failure(Instant::now());
                 }
             }

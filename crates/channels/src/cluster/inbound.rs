@@ -11,16 +11,16 @@ use wingbeat_transport::SendError;
 
 use super::bundle;
 use super::nodes::Nodes;
-use super::subsystem::{Inboxes, Subsystem};
+use super::subsystem::{Subsystem, SubsystemHandlers};
 use crate::delivery::Broadcast;
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::worker::{Local, Removal};
+use crate::worker::{LocalDelivery, Removal};
 
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
 #[derive(Clone)]
 pub struct Inbound {
-    pub(super) local: Arc<Local>,
-    pub(super) inboxes: Arc<Inboxes>,
+    pub(super) local: Arc<LocalDelivery>,
+    pub(super) inboxes: Arc<SubsystemHandlers>,
     pub(super) nodes: Arc<Nodes>,
     pub(super) node: Arc<str>,
     pub(super) max_bytes: usize,

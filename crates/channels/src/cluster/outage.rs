@@ -10,28 +10,34 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A kind of call to the log. A broker can refuse one kind and accept the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum SharedLogCall {
     Append,
     Read,
 }
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Outage {
-    /// Since when each kind of [`Call`] has been failing.
+pub(crate) struct SharedLogOutage {
+    /// Since when each kind of [`SharedLogCall`] has been failing.
     failing_since: [Option<Instant>; 2],
     /// `Some` while the broker counts as refusing the log. The node warns only of the errors of this kind of call until
     /// such a call succeeds, because a broker may word the same cause differently for each kind.
-    reported: Option<(Call, OutageCauses)>,
+    reported: Option<(SharedLogCall, OutageCauses)>,
 }
 
-impl Outage {
+impl SharedLogOutage {
     pub(crate) fn is_refused(&self) -> bool {
         self.reported.is_some()
     }
 
     /// Returns whether to warn now. The adapter itself warns of a lost connection.
-    pub(crate) fn handle_failure(&mut self, call: Call, error: &str, is_connected: bool, now: Instant) -> bool {
+    pub(crate) fn handle_failure(
+        &mut self,
+        call: SharedLogCall,
+        error: &str,
+        is_connected: bool,
+        now: Instant,
+    ) -> bool {
         let since = &mut self.failing_since[call as usize];
         *since = is_connected.then(|| since.unwrap_or(now));
         if since.is_none_or(|since| now < since + PATIENCE) {
@@ -45,7 +51,7 @@ impl Outage {
     }
 
     /// Returns whether this ends an outage that the node has warned of.
-    pub(crate) fn handle_success(&mut self, call: Call) -> bool {
+    pub(crate) fn handle_success(&mut self, call: SharedLogCall) -> bool {
         self.failing_since[call as usize] = None;
         self.failing_since == [None; 2] && self.reported.take().is_some()
     }
@@ -57,33 +63,34 @@ mod tests {
 
     #[test]
     fn a_lasting_refusal_is_reported_once_and_so_is_its_end() {
-        let (mut outage, start) = (Outage::default(), Instant::now());
+        let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
         let mut fail =
             |call, is_connected, seconds| outage.handle_failure(call, "full", is_connected, start + seconds * PATIENCE);
-        assert_eq!([0, 5].map(|at| fail(Call::Read, false, at)), [false; 2], "the adapter has warned");
-        assert_eq!([6, 7, 8].map(|at| fail(Call::Read, true, at)), [false, true, false]);
-        assert_eq!([8, 9].map(|at| fail(Call::Append, true, at)), [false; 2]);
-        assert_eq!((outage.handle_success(Call::Read), outage.is_refused()), (false, true));
-        assert_eq!([(); 2].map(|()| outage.handle_success(Call::Append)), [true, false]);
+        assert_eq!([0, 5].map(|at| fail(SharedLogCall::Read, false, at)), [false; 2], "the adapter has warned");
+        assert_eq!([6, 7, 8].map(|at| fail(SharedLogCall::Read, true, at)), [false, true, false]);
+        assert_eq!([8, 9].map(|at| fail(SharedLogCall::Append, true, at)), [false; 2]);
+        assert_eq!((outage.handle_success(SharedLogCall::Read), outage.is_refused()), (false, true));
+        assert_eq!([(); 2].map(|()| outage.handle_success(SharedLogCall::Append)), [true, false]);
     }
 
     #[test]
     fn another_cause_is_reported_when_it_has_lasted() {
-        let (mut outage, start) = (Outage::default(), Instant::now());
-        let mut fail = |error, seconds| outage.handle_failure(Call::Append, error, true, start + seconds * PATIENCE);
+        let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
+        let mut fail =
+            |error, seconds| outage.handle_failure(SharedLogCall::Append, error, true, start + seconds * PATIENCE);
         assert_eq!([0, 1].map(|at| fail("no answer", at)), [false, true]);
         assert_eq!([2, 6, 7, 60].map(|at| fail("full", at)), [false, false, true, false]);
     }
 
     #[test]
     fn the_cause_of_the_other_call_is_reported_once_it_alone_prolongs_the_outage() {
-        let (mut outage, start) = (Outage::default(), Instant::now());
-        let fail = |outage: &mut Outage, call, error, seconds: [u32; 3]| {
+        let (mut outage, start) = (SharedLogOutage::default(), Instant::now());
+        let fail = |outage: &mut SharedLogOutage, call, error, seconds: [u32; 3]| {
             seconds.map(|seconds| outage.handle_failure(call, error, true, start + seconds * PATIENCE))
         };
-        assert_eq!(fail(&mut outage, Call::Append, "full", [0, 1, 2]), [false, true, false]);
-        assert_eq!(fail(&mut outage, Call::Read, "forbidden", [2, 3, 20]), [false; 3]);
-        assert!(!outage.handle_success(Call::Append));
-        assert_eq!(fail(&mut outage, Call::Read, "forbidden", [21, 26, 60]), [false, true, false]);
+        assert_eq!(fail(&mut outage, SharedLogCall::Append, "full", [0, 1, 2]), [false, true, false]);
+        assert_eq!(fail(&mut outage, SharedLogCall::Read, "forbidden", [2, 3, 20]), [false; 3]);
+        assert!(!outage.handle_success(SharedLogCall::Append));
+        assert_eq!(fail(&mut outage, SharedLogCall::Read, "forbidden", [21, 26, 60]), [false, true, false]);
     }
 }

@@ -11,22 +11,22 @@ use super::bridge;
 use super::inbound::{COPY_ORIGIN, Inbound};
 use super::leases::{ConnectedLeases, LEASE_DURATION, Leases};
 use super::nodes::{Nodes, Profile};
-use super::subsystem::{Inboxes, Subsystem};
-use crate::delivery::{Broker, Confirmation};
+use super::subsystem::{Subsystem, SubsystemHandlers};
+use crate::delivery::{Confirmation, TopicBroker};
 use crate::envelope::{Envelope, TooLarge};
-use crate::worker::Local;
+use crate::worker::LocalDelivery;
 
 /// This node's access to the other nodes. Only an endpoint with an adapter has a `Cluster`.
 pub(crate) struct Cluster {
     adapter: Arc<dyn Adapter>,
-    local: Arc<Local>,
-    inboxes: Arc<Inboxes>,
+    local: Arc<LocalDelivery>,
+    inboxes: Arc<SubsystemHandlers>,
     nodes: Arc<Nodes>,
     leases: OnceLock<Option<Arc<dyn Leases>>>,
 }
 
 impl Cluster {
-    pub(crate) fn new(adapter: Arc<dyn Adapter>, local: Arc<Local>) -> Self {
+    pub(crate) fn new(adapter: Arc<dyn Adapter>, local: Arc<LocalDelivery>) -> Self {
         let nodes = Arc::new(Nodes::new(local.clone()));
         let cluster = Self { adapter, local, inboxes: Arc::default(), nodes: nodes.clone(), leases: OnceLock::new() };
         cluster.register(Subsystem::Nodes, move |envelope| nodes.handle_envelope(&envelope));
@@ -141,7 +141,7 @@ impl Cluster {
     }
 }
 
-impl Broker for Cluster {
+impl TopicBroker for Cluster {
     fn subscribe(&self, topic: &str) -> Option<Confirmation> {
         let confirmed = self.adapter.subscribe(topic)?;
         Some(Box::pin(async { confirmed.await.is_ok() }))

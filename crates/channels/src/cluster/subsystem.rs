@@ -40,16 +40,16 @@ impl Subsystem {
 }
 
 /// The handler for the envelopes that a subsystem receives from other nodes. Must not block.
-type Inbox = Box<dyn Fn(Envelope) + Send + Sync>;
+type SubsystemHandler = Box<dyn Fn(Envelope) + Send + Sync>;
 
 /// The handler of each subsystem for envelopes of other nodes.
 #[derive(Default)]
-pub(super) struct Inboxes([OnceLock<Inbox>; Subsystem::ALL.len()]);
+pub(super) struct SubsystemHandlers([OnceLock<SubsystemHandler>; Subsystem::ALL.len()]);
 
-impl Inboxes {
+impl SubsystemHandlers {
     /// # Panics
     /// If `subsystem` has an inbox already.
-    pub(super) fn register(&self, subsystem: Subsystem, inbox: Inbox) {
+    pub(super) fn register(&self, subsystem: Subsystem, inbox: SubsystemHandler) {
         assert!(self.0[subsystem as usize].set(inbox).is_ok(), "an endpoint starts once");
     }
 

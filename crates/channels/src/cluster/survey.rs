@@ -16,7 +16,7 @@ use super::adapter::AdapterError;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
-use crate::worker::{Local, TopicCount, add_up, count_topics, post};
+use crate::worker::{LocalDelivery, TopicCount, add_up, count_topics, post};
 
 /// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
@@ -27,7 +27,7 @@ const MAX_TOPICS: usize = 10_000;
 /// The payload of a survey message. The topic of the envelope is the id of the question.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Message {
+enum SurveyMessage {
     Ask(()),
     /// For each topic: its name, the number of members, and the number of subscriptions.
     Answer(Vec<(String, usize, usize)>),
@@ -36,18 +36,18 @@ enum Message {
 /// Asks other nodes for the counts of their topics, and answers their requests.
 pub(crate) struct Surveys {
     cluster: Arc<Cluster>,
-    local: Arc<Local>,
+    local: Arc<LocalDelivery>,
     /// The questions of this node that wait for answers, by id.
     questions: Mutex<HashMap<String, mpsc::UnboundedSender<Vec<TopicCount>>>>,
 }
 
 /// A guard that removes a pending request from `Surveys::questions` when it is dropped.
-struct Question<'a> {
+struct SurveyGuard<'a> {
     surveys: &'a Surveys,
     id: String,
 }
 
-impl Drop for Question<'_> {
+impl Drop for SurveyGuard<'_> {
     fn drop(&mut self) {
         self.surveys.questions.lock().remove(&self.id);
     }
@@ -55,7 +55,7 @@ impl Drop for Question<'_> {
 
 impl Surveys {
     /// Answers the surveys of other nodes for as long as the result exists.
-    pub(crate) fn new(cluster: Arc<Cluster>, local: Arc<Local>) -> Arc<Self> {
+    pub(crate) fn new(cluster: Arc<Cluster>, local: Arc<LocalDelivery>) -> Arc<Self> {
         let surveys = Arc::new(Self { cluster, local, questions: Mutex::default() });
         let weak = Arc::downgrade(&surveys);
         surveys.cluster.register(Subsystem::Survey, move |envelope| {
@@ -70,9 +70,9 @@ impl Surveys {
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         let mut counts = count_topics(&self.local).await;
         let (sender, mut answers) = mpsc::unbounded_channel();
-        let question = Question { surveys: self, id: u64::from_be_bytes(random_bytes()).to_string() };
+        let question = SurveyGuard { surveys: self, id: u64::from_be_bytes(random_bytes()).to_string() };
         self.questions.lock().insert(question.id.clone(), sender);
-        if let Err(error) = self.send(None, &question.id, &Message::Ask(())) {
+        if let Err(error) = self.send(None, &question.id, &SurveyMessage::Ask(())) {
             tracing::warn!(%error, "cannot ask other nodes for their topics");
         }
         let deadline = Instant::now() + ANSWER_TIMEOUT;
@@ -84,8 +84,8 @@ impl Surveys {
 
     fn handle_envelope(self: Arc<Self>, envelope: &Envelope) {
         match envelope.payload().parse() {
-            Ok(Message::Ask(())) => self.send_answer(envelope.origin().to_owned(), envelope.topic().to_owned()),
-            Ok(Message::Answer(counts)) => {
+            Ok(SurveyMessage::Ask(())) => self.send_answer(envelope.origin().to_owned(), envelope.topic().to_owned()),
+            Ok(SurveyMessage::Answer(counts)) => {
                 let count = |(topic, members, subscriptions): (String, _, _)| TopicCount {
                     topic: topic.into(),
                     members,
@@ -110,7 +110,7 @@ impl Surveys {
             counts.sort_by_key(|count| std::cmp::Reverse(count.members));
             counts.truncate(MAX_TOPICS);
             let count = |count: TopicCount| (count.topic.to_string(), count.members, count.subscriptions);
-            let answer = Message::Answer(counts.into_iter().map(count).collect());
+            let answer = SurveyMessage::Answer(counts.into_iter().map(count).collect());
             if let Err(error) = self.send(Some(&node), &question, &answer) {
                 warn_throttled!(node, %error, "cannot tell another node its topics");
             }
@@ -118,7 +118,7 @@ impl Surveys {
         let _ = post::job(&workers, post::first(&workers), move |_| drop(tokio::spawn(answer)));
     }
 
-    fn send(&self, to: Option<&str>, question: &str, message: &Message) -> Result<(), AdapterError> {
+    fn send(&self, to: Option<&str>, question: &str, message: &SurveyMessage) -> Result<(), AdapterError> {
         let payload = Payload::json(message).expect("strings and numbers");
         self.cluster.send(Subsystem::Survey, to, question, payload.borrow())
     }

@@ -53,7 +53,7 @@ impl Config {
         if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
             config.transport.threads = threads.get();
         }
-        if let Some(Memory(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
+        if let Some(MemorySize(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
             config.transport.memory_bytes = bytes;
         }
         if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS")? {
@@ -92,9 +92,9 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
 }
 
 /// A size in bytes, or with a binary unit as Kubernetes writes it.
-struct Memory(usize);
+struct MemorySize(usize);
 
-impl FromStr for Memory {
+impl FromStr for MemorySize {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {

@@ -9,7 +9,7 @@ use wingbeat_base::error_throttled;
 use wingbeat_phoenix::{Outgoing, Payload, Topic, events};
 use wingbeat_transport::EncodedMessage;
 
-use super::frames::Frames;
+use super::frames::BroadcastFrames;
 use super::interests::Interests;
 use super::member::MemberId;
 use super::position::{Author, Position};
@@ -37,16 +37,16 @@ use crate::telemetry::Telemetry;
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Broadcast(Arc<Inner>);
+pub struct Broadcast(Arc<BroadcastData>);
 
-struct Inner {
+struct BroadcastData {
     context: Arc<BroadcastContext>,
     topic: Topic,
     event: Box<str>,
     payload: Payload,
     except: Option<SubscriberId>,
     stamp: Option<Stamp>,
-    frames: Frames,
+    frames: BroadcastFrames,
 }
 
 /// The parts of an endpoint that all its broadcasts share.
@@ -107,7 +107,7 @@ impl Broadcast {
 
     /// A copy of the broadcast without its [`Stamp`], so that clients get no position with it.
     pub(crate) fn without_position(&self) -> Self {
-        let Inner { context, topic, event, payload, except, .. } = &*self.0;
+        let BroadcastData { context, topic, event, payload, except, .. } = &*self.0;
         Self::new(context.clone(), topic.clone(), event, payload.clone(), *except)
     }
 
@@ -119,8 +119,8 @@ impl Broadcast {
         except: Option<SubscriberId>,
         stamp: Option<Stamp>,
     ) -> Self {
-        let frames = Frames::default();
-        Self(Arc::new(Inner { context, topic, event: event.into(), payload, except, stamp, frames }))
+        let frames = BroadcastFrames::default();
+        Self(Arc::new(BroadcastData { context, topic, event: event.into(), payload, except, stamp, frames }))
     }
 
     /// The topic that the broadcast was sent to.
@@ -155,7 +155,7 @@ impl Broadcast {
     /// The channel that must not get the broadcast.
     pub(crate) fn except(&self) -> Option<MemberId> {
         match self.0.except {
-            Some(SubscriberId { who: Who::Channel(member), .. }) => Some(member),
+            Some(SubscriberId { who: SubscriberKind::Channel(member), .. }) => Some(member),
             _ => None,
         }
     }
@@ -167,12 +167,12 @@ impl Broadcast {
 
     /// The approximate memory that the broadcast takes once it is encoded: the message and one frame, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of::<Inner>() + 2 * self.len()
+        size_of::<BroadcastData>() + 2 * self.len()
     }
 
     /// The frame for clients of this serializer; `None` if it cannot encode the message.
     pub(crate) fn encoded(&self, serializer: SerializerId) -> Option<&EncodedMessage> {
-        let Inner { context, topic, event, payload, stamp, .. } = &*self.0;
+        let BroadcastData { context, topic, event, payload, stamp, .. } = &*self.0;
         let encode = || {
             let outgoing = Outgoing::Broadcast { topic, event, payload };
             let position = stamp.filter(|_| context.serializers.sends_positions(serializer));
@@ -203,7 +203,7 @@ impl Broadcast {
     }
 
     fn encode_position(&self, id: SerializerId, position: Position) -> Option<EncodedMessage> {
-        let Inner { context, topic, event, payload, .. } = &*self.0;
+        let BroadcastData { context, topic, event, payload, .. } = &*self.0;
         if !context.serializers.sends_positions(id) {
             return None;
         }
@@ -236,7 +236,7 @@ impl fmt::Debug for Broadcast {
 /// The sender that a `broadcast_from` leaves out: a [`Subscription`](crate::Subscription) or a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubscriberId {
-    pub(super) who: Who,
+    pub(super) who: SubscriberKind,
     /// The sender id that the server gave to the client in an earlier join, if the client has sent it back in this
     /// join.
     author: Option<Author>,
@@ -245,7 +245,7 @@ pub struct SubscriberId {
 impl SubscriberId {
     /// The subscription of a task.
     pub(super) fn task(id: u64) -> Self {
-        Self { who: Who::Task(id), author: None }
+        Self { who: SubscriberKind::Task(id), author: None }
     }
 
     /// The sender id that the server assigns to a client that joins as `member`.
@@ -255,7 +255,7 @@ impl SubscriberId {
 
     /// The id of a channel. `author` is the sender id from an earlier join, if the client has sent one with this join.
     pub(crate) fn channel(member: MemberId, author: Option<Author>) -> Self {
-        Self { who: Who::Channel(member), author }
+        Self { who: SubscriberKind::Channel(member), author }
     }
 
     /// The sender id that a history stores with the messages of this subscriber.
@@ -265,7 +265,7 @@ impl SubscriberId {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Who {
+pub(super) enum SubscriberKind {
     Channel(MemberId),
     Task(u64),
 }

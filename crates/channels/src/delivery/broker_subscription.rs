@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::Topic;
 
-/// What delivery needs from a broker. The methods follow the rules of [`Adapter::subscribe`](crate::Adapter::subscribe).
-pub(crate) trait Broker: Send + Sync {
+/// What delivery needs from a broker. The methods follow the rules of
+/// [`Adapter::subscribe`](crate::Adapter::subscribe).
+pub(crate) trait TopicBroker: Send + Sync {
     /// This node needs `topic`. Returns a future if the broker does not have the subscription yet.
     fn subscribe(&self, topic: &str) -> Option<Confirmation>;
 
@@ -18,21 +19,21 @@ pub(crate) trait Broker: Send + Sync {
 /// Yields `false` if the broker refuses the subscription.
 pub(crate) type Confirmation = Pin<Box<dyn Future<Output = bool> + Send>>;
 
-/// A guard for one call of [`Broker::subscribe`]. Dropping it unsubscribes. Without a broker it holds `None`.
+/// A guard for one call of [`TopicBroker::subscribe`]. Dropping it unsubscribes. Without a broker it holds `None`.
 #[must_use = "dropping a subscription ends it"]
-pub(crate) struct BrokerSubscription(Option<(Arc<dyn Broker>, Topic)>);
+pub(crate) struct BrokerSubscription(Option<(Arc<dyn TopicBroker>, Topic)>);
 
 impl BrokerSubscription {
     /// Subscribes to `topic`. If the broker does not have the subscription yet, also returns a future that waits for
     /// it.
-    pub(crate) fn new(broker: Option<Arc<dyn Broker>>, topic: &Topic) -> (Self, Option<Confirmation>) {
+    pub(crate) fn new(broker: Option<Arc<dyn TopicBroker>>, topic: &Topic) -> (Self, Option<Confirmation>) {
         let Some(broker) = broker else { return (Self(None), None) };
         let confirmed = broker.subscribe(topic);
         (Self(Some((broker, topic.clone()))), confirmed)
     }
 
-    /// Consumes the guard without unsubscribing; the caller must call [`Broker::unsubscribe`] later. Storing the guard
-    /// would make each channel larger.
+    /// Consumes the guard without unsubscribing; the caller must call [`TopicBroker::unsubscribe`] later. Storing the
+    /// guard would make each channel larger.
     pub(crate) fn keep(mut self) {
         self.0 = None;
     }

@@ -13,7 +13,7 @@ use wingbeat_websocket::CloseCode;
 use super::broadcast::Broadcast;
 use super::intercept::Intercepted;
 use super::member::{Member, SOCKET};
-use super::registry::{DeliveryPath, Members, Registry};
+use super::registry::{DeliveryPath, Registry, TopicMembers};
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
 
@@ -50,7 +50,7 @@ pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Tur
 
 /// Sends `broadcast` directly to each of `members`.
 #[inline]
-pub(crate) fn send_to_all(broadcast: &Broadcast, members: &Members, turn: &mut Turn) {
+pub(crate) fn send_to_all(broadcast: &Broadcast, members: &TopicMembers, turn: &mut Turn) {
     send(broadcast, members, |_| true, turn);
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn send_to_all(broadcast: &Broadcast, members: &Members, turn: &mut T
 pub(crate) fn send_along(
     path: impl Fn(&Member) -> DeliveryPath,
     broadcast: &Broadcast,
-    members: &Members,
+    members: &TopicMembers,
     registry: &Registry,
     turn: &mut Turn,
 ) {
@@ -97,7 +97,7 @@ fn disconnect(id: &Topic, registry: &Registry, turn: &mut Turn) {
 }
 
 fn sockets(id: &Topic, registry: &Registry) -> HashSet<ConnectionId> {
-    let of = |members: &Members| {
+    let of = |members: &TopicMembers| {
         members.iter().filter(|member| member.id.instance == SOCKET).map(|socket| socket.id.connection).collect()
     };
     registry.visit(id, of).unwrap_or_default()
@@ -118,7 +118,7 @@ pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, registry: &Registry, tu
 
 /// Sends `broadcast` directly to the members for which `is_fast` holds. Iterates over the members once for each
 /// serializer that they use, which is usually one.
-fn send(broadcast: &Broadcast, members: &Members, is_fast: impl Fn(&Member) -> bool, turn: &mut Turn) {
+fn send(broadcast: &Broadcast, members: &TopicMembers, is_fast: impl Fn(&Member) -> bool, turn: &mut Turn) {
     let except = broadcast.except();
     for serializer in members.serializers() {
         let wants = |member: &&Member| {
@@ -147,10 +147,10 @@ where
 }
 
 /// Sends `broadcast` to the members that may miss it if they are slow. Iterates over all members once for each set of
-/// delivery rules ([`Lane`](super::Lane)) that allows dropping it.
+/// delivery rules ([`DeliveryLane`](super::DeliveryLane)) that allows dropping it.
 fn send_droppable(
     broadcast: &Broadcast,
-    members: &Members,
+    members: &TopicMembers,
     registry: &Registry,
     is_droppable: impl Fn(&Member) -> bool,
     turn: &mut Turn,
@@ -180,7 +180,7 @@ fn send_droppable(
 }
 
 /// Passes the broadcast to the channels that intercept it.
-fn intercept(broadcast: &Broadcast, members: &Members, intercepts: impl Fn(&Member) -> bool, turn: &mut Turn) {
+fn intercept(broadcast: &Broadcast, members: &TopicMembers, intercepts: impl Fn(&Member) -> bool, turn: &mut Turn) {
     let wants = |member: &&Member| intercepts(member) && !broadcast.is_not_for(member.id.into());
     // All channels of this worker share one `Intercepted`, so that they also share the results of `Intercepted::once`.
     let mut shared = None;

@@ -43,7 +43,7 @@ use crate::serializers::{SerializerId, encode};
 /// ```
 pub struct Intercepted {
     broadcast: Broadcast,
-    frames: Frames,
+    frames: PushFrames,
     /// Caches how the broadcast may be dropped for slow clients, with the memory address of the policy that this holds
     /// for.
     shedding: OnceLock<(usize, Shedding)>,
@@ -53,7 +53,7 @@ pub struct Intercepted {
 
 impl Intercepted {
     pub(super) fn new(broadcast: Broadcast) -> Self {
-        Self { broadcast, frames: Frames::default(), shedding: OnceLock::new(), views: Mutex::default() }
+        Self { broadcast, frames: PushFrames::default(), shedding: OnceLock::new(), views: Mutex::default() }
     }
 
     #[cfg(test)]
@@ -145,13 +145,13 @@ impl fmt::Debug for Intercepted {
 
 /// A payload that some clients get instead of that of the broadcast. Clones are cheap and share the frames.
 #[derive(Clone)]
-pub struct View(Arc<Viewed>);
+pub struct View(Arc<ViewData>);
 
 wingbeat_base::unwind_safe!(View);
 
-struct Viewed {
+struct ViewData {
     payload: Payload,
-    frames: Frames,
+    frames: PushFrames,
 }
 
 impl View {
@@ -161,7 +161,7 @@ impl View {
     /// If `payload` is neither a JSON object nor bytes. A panic ends the channel.
     #[track_caller]
     pub fn new(payload: impl IntoPayload) -> Self {
-        Self(Arc::new(Viewed { payload: object_or_panic(payload), frames: Frames::default() }))
+        Self(Arc::new(ViewData { payload: object_or_panic(payload), frames: PushFrames::default() }))
     }
 
     /// The payload.
@@ -216,12 +216,12 @@ const MAX_JOIN_REFS: usize = 16;
 /// The encoded frames of one payload, by `join_ref`. A push contains the client's `join_ref`, but most clients use the
 /// same value, and so share a frame.
 #[derive(Default)]
-struct Frames(Mutex<HashMap<Box<str>, Vec<Frame>>>);
+struct PushFrames(Mutex<HashMap<Box<str>, Vec<PushFrame>>>);
 
 /// A serializer and its frame; `None` if the serializer cannot encode the payload.
-type Frame = (SerializerId, Option<EncodedMessage>);
+type PushFrame = (SerializerId, Option<EncodedMessage>);
 
-impl Frames {
+impl PushFrames {
     fn once(
         &self,
         serializer: SerializerId,

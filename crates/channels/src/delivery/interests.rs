@@ -45,16 +45,16 @@ impl BitOr for WorkerSet {
 pub(crate) struct Interests {
     /// Hashes topics with a random key, because clients choose the topics and could otherwise cause collisions.
     hasher: RandomState,
-    shards: [Shard; SHARDS],
+    shards: [InterestShard; SHARDS],
 }
 
 /// One part of the table, with its own lock. Each shard has its own cache line.
 #[derive(Default)]
 #[repr(align(128))]
-struct Shard(RwLock<Table>);
+struct InterestShard(RwLock<InterestTable>);
 
 #[derive(Default)]
-struct Table {
+struct InterestTable {
     /// The workers that need a topic, by the hash of the topic. There may be millions of entries, so they hold no
     /// reference count; `repeats` has the counts above one.
     workers: HashMap<u64, WorkerSet, BuildHasherDefault<Prehashed>>,
@@ -117,14 +117,14 @@ impl Interests {
     }
 
     /// The shard for a hash. It is chosen by the middle bits, because a `HashMap` uses the lowest and the highest bits.
-    fn shard(&self, hash: u64) -> &RwLock<Table> {
+    fn shard(&self, hash: u64) -> &RwLock<InterestTable> {
         &self.shards[(hash >> 32) as usize % SHARDS].0
     }
 }
 
 impl Default for Interests {
     fn default() -> Self {
-        Self { hasher: RandomState::new(), shards: std::array::from_fn(|_| Shard::default()) }
+        Self { hasher: RandomState::new(), shards: std::array::from_fn(|_| InterestShard::default()) }
     }
 }
 
@@ -211,7 +211,7 @@ mod tests {
                 }
             }
             held.into_iter().for_each(|(topic, _, held)| held.err().iter().for_each(|kept| kept.end(topic)));
-            for Shard(table) in &interests.shards {
+            for InterestShard(table) in &interests.shards {
                 let table = table.read();
                 prop_assert!(table.workers.is_empty() && table.repeats.is_empty());
             }

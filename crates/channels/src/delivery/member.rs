@@ -20,16 +20,16 @@ pub(crate) struct MemberId {
 pub(crate) struct Member {
     pub(crate) id: MemberId,
     pub(crate) serializer: SerializerId,
-    pub(crate) lane: Lane,
+    pub(crate) lane: DeliveryLane,
 }
 
 /// The number of the rules by which broadcasts reach a member: which events are intercepted, withheld, or dropped for a
 /// slow client. The registry stores the rules once, because many members share them. [`FAST`](Self::FAST) stands for no
 /// rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Lane(pub(super) u16);
+pub(crate) struct DeliveryLane(pub(super) u16);
 
-impl Lane {
+impl DeliveryLane {
     /// All broadcasts go directly to the connection.
     pub(crate) const FAST: Self = Self(0);
     /// No broadcast reaches the member.

@@ -6,8 +6,8 @@
 //!     └──────► Interests: which workers? … on each of them: fastlane ─► Registry ─► connections
 //! ```
 //!
-//! Each worker has a [`Registry`] with its own members of a topic. Only the workers that have an [`Interest`] in a topic
-//! get its broadcasts. The sender itself fills the queues of the [subscriptions](Subscription) of tasks.
+//! Each worker has a [`Registry`] with its own members of a topic. Only the workers that have an [`Interest`] in a
+//! topic get its broadcasts. The sender itself fills the queues of the [subscriptions](Subscription) of tasks.
 
 mod broadcast;
 mod broker_subscription;
@@ -24,17 +24,17 @@ mod when_slow;
 
 pub use broadcast::{Broadcast, SubscriberId};
 pub(crate) use broadcast::{BroadcastContext, Stamp};
-pub(crate) use broker_subscription::{Broker, BrokerSubscription, Confirmation};
+pub(crate) use broker_subscription::{BrokerSubscription, Confirmation, TopicBroker};
 pub(crate) use fastlane::SocketCommand;
 pub use intercept::{Delivery, Intercepted, View};
 #[cfg(test)]
 pub(crate) use interests::Interests;
 pub(crate) use interests::{Interest, WorkerSet, shrink};
-pub(crate) use member::{Lane, Member, MemberId, SOCKET};
-pub(crate) use position::{Author, Place, Position};
+pub(crate) use member::{DeliveryLane, Member, MemberId, SOCKET};
+pub(crate) use position::{Author, LogPlace, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
-pub(crate) use registry::{DeliveryPath, MemberIndex, Members, Registry};
+pub(crate) use registry::{DeliveryPath, MemberIndex, Registry, TopicMembers};
 pub(crate) use shared_push::SharedPush;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use subscription::{Metadata, Subscribers};

@@ -10,27 +10,27 @@ use std::sync::LazyLock;
 /// Where a message is in the log of histories: the offset of its entry, and its index within that entry. Later messages
 /// compare as greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
+pub(crate) struct LogPlace {
     pub(crate) offset: u64,
     pub(crate) index: u32,
 }
 
-impl Place {
+impl LogPlace {
     /// The place after all messages of an entry.
     pub(crate) fn end_of(offset: u64) -> Self {
         Self { offset, index: u32::MAX }
     }
 }
 
-/// A [`Place`] in the log of histories, with the mark of the entry there. A mark is a random number that identifies an
-/// entry. If a shared log loses its newest entries and continues, the new entries reuse the offsets but have other
+/// A [`LogPlace`] in the log of histories, with the mark of the entry there. A mark is a random number that identifies
+/// an entry. If a shared log loses its newest entries and continues, the new entries reuse the offsets but have other
 /// marks.
 ///
 /// Clients get a position as text, such as `@9f3c.50.0`, and send the same text when they join again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
     pub(crate) mark: u32,
-    pub(crate) place: Place,
+    pub(crate) place: LogPlace,
 }
 
 impl Position {
@@ -39,8 +39,8 @@ impl Position {
         let place = match self.place {
             // Keeping `mark` for the previous entry is correct: only the log of a single node has messages with the
             // index 0, and all its entries have the same mark.
-            Place { offset, index: 0 } => Place::end_of(offset.saturating_sub(1)),
-            Place { offset, index } => Place { offset, index: index - 1 },
+            LogPlace { offset, index: 0 } => LogPlace::end_of(offset.saturating_sub(1)),
+            LogPlace { offset, index } => LogPlace { offset, index: index - 1 },
         };
         Self { place, ..self }
     }
@@ -48,7 +48,7 @@ impl Position {
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { mark, place: Place { offset, index } } = self;
+        let Self { mark, place: LogPlace { offset, index } } = self;
         write!(f, "@{mark:x}.{offset}.{index}")
     }
 }
@@ -66,7 +66,7 @@ impl FromStr for Position {
         let mark = u32::from_str_radix(next()?, 16).map_err(|_| InvalidPosition)?;
         let offset = next()?.parse().map_err(|_| InvalidPosition)?;
         let index = next()?.parse().map_err(|_| InvalidPosition)?;
-        if parts.next().is_some() { Err(InvalidPosition) } else { Ok(Self { mark, place: Place { offset, index } }) }
+        if parts.next().is_some() { Err(InvalidPosition) } else { Ok(Self { mark, place: LogPlace { offset, index } }) }
     }
 }
 
@@ -113,10 +113,10 @@ mod tests {
     #[test]
     fn clients_give_back_what_they_were_told() {
         for (mark, offset, index) in [(0, 0, 0), (0x9f3c, 50, 2), (u32::MAX, u64::MAX, u32::MAX)] {
-            let position = Position { mark, place: Place { offset, index } };
+            let position = Position { mark, place: LogPlace { offset, index } };
             assert_eq!(position.to_string().parse(), Ok(position));
         }
-        let known = Position { mark: 0x9f3c, place: Place { offset: 50, index: 2 } };
+        let known = Position { mark: 0x9f3c, place: LogPlace { offset: 50, index: 2 } };
         assert_eq!(known.to_string(), "@9f3c.50.2");
         for text in ["", "@", "9f3c.50.2", "@9f3c.50", "@9f3c.50.2.1", "@9f3c.-1.2", "@x.1.1", "@9f3c.50.4294967296"] {
             assert_eq!(text.parse::<Position>(), Err(InvalidPosition), "{text}");

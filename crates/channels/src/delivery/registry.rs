@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use wingbeat_phoenix::Topic;
 
 use super::interests::{Interest, KeptInterests, shrink};
-use super::member::{Lane, Member, MemberId};
+use super::member::{DeliveryLane, Member, MemberId};
 use super::when_slow::SlowPolicy;
 use crate::serializers::{MAX_SERIALIZERS, SerializerSet};
 
@@ -30,7 +30,7 @@ impl MemberIndex {
 
 /// The members of one topic. Most topics have one member, and need no table.
 #[derive(Debug)]
-pub(crate) enum Members {
+pub(crate) enum TopicMembers {
     One(Member),
     Many(Box<MemberTable>),
 }
@@ -58,12 +58,13 @@ const VACANT: u32 = u32::MAX;
 
 /// The subscriptions of a channel to a topic other than its own.
 #[derive(Debug)]
-struct Listener {
+struct ListeningChannel {
     wanted: Weak<()>,
     copies: usize,
 }
 
-/// The delivery rules that the members of one [`Lane`] share: which events do not simply go to their connections.
+/// The delivery rules that the members of one [`DeliveryLane`] share: which events do not simply go to their
+/// connections.
 #[derive(Clone, Debug)]
 struct LaneRules {
     /// Events that go through the channel's `handle_out`.
@@ -107,13 +108,13 @@ pub(crate) enum DeliveryPath {
 /// The members of all topics on one worker.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
-    topics: RefCell<HashMap<Topic, Members>>,
+    topics: RefCell<HashMap<Topic, TopicMembers>>,
     /// Ends the worker's registration for a topic when its last member leaves. Each topic in `topics` has one
     /// registration.
     interests: OnceCell<KeptInterests>,
     /// By topic, the channels that have subscribed to it besides their own topic.
-    listeners: RefCell<HashMap<Topic, HashMap<MemberId, Listener>>>,
-    /// The delivery rules of each [`Lane`]; lane 1 is at index 0.
+    listeners: RefCell<HashMap<Topic, HashMap<MemberId, ListeningChannel>>>,
+    /// The delivery rules of each [`DeliveryLane`]; lane 1 is at index 0.
     rules: RefCell<Vec<LaneRules>>,
 }
 
@@ -122,21 +123,21 @@ impl Registry {
     pub(crate) fn subscribe(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
         let mut topics = self.topics.borrow_mut();
         let Some(members) = topics.get_mut(topic) else {
-            topics.insert(topic.clone(), Members::One(member));
+            topics.insert(topic.clone(), TopicMembers::One(member));
             // `set` fails after the first topic, which is fine: one handle ends the registrations for all topics of a
             // worker.
             let _ = self.interests.set(interest.keep());
             return MemberIndex::FIRST;
         };
-        if let Members::One(first) = members {
+        if let TopicMembers::One(first) = members {
             let mut many = MemberTable::default();
             // The first member keeps its index, because the table also starts with index 0.
             many.insert(*first);
-            *members = Members::Many(Box::new(many));
+            *members = TopicMembers::Many(Box::new(many));
         }
         match members {
-            Members::Many(many) => many.insert(member),
-            Members::One(_) => unreachable!("made many above"),
+            TopicMembers::Many(many) => many.insert(member),
+            TopicMembers::One(_) => unreachable!("made many above"),
         }
     }
 
@@ -144,8 +145,8 @@ impl Registry {
         let mut topics = self.topics.borrow_mut();
         let is_empty = match topics.get_mut(topic) {
             None => return,
-            Some(Members::One(_)) => true,
-            Some(Members::Many(many)) => {
+            Some(TopicMembers::One(_)) => true,
+            Some(TopicMembers::Many(many)) => {
                 many.remove(index);
                 many.members.is_empty()
             }
@@ -160,37 +161,37 @@ impl Registry {
     /// Stops all broadcasts to the members of `topic` that are about to be unsubscribed.
     pub(super) fn mute(&self, topic: &Topic, is_leaving: impl Fn(MemberId) -> bool) {
         match self.topics.borrow_mut().get_mut(topic) {
-            Some(Members::One(member)) if is_leaving(member.id) => member.lane = Lane::MUTED,
-            Some(Members::Many(many)) => {
+            Some(TopicMembers::One(member)) if is_leaving(member.id) => member.lane = DeliveryLane::MUTED,
+            Some(TopicMembers::Many(many)) => {
                 for member in many.members.iter_mut().filter(|member| is_leaving(member.id)) {
-                    many.special += u32::from(member.lane == Lane::FAST);
-                    member.lane = Lane::MUTED;
+                    many.special += u32::from(member.lane == DeliveryLane::FAST);
+                    member.lane = DeliveryLane::MUTED;
                 }
             }
-            Some(Members::One(_)) | None => {}
+            Some(TopicMembers::One(_)) | None => {}
         }
     }
 
     /// As [`mute`](Self::mute), for the member with this index. Does nothing if the index no longer belongs to `id`.
     pub(crate) fn mute_one(&self, topic: &Topic, index: MemberIndex, id: MemberId) {
         match self.topics.borrow_mut().get_mut(topic) {
-            Some(Members::One(member)) if member.id == id => member.lane = Lane::MUTED,
-            Some(Members::Many(many)) => {
+            Some(TopicMembers::One(member)) if member.id == id => member.lane = DeliveryLane::MUTED,
+            Some(TopicMembers::Many(many)) => {
                 let place = many.places.get(index.get()).copied().unwrap_or(VACANT);
                 if let Some(member) = many.members.get_mut(place as usize).filter(|member| member.id == id) {
-                    many.special += u32::from(member.lane == Lane::FAST);
-                    member.lane = Lane::MUTED;
+                    many.special += u32::from(member.lane == DeliveryLane::FAST);
+                    member.lane = DeliveryLane::MUTED;
                 }
             }
-            Some(Members::One(_)) | None => {}
+            Some(TopicMembers::One(_)) | None => {}
         }
     }
 
     /// The member with this index in `topic`.
     pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
         match self.topics.borrow().get(topic)? {
-            Members::One(member) => Some(*member),
-            Members::Many(many) => {
+            TopicMembers::One(member) => Some(*member),
+            TopicMembers::Many(many) => {
                 let place = many.places.get(index.get()).filter(|place| **place != VACANT)?;
                 many.members.get(*place as usize).copied()
             }
@@ -205,7 +206,7 @@ impl Registry {
     }
 
     /// Calls `visit` with the members of `topic`, which must not change meanwhile. `None` if there are none.
-    pub(crate) fn visit<R>(&self, topic: &Topic, visit: impl FnOnce(&Members) -> R) -> Option<R> {
+    pub(crate) fn visit<R>(&self, topic: &Topic, visit: impl FnOnce(&TopicMembers) -> R) -> Option<R> {
         self.topics.borrow().get(topic).map(visit)
     }
 
@@ -215,9 +216,9 @@ impl Registry {
         intercepts: &'static [&'static str],
         deaf_to: &'static [&'static str],
         slow: Option<&Arc<SlowPolicy>>,
-    ) -> Lane {
+    ) -> DeliveryLane {
         if intercepts.is_empty() && deaf_to.is_empty() && slow.is_none() {
-            return Lane::FAST;
+            return DeliveryLane::FAST;
         }
         let wanted = LaneRules { intercepts, deaf_to, slow: slow.cloned() };
         let mut rules = self.rules.borrow_mut();
@@ -227,34 +228,34 @@ impl Registry {
             rules.len() - 1
         });
         // The number fits, because an application has only a few sets of rules for each route.
-        Lane(u16::try_from(place + 1).expect("fewer than 65,536 rules of events"))
+        DeliveryLane(u16::try_from(place + 1).expect("fewer than 65,536 rules of events"))
     }
 
     /// How `event` reaches members in `lane`.
-    pub(crate) fn path(&self, lane: Lane, event: &str) -> DeliveryPath {
+    pub(crate) fn path(&self, lane: DeliveryLane, event: &str) -> DeliveryPath {
         match lane {
-            Lane::FAST => DeliveryPath::Direct,
-            Lane::MUTED => DeliveryPath::Nowhere,
-            Lane(number) => self.rules.borrow()[usize::from(number) - 1].path(event),
+            DeliveryLane::FAST => DeliveryPath::Direct,
+            DeliveryLane::MUTED => DeliveryPath::Nowhere,
+            DeliveryLane(number) => self.rules.borrow()[usize::from(number) - 1].path(event),
         }
     }
 
     /// Whether `event` reaches members in `lane` at all.
-    pub(crate) fn hears(&self, lane: Lane, event: &str) -> bool {
+    pub(crate) fn hears(&self, lane: DeliveryLane, event: &str) -> bool {
         self.path(lane, event) != DeliveryPath::Nowhere
     }
 
     /// The sets of delivery rules among `members` that allow dropping `event` for slow clients, each with its policy.
     /// Rules that only the members of other topics use are left out.
-    pub(crate) fn dropping(&self, members: &Members, event: &str) -> Vec<(Lane, Arc<SlowPolicy>)> {
+    pub(crate) fn dropping(&self, members: &TopicMembers, event: &str) -> Vec<(DeliveryLane, Arc<SlowPolicy>)> {
         let rules = self.rules.borrow();
-        let mut lanes: Vec<Lane> = Vec::new();
+        let mut lanes: Vec<DeliveryLane> = Vec::new();
         for lane in members.iter().map(|member| member.lane) {
-            if lane != Lane::FAST && lane != Lane::MUTED && !lanes.contains(&lane) {
+            if lane != DeliveryLane::FAST && lane != DeliveryLane::MUTED && !lanes.contains(&lane) {
                 lanes.push(lane);
             }
         }
-        let how = |lane: Lane| {
+        let how = |lane: DeliveryLane| {
             let rules = &rules[usize::from(lane.0) - 1];
             Some((lane, rules.slow.clone().filter(|_| rules.path(event) == DeliveryPath::Droppable)?))
         };
@@ -268,9 +269,10 @@ impl Registry {
         }
         let mut topics = self.listeners.borrow_mut();
         let listeners = topics.entry(topic.clone()).or_default();
-        let listener = listeners.entry(member).or_insert_with(|| Listener { wanted: wanted.clone(), copies: 0 });
+        let listener =
+            listeners.entry(member).or_insert_with(|| ListeningChannel { wanted: wanted.clone(), copies: 0 });
         if !listener.wanted.ptr_eq(wanted) {
-            *listener = Listener { wanted: wanted.clone(), copies: 0 };
+            *listener = ListeningChannel { wanted: wanted.clone(), copies: 0 };
         }
         listener.copies += 1;
     }
@@ -314,7 +316,7 @@ impl Registry {
     }
 }
 
-impl Members {
+impl TopicMembers {
     pub(crate) fn as_slice(&self) -> &[Member] {
         match self {
             Self::One(member) => std::slice::from_ref(member),
@@ -337,7 +339,7 @@ impl Members {
     /// Whether any member is muted or has delivery rules, so that not every broadcast goes directly to all members.
     pub(crate) fn any_special(&self) -> bool {
         match self {
-            Self::One(member) => member.lane != Lane::FAST,
+            Self::One(member) => member.lane != DeliveryLane::FAST,
             Self::Many(many) => many.special > 0,
         }
     }
@@ -345,7 +347,7 @@ impl Members {
 
 impl MemberTable {
     fn insert(&mut self, member: Member) -> MemberIndex {
-        self.special += u32::from(member.lane != Lane::FAST);
+        self.special += u32::from(member.lane != DeliveryLane::FAST);
         self.speakers[member.serializer.index()] += 1;
         self.serializers.insert(member.serializer);
         let place = self.members.len() as u32;
@@ -369,7 +371,7 @@ impl MemberTable {
             self.places[*moved as usize] = place as u32;
         }
         self.vacant.push(index.get() as u32);
-        self.special -= u32::from(member.lane != Lane::FAST);
+        self.special -= u32::from(member.lane != DeliveryLane::FAST);
         let speakers = &mut self.speakers[member.serializer.index()];
         *speakers -= 1;
         if *speakers == 0 {
@@ -396,9 +398,9 @@ pub(crate) mod tests {
     };
 
     /// Reports the id of its connection.
-    struct Who(mpsc::Sender<ConnectionId>);
+    struct IdReporter(mpsc::Sender<ConnectionId>);
 
-    impl Handler for Who {
+    impl Handler for IdReporter {
         fn handle_open(&mut self, cx: &mut Context<'_>) {
             let _ = self.0.send(cx.id());
         }
@@ -410,7 +412,7 @@ pub(crate) mod tests {
     pub(crate) fn connection() -> ConnectionId {
         let (_, running) = Server::new(Config::default().with_threads(1)).into_service().expect("a worker");
         let (sender, opened) = mpsc::channel();
-        let upgrade = Upgrade::without_handshake(Box::new(Who(sender)), Arc::new(SocketOptions::default()));
+        let upgrade = Upgrade::without_handshake(Box::new(IdReporter(sender)), Arc::new(SocketOptions::default()));
         let workers = running.workers();
         let (stream, _client) = memory(MemoryLimits::default());
         workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("there is space");
@@ -419,7 +421,7 @@ pub(crate) mod tests {
 
     /// A member whose serializer and lane depend on `instance`.
     fn member(connection: ConnectionId, instance: u32, serializers: [SerializerId; 2]) -> Member {
-        let lane = if instance.is_multiple_of(3) { Lane(1) } else { Lane::FAST };
+        let lane = if instance.is_multiple_of(3) { DeliveryLane(1) } else { DeliveryLane::FAST };
         let id = MemberId { connection, instance };
         Member { id, serializer: serializers[instance as usize % 2], lane }
     }
@@ -429,11 +431,11 @@ pub(crate) mod tests {
         let (registry, topic) = (Registry::default(), Topic::from("room:1"));
         let interests = Arc::<Interests>::default();
         let slow = || SlowPolicy { when_slow: WhenSlow::DropOldest, ..SlowPolicy::default() };
-        let lanes: Vec<Lane> = (0..5).map(|_| registry.lane(&[], &[], Some(&Arc::new(slow())))).collect();
+        let lanes: Vec<DeliveryLane> = (0..5).map(|_| registry.lane(&[], &[], Some(&Arc::new(slow())))).collect();
         let deaf = registry.lane(&[], &["tick"], Some(&Arc::new(slow())));
         let (table, connection) = (Serializers::default(), connection());
         let serializer = table.intern(&(Arc::new(V2Json) as Arc<dyn Serializer>)).expect("there is space");
-        for (instance, lane) in (1..).zip([lanes[3], Lane::FAST, lanes[1], deaf, lanes[3]]) {
+        for (instance, lane) in (1..).zip([lanes[3], DeliveryLane::FAST, lanes[1], deaf, lanes[3]]) {
             let member = Member { id: MemberId { connection, instance }, serializer, lane };
             registry.subscribe(&topic, member, interests.add(&topic, 0));
         }
@@ -469,7 +471,7 @@ pub(crate) mod tests {
                 let found = registry.visit(&topic, |members| {
                     let mut found: Vec<u32> = members.iter().map(|member| member.id.instance).collect();
                     found.sort_unstable();
-                    assert_eq!(members.any_special(), members.iter().any(|member| member.lane != Lane::FAST));
+                    assert_eq!(members.any_special(), members.iter().any(|member| member.lane != DeliveryLane::FAST));
                     for serializer in both {
                         let speaks = members.iter().any(|member| member.serializer == serializer);
                         assert_eq!(members.serializers().any(|spoken| spoken == serializer), speaks);

@@ -19,17 +19,17 @@ const MIN_BYTES: usize = 16 << 10;
 
 /// The shared parts of the pushes of one payload, by serializer.
 #[derive(Default)]
-pub(crate) struct SharedPush(OnceLock<Box<[OnceLock<Option<Rest>>; MAX_SERIALIZERS]>>);
+pub(crate) struct SharedPush(OnceLock<Box<[OnceLock<Option<PushSuffix>>; MAX_SERIALIZERS]>>);
 
 /// The bytes of a push that follow the client's own prefix: with the real payload, and with the payload `{}`.
-struct Rest {
+struct PushSuffix {
     of_payload: EncodedMessage,
     of_empty: Vec<u8>,
 }
 
 impl SharedPush {
-    /// Encodes `push` as a prefix and the shared rest. All calls must have the same payload. Returns `None` if the caller
-    /// has to encode the whole message: the payload is small, or the rest depends on the client in this format.
+    /// Encodes `push` as a prefix and the shared rest. All calls must have the same payload. Returns `None` if the
+    /// caller has to encode the whole message: the payload is small, or the rest depends on the client in this format.
     pub(crate) fn encode(
         &self,
         id: SerializerId,
@@ -53,7 +53,7 @@ impl SharedPush {
             let cut = whole.iter().zip(&of_empty).take_while(|(one, other)| one == other).count();
             let kind = if serializer.is_binary(push) { MessageKind::Binary } else { MessageKind::Text };
             let of_payload = EncodedMessage::try_with(kind, |output| output.write_all(&whole[cut..])).ok()?;
-            Some(Rest { of_payload, of_empty: of_empty.split_off(cut) })
+            Some(PushSuffix { of_payload, of_empty: of_empty.split_off(cut) })
         });
         let rest = rest.as_ref()?;
         let prefix = encode(join_ref, &empty)?.strip_suffix(&rest.of_empty[..])?.to_vec();

@@ -14,7 +14,7 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::note_endless_wait;
 
 use super::broadcast::{Broadcast, SubscriberId};
-use super::broker_subscription::Broker;
+use super::broker_subscription::TopicBroker;
 
 /// The number of broadcasts that may wait for one subscription. Beyond it the oldest are dropped.
 const MAX_MESSAGES: usize = 1024;
@@ -31,14 +31,14 @@ pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 /// Its queue holds 1,024 broadcasts, and 16 MiB in total. If the queue is full, the oldest are dropped, and
 /// [`recv`](Self::recv) returns their number.
 ///
-/// A subscription never ends, so a task gets the broadcasts of a drain, too. But if the body of an HTTP response waits for
-/// a subscription, Wingbeat's server ends that response once a drain has closed the connections. In another server, end it
-/// yourself at [`Workers::closed`](wingbeat_transport::Workers::closed).
+/// A subscription never ends, so a task gets the broadcasts of a drain, too. But if the body of an HTTP response waits
+/// for a subscription, Wingbeat's server ends that response once a drain has closed the connections. In another server,
+/// end it yourself at [`Workers::closed`](wingbeat_transport::Workers::closed).
 pub struct Subscription {
     subscribers: Arc<Subscribers>,
     topic: Topic,
     id: u64,
-    queue: Arc<Queue>,
+    queue: Arc<SubscriptionQueue>,
 }
 
 /// This many broadcasts were dropped before the next one, because the subscription did not keep up.
@@ -48,7 +48,7 @@ pub struct Lagged(pub u64);
 
 impl Subscription {
     pub(crate) fn new(subscribers: Arc<Subscribers>, topic: Topic, metadata: Option<Metadata>) -> Self {
-        let queue = Arc::new(Queue { waiting: Mutex::default(), metadata });
+        let queue = Arc::new(SubscriptionQueue { waiting: Mutex::default(), metadata });
         let id = subscribers.insert(&topic, queue.clone());
         Self { subscribers, topic, id, queue }
     }
@@ -84,7 +84,7 @@ impl Subscription {
     /// # Errors
     /// As [`recv`](Self::recv).
     pub fn try_recv(&mut self) -> Result<Option<Broadcast>, Lagged> {
-        self.queue.with(Waiting::pop).transpose()
+        self.queue.with(QueuedBroadcasts::pop).transpose()
     }
 }
 
@@ -107,21 +107,21 @@ impl fmt::Debug for Subscription {
 }
 
 /// The queue of one subscription.
-struct Queue {
-    waiting: Mutex<Waiting>,
+struct SubscriptionQueue {
+    waiting: Mutex<QueuedBroadcasts>,
     metadata: Option<Metadata>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct QueuedBroadcasts {
     broadcasts: VecDeque<Broadcast>,
     bytes: usize,
     lost: u64,
     waker: Option<Waker>,
 }
 
-impl Queue {
-    fn with<R>(&self, change: impl FnOnce(&mut Waiting) -> R) -> R {
+impl SubscriptionQueue {
+    fn with<R>(&self, change: impl FnOnce(&mut QueuedBroadcasts) -> R) -> R {
         change(&mut self.waiting.lock())
     }
 
@@ -136,7 +136,7 @@ impl Queue {
     }
 }
 
-impl Waiting {
+impl QueuedBroadcasts {
     fn push(&mut self, broadcast: Broadcast) {
         self.bytes += broadcast.len();
         self.broadcasts.push_back(broadcast);
@@ -161,21 +161,21 @@ impl Waiting {
 #[derive(Default)]
 pub(crate) struct Subscribers {
     count: AtomicUsize,
-    table: RwLock<Table>,
+    table: RwLock<SubscriptionTable>,
 }
 
 #[derive(Default)]
-struct Table {
+struct SubscriptionTable {
     ids: u64,
     /// The queues by topic and subscription id. Ids ascend, so the oldest subscription gets a broadcast first.
-    topics: HashMap<Topic, BTreeMap<u64, Arc<Queue>>>,
+    topics: HashMap<Topic, BTreeMap<u64, Arc<SubscriptionQueue>>>,
     /// The broker, at which the node has one subscription for each of `topics`. The reference is weak to avoid a cycle:
     /// the broker delivers to this table.
-    broker: Option<Weak<dyn Broker>>,
+    broker: Option<Weak<dyn TopicBroker>>,
 }
 
-impl Table {
-    fn broker(&self) -> Option<Arc<dyn Broker>> {
+impl SubscriptionTable {
+    fn broker(&self) -> Option<Arc<dyn TopicBroker>> {
         self.broker.as_ref()?.upgrade()
     }
 }
@@ -183,13 +183,13 @@ impl Table {
 impl Subscribers {
     /// Sets the broker, and subscribes there to all current topics. An application may subscribe before it sets the
     /// adapter.
-    pub(crate) fn set_broker(&self, broker: &Arc<dyn Broker>) {
+    pub(crate) fn set_broker(&self, broker: &Arc<dyn TopicBroker>) {
         let mut table = self.table.write();
         table.topics.keys().for_each(|topic| drop(broker.subscribe(topic)));
         table.broker = Some(Arc::downgrade(broker));
     }
 
-    fn insert(&self, topic: &Topic, queue: Arc<Queue>) -> u64 {
+    fn insert(&self, topic: &Topic, queue: Arc<SubscriptionQueue>) -> u64 {
         let mut table = self.table.write();
         table.ids += 1;
         let id = table.ids;
@@ -240,7 +240,7 @@ impl Subscribers {
         }
     }
 
-    fn visit(&self, broadcast: &Broadcast, mut visit: impl FnMut(&Arc<Queue>)) {
+    fn visit(&self, broadcast: &Broadcast, mut visit: impl FnMut(&Arc<SubscriptionQueue>)) {
         let table = self.table.read();
         let queues = table.topics.get(broadcast.topic()).into_iter().flatten();
         let is_for = |id: u64| !broadcast.is_not_for(SubscriberId::task(id));

@@ -27,7 +27,7 @@ use crate::handle::{EndpointHandle, EndpointState};
 use crate::history::History;
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
 use crate::mount::SocketMount;
-use crate::presence::Service;
+use crate::presence::PresenceService;
 use crate::pubsub::NoSharedLog;
 use crate::socket::{MountOptions, Socket};
 use crate::telemetry::{Observer, Telemetry};
@@ -342,7 +342,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self.faults.push(fault);
     }
 
-    pub(crate) fn presences(&self) -> &Service {
+    pub(crate) fn presences(&self) -> &PresenceService {
         self.shared.handle.presence_service()
     }
 

@@ -7,7 +7,7 @@ use wingbeat_phoenix::{IntoPayload, Topic};
 
 use super::Endpoint;
 use crate::handle::EndpointHandle;
-use crate::online::{Online, Reporter};
+use crate::online::{OnlineService, Reporter};
 use crate::presence::{Listed, Presence, PresenceCount, Presences, ReplicationOptions, TrackError, Tracked, Tracker};
 
 /// The methods that configure presence.
@@ -59,7 +59,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     #[must_use]
     #[track_caller]
     pub fn with_online(self, offline_after: Duration, reporter: impl Reporter) -> Self {
-        self.shared.handle.set_online(Online::new(offline_after, reporter));
+        self.shared.handle.set_online(OnlineService::new(offline_after, reporter));
         self
     }
 

@@ -1,7 +1,7 @@
 //! Decodes terms. Bytes after the term are ignored, as in the BEAM. The input can come from anybody: lengths are
 //! checked before memory is allocated, and the nesting is limited because decoding is recursive.
 
-use super::input::{DecodeError, Input, open};
+use super::input::{DecodeError, TermInput, open};
 use super::{MAX_DEPTH, MAX_INFLATED_BYTES, Term, tag};
 
 /// The limits of a [`Reader`].
@@ -25,7 +25,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Term, DecodeError> {
 /// Reads terms one after the other.
 #[derive(Debug)]
 pub struct Reader<'a> {
-    input: Input<'a>,
+    input: TermInput<'a>,
     limits: Limits,
     terms_left: usize,
 }
@@ -34,7 +34,7 @@ impl<'a> Reader<'a> {
     /// Creates a reader for `bytes`, which have no version byte, such as those that [`open`] and [`skip`](Self::skip)
     /// return.
     pub fn new(bytes: &'a [u8], limits: Limits) -> Self {
-        Self { input: Input(bytes), limits, terms_left: limits.max_terms }
+        Self { input: TermInput(bytes), limits, terms_left: limits.max_terms }
     }
 
     /// Decodes the next term.
@@ -108,7 +108,7 @@ impl<'a> Reader<'a> {
         Ok(terms)
     }
 
-    fn list(&mut self, start: Input<'a>, depth: usize) -> Result<Term, DecodeError> {
+    fn list(&mut self, start: TermInput<'a>, depth: usize) -> Result<Term, DecodeError> {
         let count = self.input.count()?;
         let items = self.terms(count, depth)?;
         match self.input.u8()? {
@@ -159,7 +159,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Keeps the term that begins at `start` as bytes.
-    fn opaque(&mut self, start: Input<'a>) -> Result<Term, DecodeError> {
+    fn opaque(&mut self, start: TermInput<'a>) -> Result<Term, DecodeError> {
         self.input = start;
         Ok(Term::Opaque(self.input.skip()?.to_vec()))
     }

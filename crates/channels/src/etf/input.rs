@@ -36,7 +36,7 @@ pub enum DecodeError {
 
 /// Checks the version byte, and returns the bytes after it. Inflates them if they are compressed.
 pub fn open(bytes: &[u8], max_inflated_bytes: usize) -> Result<Cow<'_, [u8]>, DecodeError> {
-    let mut input = Input(bytes);
+    let mut input = TermInput(bytes);
     if input.u8()? != VERSION {
         return Err(DecodeError::Version);
     }
@@ -57,9 +57,9 @@ pub fn open(bytes: &[u8], max_inflated_bytes: usize) -> Result<Cow<'_, [u8]>, De
 
 /// The rest of the input.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Input<'a>(pub(super) &'a [u8]);
+pub(super) struct TermInput<'a>(pub(super) &'a [u8]);
 
-impl<'a> Input<'a> {
+impl<'a> TermInput<'a> {
     pub(super) fn take(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
         let (taken, rest) = self.0.split_at_checked(len).ok_or(DecodeError::Truncated)?;
         self.0 = rest;

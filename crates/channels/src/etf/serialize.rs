@@ -41,13 +41,13 @@ macro_rules! integers {
 impl ser::Serializer for TermSerializer {
     type Ok = Term;
     type Error = SerializeError;
-    type SerializeSeq = Items;
-    type SerializeTuple = Items;
-    type SerializeTupleStruct = Items;
-    type SerializeTupleVariant = Items;
-    type SerializeMap = Entries;
-    type SerializeStruct = Entries;
-    type SerializeStructVariant = Entries;
+    type SerializeSeq = SequenceBuilder;
+    type SerializeTuple = SequenceBuilder;
+    type SerializeTupleStruct = SequenceBuilder;
+    type SerializeTupleVariant = SequenceBuilder;
+    type SerializeMap = MapBuilder;
+    type SerializeStruct = MapBuilder;
+    type SerializeStructVariant = MapBuilder;
 
     integers!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128,
         serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64);
@@ -117,32 +117,44 @@ impl ser::Serializer for TermSerializer {
         Ok(under(Some(variant), to_term(value)?))
     }
 
-    fn serialize_seq(self, len: Option<usize>) -> Result<Items> {
-        Ok(Items { variant: None, items: Vec::with_capacity(len.unwrap_or(0)), collect: Term::List })
+    fn serialize_seq(self, len: Option<usize>) -> Result<SequenceBuilder> {
+        Ok(SequenceBuilder { variant: None, items: Vec::with_capacity(len.unwrap_or(0)), collect: Term::List })
     }
 
-    fn serialize_tuple(self, len: usize) -> Result<Items> {
-        Ok(Items { variant: None, items: Vec::with_capacity(len), collect: Term::Tuple })
+    fn serialize_tuple(self, len: usize) -> Result<SequenceBuilder> {
+        Ok(SequenceBuilder { variant: None, items: Vec::with_capacity(len), collect: Term::Tuple })
     }
 
-    fn serialize_tuple_struct(self, _name: &'static str, len: usize) -> Result<Items> {
+    fn serialize_tuple_struct(self, _name: &'static str, len: usize) -> Result<SequenceBuilder> {
         self.serialize_tuple(len)
     }
 
-    fn serialize_tuple_variant(self, _: &'static str, _: u32, variant: &'static str, len: usize) -> Result<Items> {
-        Ok(Items { variant: Some(variant), items: Vec::with_capacity(len), collect: Term::Tuple })
+    fn serialize_tuple_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        variant: &'static str,
+        len: usize,
+    ) -> Result<SequenceBuilder> {
+        Ok(SequenceBuilder { variant: Some(variant), items: Vec::with_capacity(len), collect: Term::Tuple })
     }
 
-    fn serialize_map(self, len: Option<usize>) -> Result<Entries> {
-        Ok(Entries { variant: None, key: None, entries: Vec::with_capacity(len.unwrap_or(0)) })
+    fn serialize_map(self, len: Option<usize>) -> Result<MapBuilder> {
+        Ok(MapBuilder { variant: None, key: None, entries: Vec::with_capacity(len.unwrap_or(0)) })
     }
 
-    fn serialize_struct(self, _name: &'static str, len: usize) -> Result<Entries> {
+    fn serialize_struct(self, _name: &'static str, len: usize) -> Result<MapBuilder> {
         self.serialize_map(Some(len))
     }
 
-    fn serialize_struct_variant(self, _: &'static str, _: u32, variant: &'static str, len: usize) -> Result<Entries> {
-        Ok(Entries { variant: Some(variant), key: None, entries: Vec::with_capacity(len) })
+    fn serialize_struct_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        variant: &'static str,
+        len: usize,
+    ) -> Result<MapBuilder> {
+        Ok(MapBuilder { variant: Some(variant), key: None, entries: Vec::with_capacity(len) })
     }
 }
 
@@ -156,13 +168,13 @@ fn under(variant: Option<&'static str>, term: Term) -> Term {
 }
 
 /// A list or tuple that is being built.
-struct Items {
+struct SequenceBuilder {
     variant: Option<&'static str>,
     items: Vec<Term>,
     collect: fn(Vec<Term>) -> Term,
 }
 
-impl Items {
+impl SequenceBuilder {
     fn push<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         self.items.push(to_term(value)?);
         Ok(())
@@ -175,7 +187,7 @@ impl Items {
 
 macro_rules! items {
     ($($trait:ident $method:ident),*) => {$(
-        impl ser::$trait for Items {
+        impl ser::$trait for SequenceBuilder {
             type Ok = Term;
             type Error = SerializeError;
 
@@ -196,20 +208,20 @@ items!(
 );
 
 /// A map that is being built.
-struct Entries {
+struct MapBuilder {
     variant: Option<&'static str>,
     /// The key whose value comes next.
     key: Option<Term>,
     entries: Vec<(Term, Term)>,
 }
 
-impl Entries {
+impl MapBuilder {
     fn finish(self) -> Result<Term> {
         Ok(under(self.variant, Term::Map(self.entries)))
     }
 }
 
-impl ser::SerializeMap for Entries {
+impl ser::SerializeMap for MapBuilder {
     type Ok = Term;
     type Error = SerializeError;
 
@@ -231,7 +243,7 @@ impl ser::SerializeMap for Entries {
 
 macro_rules! fields {
     ($($trait:ident),*) => {$(
-        impl ser::$trait for Entries {
+        impl ser::$trait for MapBuilder {
             type Ok = Term;
             type Error = SerializeError;
 

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use wingbeat_transport::{ConnectionId, WorkerId, Workers};
 
 use super::EndpointHandle;
-use super::listing::List;
+use super::listing::SocketLister;
 use crate::delivery::SocketCommand;
 use crate::worker::post;
 
@@ -23,7 +23,7 @@ impl EndpointHandle {
     /// the adapter running.
     pub(super) fn close_clients_when_behind(&self, workers: &Workers) {
         for worker in workers.ids() {
-            let clients = Clients { workers: workers.clone(), worker, lists: self.listing().lists() };
+            let clients = WorkerClients { workers: workers.clone(), worker, lists: self.listing().lists() };
             let closing = clients.close_after_each(self.pubsub().local().removals.watch_misses());
             // An error only means that the worker has ended.
             let _ = post::job(workers, worker, move |_| drop(tokio::spawn(closing)));
@@ -32,13 +32,13 @@ impl EndpointHandle {
 }
 
 /// The clients of one worker.
-struct Clients {
+struct WorkerClients {
     workers: Workers,
     worker: WorkerId,
-    lists: Arc<[List]>,
+    lists: Arc<[SocketLister]>,
 }
 
-impl Clients {
+impl WorkerClients {
     /// Closes all clients of the worker, in batches, each time that the node may have missed a logout. If that happens
     /// again during the batches, one more round follows, for the clients that have reconnected meanwhile.
     async fn close_after_each(self, mut misses: watch::Receiver<u64>) {

@@ -12,7 +12,7 @@ impl EndpointHandle {
         let endpoint = Arc::downgrade(&self.0);
         async move {
             let Some(endpoint) = endpoint.upgrade() else { return };
-            let mut flush = Flush { is_done: false };
+            let mut flush = FlushGuard { is_done: false };
             endpoint.presence.end_replication().await;
             endpoint.pubsub.cluster().inspect(|cluster| cluster.say_goodbye());
             endpoint.pubsub.flush().await;
@@ -23,17 +23,17 @@ impl EndpointHandle {
 }
 
 /// Logs a warning if the server cancels the flush.
-struct Flush {
+struct FlushGuard {
     is_done: bool,
 }
 
-impl Flush {
+impl FlushGuard {
     fn finish(&mut self) {
         self.is_done = true;
     }
 }
 
-impl Drop for Flush {
+impl Drop for FlushGuard {
     fn drop(&mut self) {
         if !self.is_done {
             tracing::warn!(

@@ -50,15 +50,15 @@ pub enum ChannelStatus {
 
 /// A function that lists one worker's clients of one socket type. With a connection's id, it lists only that client,
 /// with its topics.
-pub(crate) type List = fn(&Turn, Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)>;
+pub(crate) type SocketLister = fn(&Turn, Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)>;
 
 /// How to list the clients of each type of socket that is mounted.
 #[derive(Debug, Default)]
-pub(crate) struct Listing(Mutex<Vec<(TypeId, List)>>);
+pub(crate) struct SocketListers(Mutex<Vec<(TypeId, SocketLister)>>);
 
-impl Listing {
+impl SocketListers {
     /// Adds the socket type `S`.
-    pub(crate) fn add<S: 'static>(&self, list: List) {
+    pub(crate) fn add<S: 'static>(&self, list: SocketLister) {
         let mut lists = self.0.lock();
         if lists.iter().all(|(socket, _)| *socket != TypeId::of::<S>()) {
             lists.push((TypeId::of::<S>(), list));
@@ -66,7 +66,7 @@ impl Listing {
     }
 
     /// The functions that list the clients of each type.
-    pub(super) fn lists(&self) -> Arc<[List]> {
+    pub(super) fn lists(&self) -> Arc<[SocketLister]> {
         self.0.lock().iter().map(|(_, list)| *list).collect()
     }
 

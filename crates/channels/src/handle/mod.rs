@@ -9,16 +9,16 @@ mod tasks;
 
 use std::sync::{Arc, OnceLock};
 
-use listing::Listing;
+use listing::SocketListers;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
-use tasks::Tasks;
+use tasks::EarlyTasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::{ConnectionId, Workers};
 
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::limits::RateLimits;
-use crate::online::Online;
-use crate::presence::Service;
+use crate::online::OnlineService;
+use crate::presence::PresenceService;
 use crate::pubsub::{BroadcastError, PubSub};
 use crate::telemetry::{ChannelStats, Telemetry};
 use crate::token::Tokens;
@@ -57,31 +57,31 @@ pub(crate) struct EndpointState<A> {
 ///
 /// The table [Ways to send](crate::Context#ways-to-send) compares its methods with those of channels and rooms.
 #[derive(Clone, Debug)]
-pub struct EndpointHandle(Arc<Inner>);
+pub struct EndpointHandle(Arc<EndpointServices>);
 
 #[derive(Debug)]
-struct Inner {
+struct EndpointServices {
     pubsub: Arc<PubSub>,
-    presence: Arc<Service>,
-    online: OnceLock<Arc<Online>>,
+    presence: Arc<PresenceService>,
+    online: OnceLock<Arc<OnlineService>>,
     tokens: Tokens,
-    listing: Listing,
-    tasks: Tasks,
+    listing: SocketListers,
+    tasks: EarlyTasks,
 }
 
 impl EndpointHandle {
     pub(crate) fn new(tokens: Tokens, telemetry: Telemetry) -> Self {
         let pubsub = Arc::new(PubSub::new(Arc::new(telemetry)));
-        let presence = Arc::new(Service::new(pubsub.clone()));
+        let presence = Arc::new(PresenceService::new(pubsub.clone()));
         let (online, listing, tasks) = Default::default();
-        Self(Arc::new(Inner { pubsub, presence, online, tokens, listing, tasks }))
+        Self(Arc::new(EndpointServices { pubsub, presence, online, tokens, listing, tasks }))
     }
 
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
         self.pubsub().telemetry()
     }
 
-    pub(crate) fn listing(&self) -> &Listing {
+    pub(crate) fn listing(&self) -> &SocketListers {
         &self.0.listing
     }
 
@@ -151,18 +151,18 @@ impl EndpointHandle {
     }
 
     #[track_caller]
-    pub(crate) fn set_online(&self, online: Online) {
+    pub(crate) fn set_online(&self, online: OnlineService) {
         assert!(
             self.0.online.set(Arc::new(online)).is_ok(),
             "an endpoint has one reporter, and this one has it already"
         );
     }
 
-    pub(crate) fn online(&self) -> Option<&Arc<Online>> {
+    pub(crate) fn online(&self) -> Option<&Arc<OnlineService>> {
         self.0.online.get()
     }
 
-    pub(crate) fn presence_service(&self) -> &Arc<Service> {
+    pub(crate) fn presence_service(&self) -> &Arc<PresenceService> {
         &self.0.presence
     }
 
@@ -252,7 +252,8 @@ impl EndpointHandle {
     /// With [online reports](crate::online), the node also needs a lease, and a copy of what other nodes have reported.
     ///
     /// The node then stays ready until it [drains](crate::Running::drain), even while its [broker is
-    /// unavailable](Self::is_broker_available). The only exception is the time in which it is not [alive](Self::is_alive).
+    /// unavailable](Self::is_broker_available). The only exception is the time in which it is not
+    /// [alive](Self::is_alive).
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -270,8 +271,8 @@ impl EndpointHandle {
     }
 
     /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or
-    /// more. Use it in a probe for liveness, because only a restart ends a deadlock. Unlike [`is_ready`](Self::is_ready),
-    /// it is `true` during the start and the drain.
+    /// more. Use it in a probe for liveness, because only a restart ends a deadlock. Unlike
+    /// [`is_ready`](Self::is_ready), it is `true` during the start and the drain.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         !self.workers().is_some_and(Workers::is_any_stuck)
@@ -294,8 +295,9 @@ impl EndpointHandle {
         self.pubsub().is_broker_available()
     }
 
-    /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Stops waiting, with a warning, if
-    /// the broker confirms no broadcast for 5 seconds. A [drain](crate::Running::drain) or shutdown does this by itself.
+    /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Stops waiting, with a warning,
+    /// if the broker confirms no broadcast for 5 seconds. A [drain](crate::Running::drain) or shutdown does this by
+    /// itself.
     pub async fn flush(&self) {
         self.pubsub().flush().await;
     }
@@ -411,8 +413,8 @@ impl EndpointHandle {
     /// presences end, and the server ignores its further messages. The client still gets the messages that were queued
     /// for it.
     ///
-    /// A node that is cut off from the broker catches up when it returns. After more than five minutes, it makes all its
-    /// clients log in again. If middleware checks your logins, it must pass a [`LoginTime`](crate::LoginTime).
+    /// A node that is cut off from the broker catches up when it returns. After more than five minutes, it makes all
+    /// its clients log in again. If middleware checks your logins, it must pass a [`LoginTime`](crate::LoginTime).
     ///
     /// ```
     /// # use wingbeat_channels::*;

@@ -13,9 +13,9 @@ use crate::worker::post;
 /// The tasks that were spawned before the endpoint started. They wait for the start, because a shutdown waits only for
 /// tasks that a worker has counted.
 #[derive(Default)]
-pub(super) struct Tasks(Mutex<Vec<BoxFuture<'static, ()>>>);
+pub(super) struct EarlyTasks(Mutex<Vec<BoxFuture<'static, ()>>>);
 
-impl Tasks {
+impl EarlyTasks {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static, pubsub: &PubSub) {
         if let Some(workers) = pubsub.workers() {
             return spawn(task, workers);
@@ -47,7 +47,7 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static, workers: &Workers) {
     }
 }
 
-impl fmt::Debug for Tasks {
+impl fmt::Debug for EarlyTasks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tasks").finish_non_exhaustive()
     }

@@ -1,10 +1,10 @@
-//! How far a node has read the shared log, and whether it is still the same log. [`Cursor::resume`] must be called
+//! How far a node has read the shared log, and whether it is still the same log. [`LogCursor::resume`] must be called
 //! after every new connection: a broker that restarts may have lost its newest entries, and clients would miss messages
 //! without being told.
 
 use std::cmp::Ordering;
 
-use super::entry::{Entry, EntryError};
+use super::entry::{EntryContent, EntryError};
 use super::log::{LogBounds, LogEntry};
 
 /// The position up to which a node has read the log.
@@ -12,7 +12,7 @@ use super::log::{LogBounds, LogEntry};
 /// Entries that were in the log before the node started only fill its histories. Once the node has read these entries,
 /// it is ready and delivers new messages.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Cursor {
+pub(crate) struct LogCursor {
     /// The newest entry that was read.
     last: u64,
     /// The mark (the random identifier) of the newest entry that was read; `None` if the node has not read any entry.
@@ -25,10 +25,10 @@ pub(crate) struct Cursor {
 
 /// How an entry relates to the entries that the node has read before.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Taken {
+pub(crate) enum EntryMatch {
     /// The entry is the next one in the log. Holds the decoded entry or the error, and the entry's mark (its random
     /// identifier), which can be read in either case.
-    Next(Result<Entry, EntryError>, u32),
+    Next(Result<EntryContent, EntryError>, u32),
     /// The node has read the entry before.
     Known,
     /// The entry differs from the one that the node has read at this offset, or entries before it are missing. The log
@@ -36,7 +36,7 @@ pub(crate) enum Taken {
     Lost,
 }
 
-impl Cursor {
+impl LogCursor {
     /// Starts at the oldest entry.
     pub(crate) fn new(bounds: LogBounds) -> Self {
         Self { last: bounds.first.saturating_sub(1), mark: None, last_at_start: bounds.last, verifies: false }
@@ -82,18 +82,18 @@ impl Cursor {
     }
 
     /// Compares the entry with what the node has read.
-    pub(crate) fn take(&mut self, LogEntry { offset, entry }: &LogEntry) -> Taken {
-        let mark = Entry::read_mark(entry);
+    pub(crate) fn take(&mut self, LogEntry { offset, entry }: &LogEntry) -> EntryMatch {
+        let mark = EntryContent::read_mark(entry);
         if std::mem::take(&mut self.verifies) {
             let is_same = *offset == self.last && Some(mark) == self.mark;
-            return if is_same { Taken::Known } else { Taken::Lost };
+            return if is_same { EntryMatch::Known } else { EntryMatch::Lost };
         }
         match offset.cmp(&(self.last + 1)) {
-            Ordering::Less => Taken::Known,
-            Ordering::Greater => Taken::Lost,
+            Ordering::Less => EntryMatch::Known,
+            Ordering::Greater => EntryMatch::Lost,
             Ordering::Equal => {
                 (self.last, self.mark) = (*offset, Some(mark));
-                Taken::Next(Entry::decode(entry), mark)
+                EntryMatch::Next(EntryContent::decode(entry), mark)
             }
         }
     }

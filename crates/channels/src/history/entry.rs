@@ -28,7 +28,7 @@ const HEAD_BYTES: usize = 5;
 
 /// A broadcast as the log stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Message {
+pub(crate) struct LogMessage {
     pub(crate) author: Option<Author>,
     pub(crate) sent_at: SystemTime,
     pub(crate) envelope: Bytes,
@@ -47,14 +47,14 @@ pub(crate) enum EntryError {
 
 /// Messages that are appended together.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct EntryContent {
     /// A random number that identifies the entry. If the log loses its newest entries, the entries that reuse their
     /// offsets have other marks, so the positions of lost messages can be recognised.
     pub(crate) mark: u32,
-    pub(crate) messages: Vec<Message>,
+    pub(crate) messages: Vec<LogMessage>,
 }
 
-impl Message {
+impl LogMessage {
     /// A notice: a message which records that the log has lost messages before it. Its envelope is empty, so nodes of
     /// all releases fail to decode it, and report a gap to their clients.
     pub(super) fn notice() -> Self {
@@ -71,9 +71,9 @@ impl Message {
     }
 }
 
-impl Entry {
+impl EntryContent {
     pub(crate) fn encode(&self) -> Bytes {
-        let bytes = HEAD_BYTES + self.messages.iter().map(Message::len).sum::<usize>();
+        let bytes = HEAD_BYTES + self.messages.iter().map(LogMessage::len).sum::<usize>();
         let mut output = BytesMut::with_capacity(bytes);
         output.put_u8(VERSION);
         output.put_u32(self.mark);
@@ -107,7 +107,7 @@ impl Entry {
             let (&author, message) = message.split_first_chunk().ok_or(EntryError::Short)?;
             let (&millis, envelope) = message.split_first_chunk().ok_or(EntryError::Short)?;
             let sent_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(u64::from_be_bytes(millis)));
-            messages.push(Message {
+            messages.push(LogMessage {
                 author: Author::from_bits(u64::from_be_bytes(author)),
                 sent_at: sent_at.unwrap_or(SystemTime::UNIX_EPOCH),
                 envelope: input.slice_ref(envelope),
@@ -130,9 +130,9 @@ pub fn log_entry(random: u64, sent_at: SystemTime, messages: &[[&[u8]; 3]]) -> B
         // object.
         let payload = PayloadRef::Json(serde_json::from_slice(json).unwrap_or(RawValue::NULL));
         let envelope = Envelope::encode("", &topic, &event, payload, usize::MAX);
-        envelope.map_or_else(|_| Message::notice(), |envelope| Message { author: None, sent_at, envelope })
+        envelope.map_or_else(|_| LogMessage::notice(), |envelope| LogMessage { author: None, sent_at, envelope })
     };
-    Entry { mark: to_mark(random), messages: messages.iter().map(message).collect() }.encode()
+    EntryContent { mark: to_mark(random), messages: messages.iter().map(message).collect() }.encode()
 }
 
 #[cfg(test)]
@@ -141,9 +141,9 @@ mod tests {
 
     use super::*;
 
-    fn message(author: u64, millis: u64, envelope: Vec<u8>) -> Message {
+    fn message(author: u64, millis: u64, envelope: Vec<u8>) -> LogMessage {
         let sent_at = SystemTime::UNIX_EPOCH + Duration::from_millis(millis);
-        Message { author: Author::from_bits(author), sent_at, envelope: envelope.into() }
+        LogMessage { author: Author::from_bits(author), sent_at, envelope: envelope.into() }
     }
 
     #[test]
@@ -151,24 +151,24 @@ mod tests {
         let messages = prop::collection::vec((any::<u64>(), 0..1_u64 << 45, any::<Vec<u8>>()), 0..5);
         proptest!(|(mark: u32, messages in messages, at: prop::sample::Index, to: u8)| {
             let messages = messages.into_iter().map(|(author, millis, bytes)| message(author, millis, bytes)).collect();
-            let entry = Entry { mark, messages };
+            let entry = EntryContent { mark, messages };
             let bytes = entry.encode();
-            prop_assert_eq!(Entry::decode(&bytes), Ok(entry));
+            prop_assert_eq!(EntryContent::decode(&bytes), Ok(entry));
             let mut other = bytes.to_vec();
             let at = at.index(other.len());
             other[at] = to;
-            let _ = Entry::decode(&other.into());
-            let _ = Entry::decode(&bytes.slice(..at));
+            let _ = EntryContent::decode(&other.into());
+            let _ = EntryContent::decode(&bytes.slice(..at));
         });
     }
 
     #[test]
     fn the_layout() {
-        let entry = Entry { mark: 7, messages: vec![message(2, 3, b"xy".to_vec())] };
+        let entry = EntryContent { mark: 7, messages: vec![message(2, 3, b"xy".to_vec())] };
         let expected = b"\x01\0\0\0\x07\0\0\0\x12\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03xy";
         assert_eq!(&entry.encode()[..], expected);
-        assert_eq!(Entry::decode(&Bytes::from_static(b"\x02")), Err(EntryError::Version(2)));
-        assert_eq!([&b"\x02\0\0\0\x07new"[..], b"\x01\0\0\0"].map(Entry::read_mark), [7, NO_MARK]);
-        assert_eq!(Entry::decode(&entry.encode().slice(..10)), Err(EntryError::Short));
+        assert_eq!(EntryContent::decode(&Bytes::from_static(b"\x02")), Err(EntryError::Version(2)));
+        assert_eq!([&b"\x02\0\0\0\x07new"[..], b"\x01\0\0\0"].map(EntryContent::read_mark), [7, NO_MARK]);
+        assert_eq!(EntryContent::decode(&entry.encode().slice(..10)), Err(EntryError::Short));
     }
 }

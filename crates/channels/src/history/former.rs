@@ -2,12 +2,12 @@
 //!
 //! If a log has lost only its newest entries, as Redis does in a failover, older positions are still valid in it.
 //! Clients that were away and nodes that were behind cannot detect such a loss. So a node that had read the lost
-//! entries appends a [notice](super::entry::Message::notice), and all nodes that read the notice report a gap to their
-//! clients.
+//! entries appends a [notice](super::entry::LogMessage::notice), and all nodes that read the notice report a gap to
+//! their clients.
 
 use super::marks::Marks;
 use super::state::LogState;
-use crate::delivery::Place;
+use crate::delivery::LogPlace;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl FormerLog {
     /// If the new log continues the former one but has lost its end, returns the id for an entry that records the loss.
     /// Nodes that have lost the same entries get the same id, so the broker appends only one such entry.
     pub(super) fn into_notice(self, new: &LogState) -> Option<u64> {
-        let last = self.marks.position(Place::end_of(self.marks.last()));
+        let last = self.marks.position(LogPlace::end_of(self.marks.last()));
         let id = (u64::from(last.mark) << 32) ^ last.place.offset;
         (self.is_continued && !new.knows(last)).then_some(id)
     }
@@ -43,32 +43,32 @@ mod tests {
 
     use wingbeat_phoenix::TopicPattern;
 
-    use super::super::entry::Entry;
-    use super::super::feed::{Feed, Source};
+    use super::super::entry::EntryContent;
+    use super::super::feed::{Feed, FeedSource};
     use super::super::moment::Moment;
     use super::super::options::History;
     use super::super::outbox::{Outbox, SendStep};
-    use super::super::queue::{Item, Serial};
-    use super::super::reader::{ReadStep, Reader};
+    use super::super::queue::{FeedItem, Serial};
+    use super::super::reader::{ReadStep, SharedLogReader};
     use super::super::state::Patterns;
     use crate::history::{LogBounds, LogEntry};
 
-    fn node() -> (Reader, Feed) {
+    fn node() -> (SharedLogReader, Feed) {
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);
         (
-            Reader::new(&Outbox::<()>::new(Duration::ZERO, Instant::now()), Instant::now()),
-            Feed::new(patterns, Source::Shared { min_window: 0 }, Arc::default(), Instant::now()),
+            SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, Instant::now()), Instant::now()),
+            Feed::new(patterns, FeedSource::Shared { min_window: 0 }, Arc::default(), Instant::now()),
         )
     }
 
     fn log(first: u64, marks: &[u32]) -> Vec<LogEntry> {
-        let entry = |(offset, &mark)| LogEntry { offset, entry: Entry { mark, messages: Vec::new() }.encode() };
+        let entry = |(offset, &mark)| LogEntry { offset, entry: EntryContent { mark, messages: Vec::new() }.encode() };
         (first..).zip(marks).map(entry).collect()
     }
 
     /// Connects the node to `log`, and reads all of it. If the node wants to append a notice of lost entries, returns
     /// the id of that notice.
-    fn read((reader, feed): &mut (Reader, Feed), log: &[LogEntry]) -> Option<u64> {
+    fn read((reader, feed): &mut (SharedLogReader, Feed), log: &[LogEntry]) -> Option<u64> {
         let bounds = LogBounds { first: log[0].offset, last: log[log.len() - 1].offset };
         reader.handle_failure(Instant::now());
         let now = Moment { instant: Instant::now() + Duration::from_secs(1), wall: SystemTime::UNIX_EPOCH };
@@ -131,7 +131,7 @@ mod tests {
         behind.1.discard(0);
         entries.push(LogEntry { offset: 2, entry });
         read(behind, &entries);
-        assert!(matches!(behind.1.take_items(0, Serial::MAX).pop_back(), Some((_, Item::Gap(_)))));
+        assert!(matches!(behind.1.take_items(0, Serial::MAX).pop_back(), Some((_, FeedItem::Gap(_)))));
         assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");
     }
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{Topic, TopicPattern};
 
-use super::entry::Entry;
+use super::entry::EntryContent;
 use super::note::Note;
-use super::{Feed, History, Patterns, Source, now};
+use super::{Feed, FeedSource, History, Patterns, now};
 
 /// Gives these payloads, as messages between nodes in the shared log, to a node that has the history `log:*`.
 ///
@@ -15,11 +15,11 @@ use super::{Feed, History, Patterns, Source, now};
 pub fn read_notes(payloads: &[&[u8]]) -> usize {
     let pattern = TopicPattern::parse("log:*").expect("a pattern");
     let patterns = Patterns::new(vec![(pattern, History::new().with_max_age(std::time::Duration::MAX))]);
-    let feed = Feed::new(patterns, Source::Shared { min_window: 0 }, Arc::default(), now().instant);
+    let feed = Feed::new(patterns, FeedSource::Shared { min_window: 0 }, Arc::default(), now().instant);
     feed.restart(100);
     for (mark, payload) in (1..).zip(payloads) {
         let messages = vec![Note::to_message(payload, 0, now().wall)];
-        feed.add_entry(Ok(Entry { mark, messages }), mark, false, true, now(), |_| {});
+        feed.add_entry(Ok(EntryContent { mark, messages }), mark, false, true, now(), |_| {});
         feed.handle_time(now().instant);
         feed.poll_note(feed.log_limits(now().instant).max_bytes, now(), || 0);
     }

@@ -4,11 +4,11 @@
 
 use std::collections::VecDeque;
 
-use super::runs::Runs;
-use crate::delivery::{Place, Position};
+use super::runs::MarkRuns;
+use crate::delivery::{LogPlace, Position};
 
 /// How many of the newest entries have their marks (their random identifiers) stored individually, which takes 4 MiB.
-/// For older entries, the node keeps only ranges of marks, as [`Runs`].
+/// For older entries, the node keeps only ranges of marks, as [`MarkRuns`].
 const MAX_MARKS: usize = 1 << 20;
 
 /// The mark (the identifier of the entry) in a position whose entry the log had dropped before the node could read it.
@@ -26,13 +26,13 @@ pub(crate) enum Marks {
     /// The log of a single node. It ends with the process, so all entries have the same mark.
     Same { mark: u32, last: u64 },
     /// A log in a broker. Each entry has its own mark, because the broker may lose the newest entries and add others.
-    Each { marks: VecDeque<u32>, runs: Runs, last: u64 },
+    Each { marks: VecDeque<u32>, runs: MarkRuns, last: u64 },
 }
 
 impl Marks {
     /// Creates an empty list for a shared log that the node reads from the entry after the offset `last`.
     pub(crate) fn shared(last: u64) -> Self {
-        Self::Each { marks: VecDeque::new(), runs: Runs::default(), last }
+        Self::Each { marks: VecDeque::new(), runs: MarkRuns::default(), last }
     }
 
     /// The offset of the newest entry.
@@ -69,34 +69,34 @@ impl Marks {
     }
 
     /// Whether `position`, which a client has sent, belongs to this log.
-    pub(crate) fn check(&self, Position { mark, place: Place { offset, .. } }: Position) -> Check {
+    pub(crate) fn check(&self, Position { mark, place: LogPlace { offset, .. } }: Position) -> PositionCheck {
         match (self, self.get(offset)) {
-            (_, Some(known)) if known == mark => Check::Known,
-            (Self::Each { last, .. }, None) if offset > *last => Check::Later,
-            (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => Check::Known,
+            (_, Some(known)) if known == mark => PositionCheck::Known,
+            (Self::Each { last, .. }, None) if offset > *last => PositionCheck::Later,
+            (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => PositionCheck::Known,
             // The position comes from a node of an older release that had not read this entry, so the position has no
             // mark. Accept it: this node has read all later entries, which are all that the client can have missed.
             (Self::Each { marks, last, .. }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => {
-                Check::Known
+                PositionCheck::Known
             }
-            _ => Check::Unknown,
+            _ => PositionCheck::Unknown,
         }
     }
 
     /// The position of `place`: the place together with the mark of its entry.
-    pub(crate) fn position(&self, place: Place) -> Position {
+    pub(crate) fn position(&self, place: LogPlace) -> Position {
         Position { mark: self.get(place.offset).unwrap_or(NO_MARK), place }
     }
 
     /// The ranges of marks, which also cover old entries. `None` for the log of a single node.
-    pub(super) fn runs(&mut self) -> Option<&mut Runs> {
+    pub(super) fn runs(&mut self) -> Option<&mut MarkRuns> {
         if let Self::Each { runs, .. } = self { Some(runs) } else { None }
     }
 }
 
 /// Whether a position belongs to a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
+pub(crate) enum PositionCheck {
     /// The position belongs to this log.
     Known,
     /// The position is after the newest entry that this node has read. Another node may have read more.
@@ -120,22 +120,22 @@ mod tests {
         let mut same = Marks::Same { mark: 5, last: 0 };
         same.push(0);
         assert_eq!([0, 1, 2].map(|offset| same.get(offset)), [Some(5), Some(5), None]);
-        let check = |marks: &Marks, mark, offset| marks.check(Position { mark, place: Place { offset, index: 0 } });
+        let check = |marks: &Marks, mark, offset| marks.check(Position { mark, place: LogPlace { offset, index: 0 } });
         assert_eq!(
             [check(&same, 5, 1), check(&same, 5, 2), check(&same, 6, 1)],
-            [Check::Known, Check::Unknown, Check::Unknown]
+            [PositionCheck::Known, PositionCheck::Unknown, PositionCheck::Unknown]
         );
         let last = marks.last();
         assert_eq!(
             [check(&marks, 99 + MAX_MARKS as u32, last), check(&marks, 2, last)],
-            [Check::Known, Check::Unknown]
+            [PositionCheck::Known, PositionCheck::Unknown]
         );
-        assert_eq!([check(&marks, 7, 41), check(&marks, 6, 41)], [Check::Known, Check::Unknown]);
-        assert_eq!(check(&marks, 7, last + 1), Check::Later);
+        assert_eq!([check(&marks, 7, 41), check(&marks, 6, 41)], [PositionCheck::Known, PositionCheck::Unknown]);
+        assert_eq!(check(&marks, 7, last + 1), PositionCheck::Later);
         let fresh = Marks::shared(40);
         assert_eq!(
             [40, 39, 41].map(|offset| check(&fresh, NO_MARK, offset)),
-            [Check::Known, Check::Unknown, Check::Later]
+            [PositionCheck::Known, PositionCheck::Unknown, PositionCheck::Later]
         );
     }
 }

@@ -5,12 +5,12 @@
 //! without an adapter numbers the entries itself, and this folder says "the log" in both cases.
 //!
 //! ```text
-//! broadcast ─► Outbox ─► shared log ─► Reader ─► Feed ─► Queue ─► Progress ─► members
-//!     └────────── without an adapter ────────────► │                 │
-//!                                                Memory ──────────► Replay ─► a client that is behind
+//! broadcast ─► Outbox ─► shared log ─► SharedLogReader ─► Feed ─► FeedQueue ─► WorkerProgress ─► members
+//!     └─────────────── without an adapter ────────────────► │                        │
+//!                                                     HistoryMemory ─────────────► Replay ─► a client that is behind
 //! ```
 //!
-//! A node has one outbox, one reader and one feed; each worker has a queue and a [`Progress`]. A client keeps the
+//! A node has one outbox, one reader and one feed; each worker has a queue and a [`WorkerProgress`]. A client keeps the
 //! position of the newest message that it received. When the client joins again, it is a member at once. But the worker
 //! sends it no new messages of the history until the replay has sent it all that the worker has delivered. So no
 //! message is lost, duplicated or out of order, and the server needs no buffer for the client.
@@ -56,18 +56,18 @@ mod unread;
 pub(crate) use self::unkept::KEPT_FOR;
 pub(crate) use carrier::MIN_WINDOW;
 pub(crate) use clock::now;
-pub(crate) use entry::Message;
+pub(crate) use entry::LogMessage;
 pub use entry::log_entry;
-pub(crate) use feed::{Feed, Kept, Source};
+pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 #[cfg(feature = "testing")]
 pub use fuzzing::read_notes;
 pub use log::{LogBounds, LogEntry, LogLimits};
 pub use options::History;
 pub(crate) use outbox::{Outbox, SendStep};
-pub(crate) use progress::{Excluded, Members, Progress};
+pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};
 pub(crate) use queue::Serial;
-pub(crate) use reader::{Loss, ReadStep, Reader};
-pub(crate) use replay::{Answer, Client, Replay};
+pub(crate) use reader::{Loss, ReadStep, SharedLogReader};
+pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
 pub(crate) use state::{HistoryId, Patterns};
-pub(crate) use summary::Summary;
+pub(crate) use summary::HistorySummary;

@@ -17,8 +17,8 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
 use wingbeat_phoenix::{Payload, PayloadRef, events};
 
-use super::entry::Message;
-use super::summary::Summary;
+use super::entry::LogMessage;
+use super::summary::HistorySummary;
 use crate::envelope::Envelope;
 
 const TOPIC_PREFIX: &str = "phx_log:";
@@ -26,7 +26,7 @@ const TOPIC_PREFIX: &str = "phx_log:";
 const JSON: u8 = 0;
 const PART: u8 = 1;
 
-/// An upper bound of the bytes that an entry with a [`Part`] has beside those of the checkpoint.
+/// An upper bound of the bytes that an entry with a [`CheckpointPart`] has beside those of the checkpoint.
 pub(super) const PART_OVERHEAD: usize = 128;
 
 /// See the [module](self).
@@ -34,27 +34,27 @@ pub(super) const PART_OVERHEAD: usize = 128;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Note {
     /// The histories of a node. The log must have space for them.
-    Histories(Vec<Holding>),
+    Histories(Vec<HeldHistory>),
     /// A node wants to write a checkpoint. It has read the log up to the offset `seen`.
-    Claim { id: u64, seen: u64, of: Holding },
+    Claim { id: u64, seen: u64, of: HeldHistory },
     /// Broadcasts with these topics and events have bypassed the log, so histories lack them. Any broadcast to a topic
     /// that matches one of `patterns` may have bypassed it, too.
     Strays { id: u64, broadcasts: Vec<(String, String)>, patterns: Vec<String> },
     #[serde(skip)]
-    Part(Part),
+    Part(CheckpointPart),
 }
 
 /// A history, and how much of it a node has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Holding {
-    pub(super) history: Summary,
+pub(super) struct HeldHistory {
+    pub(super) history: HistorySummary,
     /// The node may lack messages of the entries up to this offset. 0 if it lacks none.
     pub(super) lacks: u64,
 }
 
 /// A piece of the checkpoint with this `id`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Part {
+pub(super) struct CheckpointPart {
     pub(super) id: u64,
     /// The number of this part within its checkpoint, counted from 0.
     pub(super) number: u32,
@@ -63,9 +63,9 @@ pub(super) struct Part {
 }
 
 impl Note {
-    pub(super) fn encode(&self, random: u64, sent_at: SystemTime) -> Message {
+    pub(super) fn encode(&self, random: u64, sent_at: SystemTime) -> LogMessage {
         let mut payload = Vec::new();
-        if let Self::Part(Part { id, number, is_last, bytes }) = self {
+        if let Self::Part(CheckpointPart { id, number, is_last, bytes }) = self {
             payload.put_u8(PART);
             payload.put_u64(*id);
             payload.put_u32(*number);
@@ -78,10 +78,10 @@ impl Note {
         Self::to_message(&payload, random, sent_at)
     }
 
-    pub(super) fn to_message(payload: &[u8], random: u64, sent_at: SystemTime) -> Message {
+    pub(super) fn to_message(payload: &[u8], random: u64, sent_at: SystemTime) -> LogMessage {
         let topic = format!("{TOPIC_PREFIX}{random:016x}");
         let envelope = Envelope::encode("", &topic, events::DISCONNECT, PayloadRef::Binary(payload), usize::MAX);
-        Message { author: None, sent_at, envelope: envelope.expect("its names are short") }
+        LogMessage { author: None, sent_at, envelope: envelope.expect("its names are short") }
     }
 
     /// The payload of `envelope`, if the envelope holds a message between nodes instead of a broadcast.
@@ -97,7 +97,7 @@ impl Note {
             PART => {
                 let (id, number) = (payload.try_get_u64().ok()?, payload.try_get_u32().ok()?);
                 let is_last = payload.try_get_u8().ok()? == 1;
-                Some(Self::Part(Part { id, number, is_last, bytes: payload }))
+                Some(Self::Part(CheckpointPart { id, number, is_last, bytes: payload }))
             }
             _ => None,
         }
@@ -106,12 +106,12 @@ impl Note {
 
 #[cfg(test)]
 mod tests {
-    use super::super::entry::Entry;
+    use super::super::entry::EntryContent;
     use super::*;
 
     #[test]
     fn the_layout() {
-        let part = Note::Part(Part { id: 2, number: 3, is_last: true, bytes: Bytes::new() });
+        let part = Note::Part(CheckpointPart { id: 2, number: 3, is_last: true, bytes: Bytes::new() });
         let strays = Note::Strays { id: 2, broadcasts: vec![("a".into(), "e".into())], patterns: Vec::new() };
         for (note, expected) in [
             (part, &b"\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01"[..]),
@@ -123,7 +123,7 @@ mod tests {
             assert_eq!((envelope.topic(), envelope.event()), ("phx_log:0000000000000009", "disconnect"));
             let payload = Note::payload_of(&envelope).unwrap();
             assert_eq!((&payload[..], Note::decode(payload.clone())), (expected, Some(note)));
-            assert!(Entry { mark: 1, messages: vec![message] }.encode().len() <= PART_OVERHEAD);
+            assert!(EntryContent { mark: 1, messages: vec![message] }.encode().len() <= PART_OVERHEAD);
         }
         assert_eq!(
             [&b"\x02new"[..], b"\0{\"new\":1}", b"\x01\0"].map(|it| Note::decode(it.into())),

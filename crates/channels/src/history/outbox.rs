@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::entry::{Entry, Message};
-use super::feed::Full;
+use super::entry::{EntryContent, LogMessage};
+use super::feed::FullQueue;
 use super::log::max_quiet;
 use super::marks::to_mark;
-use super::unread::Unread;
+use super::unread::UnreadEntries;
 
 /// How many messages may wait, and their size in bytes. Beyond it a broadcast is refused, and no client gets it.
 const MAX_MESSAGES: usize = 10_000;
@@ -55,20 +55,21 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 /// Messages that wait for the log. A `C` reports the result to the sender of a message.
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
-    waiting: VecDeque<Waiting<C>>,
+    waiting: VecDeque<OutboxMessage<C>>,
     bytes: usize,
-    entry: Option<Sending<C>>,
-    /// The id of a [notice of lost entries](Message::notice) that the broker has not confirmed yet. The node retries it
-    /// without a time limit.
+    entry: Option<PendingEntry<C>>,
+    /// The id of a [notice of lost entries](LogMessage::notice) that the broker has not confirmed yet. The node retries
+    /// it without a time limit.
     notice: Option<u64>,
-    note: Option<Message>,
+    note: Option<LogMessage>,
     /// Whether the last entry held a message for other nodes, so that broadcasts go next.
     has_sent_note: bool,
     /// The mark (the identifier) of this node's last entry. The first mark is random, and each later one is greater by
     /// 1, so that readers can store the marks as a [range](super::runs).
     mark: Option<u32>,
-    /// The entries that this node has appended and not read back yet. Shared with the [`Reader`](super::Reader).
-    pub(super) unread: Arc<Mutex<Unread>>,
+    /// The entries that this node has appended and not read back yet. Shared with the
+    /// [`SharedLogReader`](super::SharedLogReader).
+    pub(super) unread: Arc<Mutex<UnreadEntries>>,
     retry_at: Instant,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
@@ -88,8 +89,8 @@ pub(crate) enum SendStep<C> {
 }
 
 #[derive(Debug)]
-struct Waiting<C> {
-    message: Message,
+struct OutboxMessage<C> {
+    message: LogMessage,
     since: Instant,
     confirm: C,
     /// For the first message of a group that must share one entry: the size of the group, in bytes. `None` for the
@@ -101,7 +102,7 @@ struct Waiting<C> {
 
 /// The entry that is being appended.
 #[derive(Debug)]
-struct Sending<C> {
+struct PendingEntry<C> {
     id: u64,
     /// Whether the sender has chosen the id, and this is the first attempt. If the broker then knows the id already, it
     /// has the id from another entry, and this entry will never be in the log.
@@ -132,12 +133,12 @@ impl<C> Outbox<C> {
     }
 
     /// Adds a message. Returns `confirm` if there is no space.
-    pub(crate) fn push(&mut self, message: Message, confirm: C, now: Instant) -> Result<(), C> {
+    pub(crate) fn push(&mut self, message: LogMessage, confirm: C, now: Instant) -> Result<(), C> {
         let bytes = message.len();
         if self.reserve(1, bytes).is_err() {
             return Err(confirm);
         }
-        self.waiting.push_back(Waiting { message, since: now, confirm, group_bytes: Some(bytes), id: None });
+        self.waiting.push_back(OutboxMessage { message, since: now, confirm, group_bytes: Some(bytes), id: None });
         Ok(())
     }
 
@@ -146,27 +147,27 @@ impl<C> Outbox<C> {
     /// the id.
     pub(crate) fn push_together(
         &mut self,
-        messages: Vec<(Message, C)>,
+        messages: Vec<(LogMessage, C)>,
         id: Option<u64>,
         now: Instant,
-    ) -> Result<(), Full> {
+    ) -> Result<(), FullQueue> {
         let mut with_id = self.waiting.iter().filter(|waiting| waiting.id.is_some() && waiting.group_bytes.is_some());
         if id.is_some() && with_id.nth(MAX_WITH_ID - 1).is_some() {
-            return Err(Full);
+            return Err(FullQueue);
         }
         let bytes = messages.iter().map(|(message, _)| message.len()).sum();
         self.reserve(messages.len(), bytes)?;
         let mut group_bytes = Some(bytes);
         for (message, confirm) in messages {
-            self.waiting.push_back(Waiting { message, since: now, confirm, group_bytes: group_bytes.take(), id });
+            self.waiting.push_back(OutboxMessage { message, since: now, confirm, group_bytes: group_bytes.take(), id });
         }
         Ok(())
     }
 
-    fn reserve(&mut self, messages: usize, bytes: usize) -> Result<(), Full> {
+    fn reserve(&mut self, messages: usize, bytes: usize) -> Result<(), FullQueue> {
         let bytes = self.bytes + bytes;
         if self.waiting.len() + messages > MAX_MESSAGES || (bytes > MAX_BYTES && !self.waiting.is_empty()) {
-            return Err(Full);
+            return Err(FullQueue);
         }
         self.bytes = bytes;
         Ok(())
@@ -177,7 +178,7 @@ impl<C> Outbox<C> {
         self.entry_due_at = now;
     }
 
-    /// Appends a [notice of lost entries](Message::notice) with this id, before the messages that wait.
+    /// Appends a [notice of lost entries](LogMessage::notice) with this id, before the messages that wait.
     pub(crate) fn request_notice(&mut self, id: u64) {
         self.notice = Some(id);
     }
@@ -188,7 +189,7 @@ impl<C> Outbox<C> {
     }
 
     /// Adds a message for other nodes, unless one waits already.
-    pub(crate) fn push_note(&mut self, note: Message) {
+    pub(crate) fn push_note(&mut self, note: LogMessage) {
         self.note.get_or_insert(note);
     }
 
@@ -205,7 +206,7 @@ impl<C> Outbox<C> {
             self.entry = self.next_entry(now, random);
         }
         match &self.entry {
-            Some(Sending { id, bytes, .. }) => {
+            Some(PendingEntry { id, bytes, .. }) => {
                 let timeout = ANSWER_TIMEOUT + Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
                 SendStep::Append { id: *id, entry: bytes.clone(), timeout }
             }
@@ -251,7 +252,7 @@ impl<C> Outbox<C> {
         }
         let mut expired = entry.map(|entry| entry.confirms).unwrap_or_default();
         while self.waiting.front().is_some_and(|next| is_expired(next.since))
-            && let Some(Waiting { message, confirm, .. }) = self.waiting.pop_front()
+            && let Some(OutboxMessage { message, confirm, .. }) = self.waiting.pop_front()
         {
             self.bytes -= message.len();
             expired.push(confirm);
@@ -259,9 +260,9 @@ impl<C> Outbox<C> {
         expired
     }
 
-    fn next_entry(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<Sending<C>> {
+    fn next_entry(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<PendingEntry<C>> {
         let (id, message) = if let Some(id) = self.notice {
-            (Some(id), Message::notice())
+            (Some(id), LogMessage::notice())
         } else if let Some(note) = self.note.take_if(|_| self.waiting.is_empty() || !self.has_sent_note) {
             self.has_sent_note = true;
             (None, note)
@@ -270,8 +271,8 @@ impl<C> Outbox<C> {
             return (!self.waiting.is_empty() || now >= self.entry_due_at).then(|| self.take_entry(random(), now));
         };
         let random = random();
-        let bytes = Entry { mark: self.next_mark(random), messages: vec![message] }.encode();
-        Some(Sending { id: id.unwrap_or(random), may_be_known: false, bytes, since: now, confirms: Vec::new() })
+        let bytes = EntryContent { mark: self.next_mark(random), messages: vec![message] }.encode();
+        Some(PendingEntry { id: id.unwrap_or(random), may_be_known: false, bytes, since: now, confirms: Vec::new() })
     }
 
     /// The mark that identifies the next entry in positions. The entry's id cannot serve as its mark, because the same
@@ -280,25 +281,31 @@ impl<C> Outbox<C> {
         *self.mark.insert(to_mark(self.mark.map_or(random, |mark| u64::from(mark) + 1)))
     }
 
-    fn take_entry(&mut self, random: u64, now: Instant) -> Sending<C> {
+    fn take_entry(&mut self, random: u64, now: Instant) -> PendingEntry<C> {
         let (first, id) = self.waiting.front().map_or((now, None), |first| (first.since, first.id));
         let (mut messages, mut confirms, mut bytes, mut last) = (Vec::new(), Vec::new(), 0, first);
         while let Some(next) = self.waiting.front()
             && (messages.is_empty()
                 || next.group_bytes.is_none_or(|more| id.or(next.id).is_none() && bytes + more <= MAX_ENTRY_BYTES))
             && next.since <= first + MAX_ENTRY_SPAN
-            && let Some(Waiting { message, confirm, since, .. }) = self.waiting.pop_front()
+            && let Some(OutboxMessage { message, confirm, since, .. }) = self.waiting.pop_front()
         {
             (bytes, last) = (bytes + message.len(), since);
             messages.push(message);
             confirms.push(confirm);
         }
         self.bytes -= bytes;
-        let entry = Entry { mark: self.next_mark(random), messages };
+        let entry = EntryContent { mark: self.next_mark(random), messages };
         if !entry.messages.is_empty() {
             self.unread.lock().add(entry.mark);
         }
-        Sending { id: id.unwrap_or(random), may_be_known: id.is_some(), bytes: entry.encode(), since: last, confirms }
+        PendingEntry {
+            id: id.unwrap_or(random),
+            may_be_known: id.is_some(),
+            bytes: entry.encode(),
+            since: last,
+            confirms,
+        }
     }
 }
 
@@ -314,7 +321,7 @@ mod tests {
     fn each_message_is_given_up_after_its_own_45_seconds() {
         let start = Instant::now();
         let mut outbox = Outbox::new(60 * SECOND, start);
-        let message = Message { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() };
+        let message = LogMessage { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() };
         let mut given_up = 0;
         for second in 0..100 {
             let now = start + second * SECOND;
@@ -328,8 +335,8 @@ mod tests {
         assert_eq!((given_up + outbox.unconfirmed(), given_up > 50), (100, true));
     }
 
-    fn group(count: usize, bytes: usize) -> Vec<(Message, ())> {
-        vec![(Message { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: vec![0; bytes].into() }, ()); count]
+    fn group(count: usize, bytes: usize) -> Vec<(LogMessage, ())> {
+        vec![(LogMessage { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: vec![0; bytes].into() }, ()); count]
     }
 
     #[test]
@@ -355,7 +362,7 @@ mod tests {
         }
         let entries = [(); 4].map(|()| {
             let SendStep::Append { id, entry, .. } = outbox.poll_step(now, || 1) else { panic!("expected an entry") };
-            (id, Entry::read_mark(&entry), outbox.handle_confirmed(now).len())
+            (id, EntryContent::read_mark(&entry), outbox.handle_confirmed(now).len())
         });
         assert_eq!(entries, [(1, 1, 2), (7, 2, 2), (7, 3, 2), (1, 4, 4)]);
     }
@@ -425,7 +432,7 @@ mod tests {
         for (due, mark) in [(start + 20 * SECOND, 7), (start + 40 * SECOND, 8)] {
             assert!(matches!(outbox.poll_step(due - SECOND, || 7), SendStep::Wait(until) if until == due));
             let SendStep::Append { entry, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
-            assert_eq!(Entry::decode(&entry), Ok(Entry { mark, messages: Vec::new() }));
+            assert_eq!(EntryContent::decode(&entry), Ok(EntryContent { mark, messages: Vec::new() }));
             outbox.handle_confirmed(due);
         }
     }

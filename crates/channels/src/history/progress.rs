@@ -13,16 +13,16 @@ use wingbeat_phoenix::Topic;
 
 use super::authors::Authors;
 use super::feed::Feed;
-use super::marks::Check;
-use super::queue::{Item, Serial};
-use crate::delivery::{Author, Broadcast, Member, MemberId, Place, Position, Stamp};
+use super::marks::PositionCheck;
+use super::queue::{FeedItem, Serial};
+use crate::delivery::{Author, Broadcast, LogPlace, Member, MemberId, Position, Stamp};
 
 /// How long a client's position may be ahead of this node, because the client got messages elsewhere that this node has
 /// not read. After that the client gets a gap, because the log may have lost those messages.
 const AHEAD_FOR: Duration = Duration::from_secs(2);
 
 /// The members of one worker.
-pub(crate) trait Members {
+pub(crate) trait MemberSink {
     /// Sends `broadcast` to the members of its topic that are not `excluded`. Returns the members that it has skipped
     /// because their output is congested. A [`Replay`](super::Replay) sends them the message once their clients have
     /// read.
@@ -37,13 +37,13 @@ pub(crate) trait Members {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct WorkerProgress {
     delivered: Cell<Option<Position>>,
     out_of_step: RefCell<HashMap<Topic, OutOfStep>>,
     /// A lower bound of the positions of all members that are ahead of the worker. Until the worker passes it, none of
     /// them needs a check.
-    nearest_ahead: Cell<Option<Place>>,
-    timer: Cell<Timer>,
+    nearest_ahead: Cell<Option<LogPlace>>,
+    timer: Cell<AheadTimer>,
     /// The members that have joined again lately, by the sender id that their earlier messages carry.
     returned: RefCell<Authors<MemberId>>,
 }
@@ -64,14 +64,14 @@ pub(super) enum Standing {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-enum Timer {
+enum AheadTimer {
     #[default]
     Off,
     Wanted(Instant),
     Running,
 }
 
-impl Progress {
+impl WorkerProgress {
     /// The newest message that the worker has delivered; `None` while the node reads the log from the start.
     pub(crate) fn delivered(&self, feed: &Feed) -> Option<Position> {
         self.reached(feed).filter(|delivered| feed.state().knows(*delivered))
@@ -91,17 +91,17 @@ impl Progress {
     }
 
     /// Delivers the queue of the worker with this index. Items after `last` stay there.
-    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl Members) {
+    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl MemberSink) {
         for (_, item) in feed.take_items(worker, last) {
             match item {
-                Item::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
-                Item::Passed(position) => self.move_to(position, feed, members),
-                Item::Gap(upto) => {
+                FeedItem::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
+                FeedItem::Passed(position) => self.move_to(position, feed, members),
+                FeedItem::Gap(upto) => {
                     self.pass(upto, feed, members);
                     self.deliver_gap(upto, members);
                 }
-                Item::Pause => self.delivered.set(None),
-                Item::Resume(position) => {
+                FeedItem::Pause => self.delivered.set(None),
+                FeedItem::Resume(position) => {
                     self.out_of_step.take();
                     self.deliver_gap(position, members);
                 }
@@ -111,7 +111,7 @@ impl Progress {
 
     /// Moves past the messages that the worker with this index did not get, because it had no members for them. Call
     /// this before a join, a replay or a timeout, and before a client gets a position.
-    pub(crate) fn catch_up(&self, feed: &Feed, worker: usize, members: &mut impl Members) {
+    pub(crate) fn catch_up(&self, feed: &Feed, worker: usize, members: &mut impl MemberSink) {
         if let Some(position) = feed.passed(worker) {
             self.move_to(position, feed, members);
         }
@@ -119,20 +119,22 @@ impl Progress {
 
     /// When to call [`handle_timeout`](Self::handle_timeout). Ask after each join and each timeout.
     pub(crate) fn take_timer(&self) -> Option<Instant> {
-        let Timer::Wanted(at) = self.timer.get() else { return None };
-        self.timer.set(Timer::Running);
+        let AheadTimer::Wanted(at) = self.timer.get() else { return None };
+        self.timer.set(AheadTimer::Running);
         Some(at)
     }
 
     /// Sends a gap to the members whose position has been ahead of the node for too long.
-    pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl Members, now: Instant) {
-        self.timer.set(Timer::Off);
+    pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl MemberSink, now: Instant) {
+        self.timer.set(AheadTimer::Off);
         let delivered = self.delivered(feed);
         for (topic, member, heard, check_at) in self.ahead() {
             let standing = match delivered {
                 _ if check_at.is_none_or(|at| at > now) => Some(Standing::Ahead { heard, check_at }),
                 None => Some(Standing::Paused),
-                Some(_) if feed.state().check(heard) == Check::Known => Some(Standing::Ahead { heard, check_at: None }),
+                Some(_) if feed.state().check(heard) == PositionCheck::Known => {
+                    Some(Standing::Ahead { heard, check_at: None })
+                }
                 Some(delivered) => {
                     members.send_gap(&topic, &member, delivered);
                     None
@@ -164,8 +166,8 @@ impl Progress {
         if let Standing::Ahead { heard, check_at } = standing {
             self.nearest_ahead.set(Some(self.nearest_ahead.get().map_or(heard.place, |place| place.min(heard.place))));
             match (self.timer.get(), check_at) {
-                (Timer::Off, Some(at)) => self.timer.set(Timer::Wanted(at)),
-                (Timer::Wanted(other), Some(at)) => self.timer.set(Timer::Wanted(at.min(other))),
+                (AheadTimer::Off, Some(at)) => self.timer.set(AheadTimer::Wanted(at)),
+                (AheadTimer::Wanted(other), Some(at)) => self.timer.set(AheadTimer::Wanted(at.min(other))),
                 _ => {}
             }
         }
@@ -191,7 +193,7 @@ impl Progress {
         self.delivered.get().or_else(|| feed.first_position())
     }
 
-    fn move_to(&self, position: Position, feed: &Feed, members: &mut impl Members) {
+    fn move_to(&self, position: Position, feed: &Feed, members: &mut impl MemberSink) {
         let before = self.delivered.get();
         self.pass(position, feed, members);
         // Store the position only if no other was stored meanwhile. In a callback, sending a gap first runs the
@@ -201,7 +203,7 @@ impl Progress {
         }
     }
 
-    fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl Members) {
+    fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl MemberSink) {
         let Some(Stamp { position, author, .. }) = broadcast.stamp() else {
             return drop(members.send(broadcast, None));
         };
@@ -218,7 +220,7 @@ impl Progress {
 
     /// Sends a gap to all members that get positions. Skips those that already have the messages up to `upto`, or that
     /// get them or a gap later.
-    fn deliver_gap(&self, upto: Position, members: &mut impl Members) {
+    fn deliver_gap(&self, upto: Position, members: &mut impl MemberSink) {
         for (topic, member) in members.with_positions() {
             if !self.excluded(&topic, upto.place, None).contains(member.id) {
                 members.send_gap(&topic, &member, upto);
@@ -229,7 +231,7 @@ impl Progress {
 
     /// Call this before the worker moves on to `next`. Members that were ahead of the worker, but are before `next`,
     /// get new messages again. If their position is from another log, they first get a gap.
-    fn pass(&self, next: Position, feed: &Feed, members: &mut impl Members) {
+    fn pass(&self, next: Position, feed: &Feed, members: &mut impl MemberSink) {
         if self.nearest_ahead.get().is_none_or(|nearest| next.place <= nearest) {
             return;
         }
@@ -238,7 +240,7 @@ impl Progress {
         for (topic, member, heard, _) in passed {
             self.forget(&topic, member.id);
             let state = feed.state();
-            let is_same_log = state.knows(next) && state.check(heard) == Check::Known;
+            let is_same_log = state.knows(next) && state.check(heard) == PositionCheck::Known;
             drop(state);
             if !is_same_log {
                 members.send_gap(&topic, &member, self.reached(feed).unwrap_or(next));
@@ -259,7 +261,7 @@ impl Progress {
         ahead
     }
 
-    fn excluded(&self, topic: &Topic, place: Place, author: Option<Author>) -> Excluded<'_> {
+    fn excluded(&self, topic: &Topic, place: LogPlace, author: Option<Author>) -> Excluded<'_> {
         let out_of_step = Ref::filter_map(self.out_of_step.borrow(), |topics| topics.get(topic)).ok();
         Excluded { out_of_step, place, returned: self.find_author(author) }
     }
@@ -268,7 +270,7 @@ impl Progress {
 /// The members that must not get a message now: they get it later, got it elsewhere, or sent it.
 pub(crate) struct Excluded<'a> {
     out_of_step: Option<Ref<'a, OutOfStep>>,
-    place: Place,
+    place: LogPlace,
     returned: Option<MemberId>,
 }
 

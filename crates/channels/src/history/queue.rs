@@ -1,9 +1,9 @@
 //! The items that each worker has not delivered yet, in the order of the log.
 //!
 //! A worker with an empty queue gets only the messages of its topics. It learns how far the log has advanced meanwhile
-//! from its next item, or by calling [`Queues::passed`]. A worker whose queue is not empty has to run anyway, and gets
-//! all messages. So the messages that a worker has skipped always come before its queue, and a client that joins can
-//! get each message either from a replay or from the queue.
+//! from its next item, or by calling [`FeedQueues::passed`]. A worker whose queue is not empty has to run anyway, and
+//! gets all messages. So the messages that a worker has skipped always come before its queue, and a client that joins
+//! can get each message either from a replay or from the queue.
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,8 @@ const MAX_BYTES: usize = 256 << 20;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Queues {
-    by_worker: Box<[Queue]>,
+pub(super) struct FeedQueues {
+    by_worker: Box<[FeedQueue]>,
     /// The indexes of the queues that are not empty.
     busy: Vec<usize>,
     /// The position after the newest item; `None` before the first item, and after an [`Item::Pause`].
@@ -35,13 +35,13 @@ impl Serial {
 }
 
 #[derive(Debug, Default)]
-struct Queue {
-    items: VecDeque<(Serial, Item)>,
+struct FeedQueue {
+    items: VecDeque<(Serial, FeedItem)>,
     bytes: usize,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Item {
+pub(super) enum FeedItem {
     Message(Broadcast),
     /// The log has no further messages for the worker up to this position.
     Passed(Position),
@@ -53,19 +53,19 @@ pub(super) enum Item {
     Resume(Position),
 }
 
-impl Queues {
+impl FeedQueues {
     pub(super) fn new(workers: usize) -> Self {
-        let by_worker = (0..workers).map(|_| Queue::default()).collect();
+        let by_worker = (0..workers).map(|_| FeedQueue::default()).collect();
         Self { by_worker, busy: Vec::new(), last: None, newest: Serial::default() }
     }
 
     /// Adds `item` to the queues of the workers in `to`, and to all that are not empty.
-    pub(super) fn push(&mut self, item: &Item, to: WorkerSet) {
+    pub(super) fn push(&mut self, item: &FeedItem, to: WorkerSet) {
         self.newest.0 += 1;
         for worker in (0..self.by_worker.len()).filter(|worker| to.contains(*worker)) {
             let queue = &mut self.by_worker[worker];
             if queue.items.is_empty() {
-                queue.items.extend(self.last.map(|last| (self.newest, Item::Passed(last))));
+                queue.items.extend(self.last.map(|last| (self.newest, FeedItem::Passed(last))));
                 self.busy.push(worker);
             }
         }
@@ -83,7 +83,7 @@ impl Queues {
     }
 
     /// Removes the items of `worker` up to `last`.
-    pub(super) fn take_items(&mut self, worker: usize, last: Serial) -> VecDeque<(Serial, Item)> {
+    pub(super) fn take_items(&mut self, worker: usize, last: Serial) -> VecDeque<(Serial, FeedItem)> {
         let queue = &mut self.by_worker[worker];
         let items = queue.take_items(last);
         if queue.items.is_empty() {
@@ -97,18 +97,18 @@ impl Queues {
     pub(super) fn passed(&self, worker: usize) -> Option<Position> {
         match self.by_worker[worker].items.front() {
             None => self.last,
-            Some((_, Item::Passed(position))) => Some(*position),
+            Some((_, FeedItem::Passed(position))) => Some(*position),
             Some(_) => None,
         }
     }
 }
 
-impl Queue {
-    fn push(&mut self, serial: Serial, item: Item) {
+impl FeedQueue {
+    fn push(&mut self, serial: Serial, item: FeedItem) {
         match (self.items.back_mut(), &item) {
             // Merge consecutive gaps into one, because each gap is sent to all members.
-            (Some((_, Item::Gap(last))), Item::Gap(upto)) => return *last = *upto,
-            (_, Item::Message(broadcast)) => self.bytes += broadcast.len(),
+            (Some((_, FeedItem::Gap(last))), FeedItem::Gap(upto)) => return *last = *upto,
+            (_, FeedItem::Message(broadcast)) => self.bytes += broadcast.len(),
             _ => {}
         }
         self.items.push_back((serial, item));
@@ -118,7 +118,7 @@ impl Queue {
         self.items.len() >= MAX_ITEMS || self.bytes >= MAX_BYTES
     }
 
-    fn take_items(&mut self, last: Serial) -> VecDeque<(Serial, Item)> {
+    fn take_items(&mut self, last: Serial) -> VecDeque<(Serial, FeedItem)> {
         let count = self.items.partition_point(|(serial, _)| *serial <= last);
         if count == self.items.len() {
             return std::mem::take(self).items;
@@ -129,7 +129,7 @@ impl Queue {
     }
 }
 
-impl Item {
+impl FeedItem {
     /// The position of a worker that has delivered this item.
     fn position(&self) -> Option<Position> {
         match self {
@@ -155,8 +155,8 @@ mod tests {
     #[test]
     fn a_few_large_messages_fill_the_queue() {
         let payload = Payload::Binary(vec![0; 1 << 20].into());
-        let large = Item::Message(Broadcast::new(Arc::default(), "t".into(), "e", payload, None));
-        let mut queue = Queue::default();
+        let large = FeedItem::Message(Broadcast::new(Arc::default(), "t".into(), "e", payload, None));
+        let mut queue = FeedQueue::default();
         (0..255).for_each(|_| queue.push(Serial(1), large.clone()));
         assert!(!queue.is_full());
         queue.push(Serial(1), large);

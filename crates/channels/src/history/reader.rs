@@ -22,14 +22,14 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::cursor::{Cursor, Taken};
+use super::cursor::{EntryMatch, LogCursor};
 use super::feed::{Feed, Unreadable};
 use super::former::FormerLog;
 use super::log::{LogBounds, LogEntry};
 use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
 use super::unkept::KEPT_FOR;
-use super::unread::Unread;
+use super::unread::UnreadEntries;
 use crate::delivery::Broadcast;
 
 /// How often the reader checks whether a worker with a full queue has caught up.
@@ -45,10 +45,10 @@ const MAX_UNREAD: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Reader {
+pub(crate) struct SharedLogReader {
     /// `None` until the log has an entry to start with.
-    cursor: Option<Cursor>,
-    phase: Phase,
+    cursor: Option<LogCursor>,
+    phase: ReaderPhase,
     not_before: Instant,
     empty_delay: Duration,
     /// The log was empty, so all its entries are new.
@@ -57,7 +57,7 @@ pub(crate) struct Reader {
     losses: Vec<Loss>,
     /// The previous log, kept while the node reads another one from the start.
     former: Option<FormerLog>,
-    unread: Arc<Mutex<Unread>>,
+    unread: Arc<Mutex<UnreadEntries>>,
     /// When the reader last asked for the bounds.
     asked_at: Instant,
     /// The last offset of the bounds that the broker has returned most recently, until the node has read that entry.
@@ -70,7 +70,7 @@ pub(crate) struct Reader {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum ReaderPhase {
     /// The reader is new, or a call has failed. It must fetch the log's bounds, and then check that the log still has
     /// the entry that it has read last.
     Interrupted,
@@ -84,9 +84,10 @@ enum Phase {
 /// The next step of the task that reads the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadStep {
-    /// Ask for the bounds, and call [`Reader::handle_bounds`] or [`Reader::handle_failure`].
+    /// Ask for the bounds, and call [`SharedLogReader::handle_bounds`] or [`SharedLogReader::handle_failure`].
     Bounds,
-    /// Read the entries after this offset, and call [`Reader::handle_entries`] or [`Reader::handle_failure`].
+    /// Read the entries after this offset, and call [`SharedLogReader::handle_entries`] or
+    /// [`SharedLogReader::handle_failure`].
     Entries { after: u64 },
     /// The log is empty. Make the outbox append an entry: the [announcement of the node's histories](Feed::first_note),
     /// or an entry without messages.
@@ -123,10 +124,10 @@ pub(crate) enum Loss {
     Behind,
 }
 
-impl Reader {
+impl SharedLogReader {
     /// The reader of the node that has `outbox`.
     pub(crate) fn new<C>(outbox: &Outbox<C>, now: Instant) -> Self {
-        let (phase, empty_delay) = (Phase::Interrupted, MIN_EMPTY_DELAY);
+        let (phase, empty_delay) = (ReaderPhase::Interrupted, MIN_EMPTY_DELAY);
         Self {
             cursor: None,
             phase,
@@ -158,13 +159,13 @@ impl Reader {
             return ReadStep::Notice { id };
         }
         match (self.phase, &self.cursor) {
-            (Phase::Empty, _) => {
-                self.phase = Phase::Interrupted;
+            (ReaderPhase::Empty, _) => {
+                self.phase = ReaderPhase::Interrupted;
                 ReadStep::Fill
             }
             _ if now < self.not_before => ReadStep::Wait(self.not_before),
-            (Phase::Reading, Some(_)) if feed.is_full() => ReadStep::Wait(now + CHECK_INTERVAL),
-            (Phase::Reading, Some(cursor)) => ReadStep::Entries { after: cursor.after() },
+            (ReaderPhase::Reading, Some(_)) if feed.is_full() => ReadStep::Wait(now + CHECK_INTERVAL),
+            (ReaderPhase::Reading, Some(cursor)) => ReadStep::Entries { after: cursor.after() },
             _ => {
                 (self.asked_at, self.due) = (now, None);
                 ReadStep::Bounds
@@ -178,7 +179,7 @@ impl Reader {
     }
 
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Instant) {
-        let is_quiet = std::mem::replace(&mut self.phase, Phase::Reading) == Phase::Quiet;
+        let is_quiet = std::mem::replace(&mut self.phase, ReaderPhase::Reading) == ReaderPhase::Quiet;
         // If the log ends earlier than before, it was replaced. The node then needs only the entries after the new end.
         self.needs_after = Some(self.needs_after.map_or(bounds.last, |offset| offset.min(bounds.last)));
         let is_behind = self.check_first(bounds.first, feed);
@@ -191,12 +192,12 @@ impl Reader {
         // that other nodes must learn of.
         self.unread.lock().forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
-            (self.phase, self.not_before) = (Phase::Empty, now + self.empty_delay);
+            (self.phase, self.not_before) = (ReaderPhase::Empty, now + self.empty_delay);
             self.was_empty = true;
             self.empty_delay = MAX_EMPTY_DELAY.min(2 * self.empty_delay);
             return;
         }
-        let cursor = Cursor::new(bounds);
+        let cursor = LogCursor::new(bounds);
         feed.restart(cursor.after());
         (self.cursor, self.empty_delay) = (Some(cursor), MIN_EMPTY_DELAY);
     }
@@ -211,7 +212,7 @@ impl Reader {
         publish: impl Fn(&Broadcast),
     ) {
         if entries.is_empty() {
-            self.phase = Phase::Quiet;
+            self.phase = ReaderPhase::Quiet;
         }
         for entry in entries {
             let offset = entry.offset;
@@ -224,7 +225,7 @@ impl Reader {
                 self.unread.lock().forget_confirmed_before(now.instant);
             }
             match cursor.take(entry) {
-                Taken::Next(entry, mark) => {
+                EntryMatch::Next(entry, mark) => {
                     // A node serves clients before it first reaches the broker. In that time, the log may have dropped
                     // broadcasts or logouts for these clients.
                     if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept()) {
@@ -242,8 +243,8 @@ impl Reader {
                     let unreadable = feed.add_entry(entry, mark, is_first, self.is_live, now, &publish);
                     self.losses.extend(unreadable.map(Loss::Unreadable));
                 }
-                Taken::Known => {}
-                Taken::Lost => return self.forget_log(feed, is_behind),
+                EntryMatch::Known => {}
+                EntryMatch::Lost => return self.forget_log(feed, is_behind),
             }
             if !self.is_live && cursor.is_ready() {
                 self.is_live = true;
@@ -253,13 +254,13 @@ impl Reader {
     }
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
-        (self.phase, self.not_before) = (Phase::Interrupted, now + RETRY_DELAY);
+        (self.phase, self.not_before) = (ReaderPhase::Interrupted, now + RETRY_DELAY);
     }
 
     /// Checks whether the log has lost an entry of this node that the node had not read back. If so, returns the id for
     /// an entry that reports the loss.
     fn check_unread(&mut self, now: Instant) -> Option<u64> {
-        let cursor = self.cursor.as_ref().filter(|_| self.phase != Phase::Interrupted)?;
+        let cursor = self.cursor.as_ref().filter(|_| self.phase != ReaderPhase::Interrupted)?;
         let mut unread = self.unread.lock();
         if let Some(last) = self.due.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
             && let Some(mark) = unread.confirmed_before(self.asked_at)
@@ -270,7 +271,7 @@ impl Reader {
             return Some((u64::from(mark) << 32) ^ last);
         }
         if self.due.is_none() && now.checked_sub(MAX_UNREAD).and_then(|time| unread.confirmed_before(time)).is_some() {
-            self.phase = Phase::Quiet;
+            self.phase = ReaderPhase::Quiet;
         }
         None
     }
@@ -299,26 +300,28 @@ impl Reader {
 mod tests {
     use std::time::SystemTime;
 
-    use super::super::entry::Entry;
-    use super::super::feed::Source;
+    use super::super::entry::EntryContent;
+    use super::super::feed::FeedSource;
     use super::super::note::Note;
     use super::super::state::Patterns;
     use super::*;
 
     /// An answer of the broker: the log's bounds, or entries that were read. Each has a first and a last offset.
     #[derive(Clone, Copy, Debug)]
-    enum Answer {
+    enum LogAnswer {
         Bounds(u64, u64),
         Read(u64, u64),
     }
-    use Answer::{Bounds, Read};
+    use LogAnswer::{Bounds, Read};
 
-    fn losses(answers: &[Answer], has_unkept: bool) -> String {
+    fn losses(answers: &[LogAnswer], has_unkept: bool) -> String {
         let now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
-        let feed = Feed::new(Patterns::new(Vec::new()), Source::Shared { min_window: 0 }, Arc::default(), now.instant);
+        let feed =
+            Feed::new(Patterns::new(Vec::new()), FeedSource::Shared { min_window: 0 }, Arc::default(), now.instant);
         let feed = feed.with_unkept_since(has_unkept.then_some(now.wall));
-        let mut reader = Reader::new(&Outbox::<()>::new(Duration::ZERO, now.instant), now.instant);
-        let entry = |offset| LogEntry { offset, entry: Entry { mark: offset as u32, messages: Vec::new() }.encode() };
+        let mut reader = SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, now.instant), now.instant);
+        let entry =
+            |offset| LogEntry { offset, entry: EntryContent { mark: offset as u32, messages: Vec::new() }.encode() };
         for &answer in answers {
             match answer {
                 Bounds(first, last) => reader.handle_bounds(LogBounds { first, last }, &feed, now.instant),
@@ -340,13 +343,13 @@ mod tests {
             (5, None, second, "[]"),
             (5, None, 2 * KEPT_FOR, "[Behind]"),
         ] {
-            let source = Source::Shared { min_window: 0 };
+            let source = FeedSource::Shared { min_window: 0 };
             let feed = Feed::new(Patterns::new(Vec::new()), source, Arc::default(), start.instant);
             let feed = feed.with_unkept_since(Some(start.wall));
-            let mut reader = Reader::new(&Outbox::<()>::new(Duration::ZERO, start.instant), start.instant);
+            let mut reader = SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, start.instant), start.instant);
             let now = Moment { instant: start.instant + waited, ..start };
             let messages = Vec::from_iter(sent_at.map(|at| Note::Histories(Vec::new()).encode(1, at)));
-            let entry = Entry { mark: 1, messages }.encode();
+            let entry = EntryContent { mark: 1, messages }.encode();
             reader.handle_bounds(LogBounds { first: offset, last: offset }, &feed, now.instant);
             reader.handle_entries(&[LogEntry { offset, entry }], &feed, now, |_| {});
             assert_eq!(format!("{:?}", reader.take_losses()), expected, "{offset} after {waited:?}");

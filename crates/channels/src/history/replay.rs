@@ -8,15 +8,15 @@ use std::time::Instant;
 use wingbeat_phoenix::Topic;
 
 use super::feed::Feed;
-use super::memory::Record;
-use super::progress::{Progress, Standing};
+use super::memory::KeptRecord;
+use super::progress::{Standing, WorkerProgress};
 use super::request::{HistoryRequest, Recovery, RecoveryState};
 use super::state::HistoryId;
 use crate::delivery::{Author, Broadcast, Interest, Member, MemberIndex, Position, Registry, SubscriberId};
 
 /// The connection of the member that a [`Replay`] is for.
-pub(crate) trait Client {
-    fn send_answer(&mut self, answer: Answer);
+pub(crate) trait ReplayClient {
+    fn send_answer(&mut self, answer: HistoryAnswer);
 
     /// Returns `false` if the connection is closing.
     fn send(&mut self, broadcast: &Broadcast) -> bool;
@@ -31,7 +31,7 @@ pub(crate) trait Client {
 
 /// The answer to a history request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HistoryAnswer {
     pub(crate) state: RecoveryState,
     /// The number of missed messages that follow.
     pub(crate) missed: usize,
@@ -42,7 +42,7 @@ pub(crate) struct Answer {
 /// Replays a history to one member. It borrows the state that the member's node and worker keep.
 pub(crate) struct Replay<'a> {
     pub(crate) feed: &'a Feed,
-    pub(crate) progress: &'a Progress,
+    pub(crate) progress: &'a WorkerProgress,
     pub(crate) registry: &'a Registry,
     pub(crate) topic: &'a Topic,
     pub(crate) member: Member,
@@ -50,13 +50,14 @@ pub(crate) struct Replay<'a> {
 
 impl Replay<'_> {
     /// Adds the member to its topic, answers its request, and starts to send what it has missed. `interest` is the
-    /// worker's registration for the topic. The worker must have [caught up](Progress::catch_up) after it registered.
+    /// worker's registration for the topic. The worker must have [caught up](WorkerProgress::catch_up) after it
+    /// registered.
     pub(crate) fn join(
         &self,
         history: HistoryId,
         request: &HistoryRequest,
         interest: Interest,
-        client: &mut impl Client,
+        client: &mut impl ReplayClient,
         now: Instant,
     ) -> MemberIndex {
         let Self { feed, progress, registry, topic, member } = *self;
@@ -66,7 +67,7 @@ impl Replay<'_> {
         }
         let answer = progress.delivered(feed).and_then(|delivered| {
             let request = if feed.has_stray(history, topic) { &request.with_gap() } else { request };
-            let may_get = |record: &Record| self.may_get(record, request.author);
+            let may_get = |record: &KeptRecord| self.may_get(record, request.author);
             Some((delivered, feed.state().answer(history, topic, request, delivered, may_get, now)?))
         });
         let Some((delivered, Recovery { state, after, missed })) = answer else {
@@ -76,25 +77,25 @@ impl Replay<'_> {
         // If missed messages follow, each carries its own position. Otherwise the client has everything that this
         // worker has delivered.
         let (at, standing) = match missed {
-            0 if after.place > delivered.place => (after, Some(Progress::joins_ahead(after, now))),
+            0 if after.place > delivered.place => (after, Some(WorkerProgress::joins_ahead(after, now))),
             0 => (delivered, None),
             _ => (after, Some(Standing::Behind { heard: after, author: request.author })),
         };
         let author = request.author.unwrap_or_else(|| SubscriberId::author_of(member.id));
-        client.send_answer(Answer { state, missed, at, author });
+        client.send_answer(HistoryAnswer { state, missed, at, author });
         progress.set(topic, member, standing);
         self.resume(client);
         index
     }
 
     /// Sends missed messages until the member has all that its worker has delivered, or its connection is congested.
-    pub(crate) fn resume(&self, client: &mut impl Client) {
+    pub(crate) fn resume(&self, client: &mut impl ReplayClient) {
         let Self { feed, progress, topic, member, .. } = *self;
         let Some(Standing::Behind { mut heard, author }) = progress.standing(topic, member.id) else { return };
         let Some(history) = feed.patterns().find(topic) else { return };
         let standing = 'replay: loop {
             let Some(delivered) = progress.delivered(feed) else { break Some(Standing::Paused) };
-            let may_get = |record: &Record| self.may_get(record, author);
+            let may_get = |record: &KeptRecord| self.may_get(record, author);
             let missed = feed.state().next_missed(history, topic, heard.place, delivered, may_get);
             match missed {
                 Some(missed) if missed.is_empty() => break None,
@@ -122,7 +123,7 @@ impl Replay<'_> {
     }
 
     /// Whether the client gets this message: it did not send it, and its channel does not exclude the event.
-    fn may_get(&self, record: &Record, own: Option<Author>) -> bool {
+    fn may_get(&self, record: &KeptRecord, own: Option<Author>) -> bool {
         let is_own = |author| {
             Some(author) == own
                 || record.sender() == Some(SubscriberId::author_of(self.member.id))

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::Topic;
 
-use super::memory::Record;
-use crate::delivery::{Broadcast, BroadcastContext, Place};
+use super::memory::KeptRecord;
+use crate::delivery::{Broadcast, BroadcastContext, LogPlace};
 
 /// The most memory for cached messages, in bytes. Beyond it, the cache is cleared.
 const MAX_BYTES: usize = 8 << 20;
@@ -18,19 +18,19 @@ const MAX_UNUSED: usize = 1_000;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Replayed {
+pub(super) struct ReplayCache {
     context: Arc<BroadcastContext>,
-    broadcasts: HashMap<Place, Broadcast>,
+    broadcasts: HashMap<LogPlace, Broadcast>,
     bytes: usize,
     unused_for: usize,
 }
 
-impl Replayed {
+impl ReplayCache {
     pub(super) fn new(context: Arc<BroadcastContext>) -> Self {
         Self { context, broadcasts: HashMap::new(), bytes: 0, unused_for: 0 }
     }
 
-    pub(super) fn broadcast(&mut self, topic: &Topic, record: &Record) -> Broadcast {
+    pub(super) fn broadcast(&mut self, topic: &Topic, record: &KeptRecord) -> Broadcast {
         self.unused_for = 0;
         if let Some(known) = self.broadcasts.get(&record.place()) {
             return known.clone();

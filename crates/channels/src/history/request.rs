@@ -1,18 +1,18 @@
 //! The history that a client requests when it joins, and the decision which messages it gets. The names in the JSON of
-//! both are part of the protocol (`docs/guide/protocol-extensions.md`).
+//! both are part of the protocol (`docs/guide/protocol.md`).
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{PayloadRef, events, from_json};
 
-use super::marks::{Check, Marks};
-use super::memory::{Memory, Record};
+use super::marks::{Marks, PositionCheck};
+use super::memory::{HistoryMemory, KeptRecord};
 use crate::delivery::{Author, Position};
 
 /// The value of `phx_history` in the payload of a join.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HistoryRequest {
-    heard: Heard,
+    heard: ClientPosition,
     /// The sender id that the server assigned to the client when it joined first.
     pub(crate) author: Option<Author>,
     /// How many of the last messages the client wants if it is new or there is a gap.
@@ -21,7 +21,7 @@ pub(crate) struct HistoryRequest {
 
 /// Which messages of the topic the client has got already.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Heard {
+enum ClientPosition {
     /// The client has got no messages, because it was not in the topic before.
     #[default]
     Nothing,
@@ -61,9 +61,9 @@ impl HistoryRequest {
             format!(r#"phx_history: expected an object with at, self and last, such as {{"last":20}}: {error}"#)
         })?;
         let heard = match at.as_deref().map(str::parse) {
-            None => Heard::Nothing,
-            Some(Ok(position)) => Heard::Upto(position),
-            Some(Err(_)) => Heard::Unknown,
+            None => ClientPosition::Nothing,
+            Some(Ok(position)) => ClientPosition::Upto(position),
+            Some(Err(_)) => ClientPosition::Unknown,
         };
         let author = author.and_then(|author| author.parse().ok());
         Ok(Some(Self { heard, author, last: last.unwrap_or_default() }))
@@ -73,19 +73,19 @@ impl HistoryRequest {
     /// `hears` says whether the client may get a message at all.
     pub(crate) fn answer(
         &self,
-        memory: &Memory,
+        memory: &HistoryMemory,
         marks: &Marks,
         topic: &str,
         delivered: Position,
-        hears: impl Fn(&Record) -> bool,
+        hears: impl Fn(&KeptRecord) -> bool,
     ) -> Recovery {
         // The count is 0 for a client that is ahead of this worker, and the worker will not send it those messages
         // again.
         let count = |after: Position| {
             Some(memory.between(topic, after.place, delivered.place)?.filter(|record| hears(record)).count())
         };
-        if let Heard::Upto(after) = self.heard
-            && marks.check(after) != Check::Unknown
+        if let ClientPosition::Upto(after) = self.heard
+            && marks.check(after) != PositionCheck::Unknown
             && after.place >= memory.bypassed().of(topic)
             && let Some(missed) = count(after)
         {
@@ -98,11 +98,18 @@ impl HistoryRequest {
     /// A copy of the request that is answered with a gap, unless the client is new. For a client that may have missed
     /// messages which no history has.
     pub(super) fn with_gap(&self) -> Self {
-        Self { heard: if self.heard == Heard::Nothing { Heard::Nothing } else { Heard::Unknown }, ..*self }
+        Self {
+            heard: if self.heard == ClientPosition::Nothing {
+                ClientPosition::Nothing
+            } else {
+                ClientPosition::Unknown
+            },
+            ..*self
+        }
     }
 
     fn state_without_recovery(&self) -> RecoveryState {
-        if self.heard == Heard::Nothing { RecoveryState::New } else { RecoveryState::Gap }
+        if self.heard == ClientPosition::Nothing { RecoveryState::New } else { RecoveryState::Gap }
     }
 }
 

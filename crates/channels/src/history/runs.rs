@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-/// The most log entries that one [`Run`] describes.
+/// The most log entries that one [`MarkRun`] describes.
 const MAX_LENGTH: u32 = 1 << 14;
 
 /// How many of the latest runs are searched for one that a new entry continues. Each running node has one such run.
@@ -20,7 +20,7 @@ const MAX_RUNS: usize = 1 << 16;
 /// Log entries of one node whose marks (their identifiers) are consecutive numbers. Entries of other nodes may lie
 /// between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Run {
+pub(super) struct MarkRun {
     pub(super) last_offset: u64,
     pub(super) first_offset: u64,
     pub(super) first_mark: u32,
@@ -29,16 +29,16 @@ pub(super) struct Run {
 
 /// The runs of a log, ordered by their last offsets.
 #[derive(Debug, Default)]
-pub(crate) struct Runs(VecDeque<Run>);
+pub(crate) struct MarkRuns(VecDeque<MarkRun>);
 
-impl Runs {
+impl MarkRuns {
     /// Adds the newest entry.
     pub(super) fn push(&mut self, offset: u64, mark: u32) {
-        let is_continued = |run: &Run| run.first_mark.wrapping_add(run.length) == mark && run.length < MAX_LENGTH;
+        let is_continued = |run: &MarkRun| run.first_mark.wrapping_add(run.length) == mark && run.length < MAX_LENGTH;
         let from_end = self.0.iter().rev().take(MAX_OPEN).position(is_continued);
         let run = match from_end.and_then(|from_end| self.0.remove(self.0.len() - 1 - from_end)) {
-            Some(run) => Run { last_offset: offset, length: run.length + 1, ..run },
-            None => Run { last_offset: offset, first_offset: offset, first_mark: mark, length: 1 },
+            Some(run) => MarkRun { last_offset: offset, length: run.length + 1, ..run },
+            None => MarkRun { last_offset: offset, first_offset: offset, first_mark: mark, length: 1 },
         };
         self.0.push_back(run);
         if self.0.len() > MAX_RUNS {
@@ -52,12 +52,12 @@ impl Runs {
     }
 
     /// The newest runs first.
-    pub(super) fn newest(&self) -> impl Iterator<Item = Run> {
+    pub(super) fn newest(&self) -> impl Iterator<Item = MarkRun> {
         self.0.iter().rev().copied()
     }
 
     /// Adds the runs of a checkpoint.
-    pub(super) fn add_older(&mut self, older: Vec<Run>) {
+    pub(super) fn add_older(&mut self, older: Vec<MarkRun>) {
         let mut runs = Vec::from_iter(older.into_iter().chain(self.0.drain(..)));
         runs.sort_unstable();
         runs.dedup();
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn nodes_that_take_turns_need_few_runs() {
         let mark = |offset: u64| (offset % 3 * 1_000_000 + offset / 3) as u32;
-        let mut runs = Runs::default();
+        let mut runs = MarkRuns::default();
         (1..=150_000).for_each(|offset| runs.push(offset, mark(offset)));
         assert_eq!(runs.0.len(), 12);
         assert!([1, 2, 70_000, 150_000].into_iter().all(|offset| runs.contains(offset, mark(offset))));
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_mark_that_the_log_has_lost_is_in_no_run() {
-        let mut runs = Runs::default();
+        let mut runs = MarkRuns::default();
         [(1, 11), (2, 12), (3, 15), (4, 16)].into_iter().for_each(|(offset, mark)| runs.push(offset, mark));
         assert_eq!([(2, 12), (3, 13), (3, 15)].map(|(offset, mark)| runs.contains(offset, mark)), [true, false, true]);
     }

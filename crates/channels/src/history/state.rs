@@ -1,20 +1,21 @@
 //! What a node has read of the log: the recent messages of all topics with history, and their order. Offsets are
-//! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be read.
+//! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be
+//! read.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
-use super::carrier::{Carrier, Reading};
-use super::marks::{Check, Marks};
-use super::memory::{Losses, Memory, Record};
+use super::carrier::{CheckpointKeeper, ReadContext};
+use super::marks::{Marks, PositionCheck};
+use super::memory::{HistoryMemory, KeptRecord, Losses};
 use super::note::Note;
 use super::options::History;
-use super::replayed::Replayed;
+use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
-use super::summary::Summary;
-use crate::delivery::{Broadcast, BroadcastContext, Place, Position};
+use super::summary::HistorySummary;
+use crate::delivery::{Broadcast, BroadcastContext, LogPlace, Position};
 
 /// The most missed messages that a replay fetches in one step, and the size in bytes after which it fetches no more.
 const MESSAGES_PER_STEP: usize = 64;
@@ -28,19 +29,19 @@ pub(crate) struct HistoryId(usize);
 #[derive(Clone, Debug)]
 pub(crate) struct Patterns {
     histories: Box<[(TopicPattern, History)]>,
-    summaries: Box<[Summary]>,
+    summaries: Box<[HistorySummary]>,
 }
 
 impl Patterns {
     pub(crate) fn new(histories: Vec<(TopicPattern, History)>) -> Self {
-        Self { summaries: Summary::of_all(&histories), histories: histories.into() }
+        Self { summaries: HistorySummary::of_all(&histories), histories: histories.into() }
     }
 
-    pub(crate) fn summaries(&self) -> &[Summary] {
+    pub(crate) fn summaries(&self) -> &[HistorySummary] {
         &self.summaries
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (HistoryId, &Summary)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (HistoryId, &HistorySummary)> {
         (0..).map(HistoryId).zip(&self.summaries)
     }
 
@@ -71,11 +72,11 @@ impl Patterns {
 pub(crate) struct LogState {
     marks: Marks,
     /// The kept messages of each history, by [`HistoryId`].
-    memories: Box<[Memory]>,
+    memories: Box<[HistoryMemory]>,
     /// The newest message, or the newest entry if it has no messages.
-    last: Place,
-    replayed: Replayed,
-    pub(super) carrier: Carrier,
+    last: LogPlace,
+    replayed: ReplayCache,
+    pub(super) carrier: CheckpointKeeper,
 }
 
 impl LogState {
@@ -87,10 +88,10 @@ impl LogState {
         context: Arc<BroadcastContext>,
         epoch: Instant,
     ) -> Self {
-        let last = Place::end_of(marks.last());
-        let memories = patterns.histories.iter().map(|(_, limits)| Memory::new(*limits, last, epoch)).collect();
-        let carrier = Carrier::new(&patterns.summaries, last.offset, min_window);
-        Self { marks, memories, last, replayed: Replayed::new(context), carrier }
+        let last = LogPlace::end_of(marks.last());
+        let memories = patterns.histories.iter().map(|(_, limits)| HistoryMemory::new(*limits, last, epoch)).collect();
+        let carrier = CheckpointKeeper::new(&patterns.summaries, last.offset, min_window);
+        Self { marks, memories, last, replayed: ReplayCache::new(context), carrier }
     }
 
     /// Drops the state, and returns only the marks (the random identifiers) of the entries that the node has read.
@@ -106,7 +107,7 @@ impl LogState {
     /// Begins the next entry. Returns its position, with the message index 0.
     pub(crate) fn begin_entry(&mut self, mark: u32) -> Position {
         self.marks.push(mark);
-        self.last = Place { offset: self.marks.last(), index: 0 };
+        self.last = LogPlace { offset: self.marks.last(), index: 0 };
         self.last()
     }
 
@@ -116,7 +117,7 @@ impl LogState {
         history: Option<HistoryId>,
         broadcast: &Broadcast,
         age: Duration,
-        place: Place,
+        place: LogPlace,
         now: Instant,
     ) {
         self.last = place;
@@ -128,7 +129,7 @@ impl LogState {
 
     /// Call this instead of [`add`](Self::add) for a message between nodes. `note` is `None` if this release cannot
     /// decode it.
-    pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: Reading) {
+    pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: ReadContext) {
         self.last = reading.place;
         let Self { marks, memories, carrier, .. } = self;
         match note.zip(marks.runs()) {
@@ -150,21 +151,21 @@ impl LogState {
         }
     }
 
-    /// The next part of this node's checkpoint, see [`Carrier::poll_part`].
+    /// The next part of this node's checkpoint, see [`CheckpointKeeper::poll_part`].
     pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<Note> {
         self.carrier.poll_part(&self.memories, self.marks.runs()?, max_bytes, now)
     }
 
     /// Call this instead of [`add`](Self::add) if messages up to `place` cannot be read. They may belong to any topic,
     /// so every client that was away has a gap.
-    pub(crate) fn skip(&mut self, place: Place) {
+    pub(crate) fn skip(&mut self, place: LogPlace) {
         self.last = place;
         self.memories.iter_mut().for_each(|memory| memory.clear(place));
     }
 
     /// The approximate size of all kept messages, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.memories.iter().map(Memory::bytes).sum()
+        self.memories.iter().map(HistoryMemory::bytes).sum()
     }
 
     /// The approximate size of the messages that one history still keeps, in bytes.
@@ -176,7 +177,7 @@ impl LogState {
     /// Whether `delivered`, the position of a worker's newest message, belongs to this log. If not, the node has
     /// started to read another log, and the worker has not learnt of that yet.
     pub(crate) fn knows(&self, delivered: Position) -> bool {
-        delivered == self.last() || self.marks.check(delivered) == Check::Known
+        delivered == self.last() || self.marks.check(delivered) == PositionCheck::Known
     }
 
     /// Decides which messages a client gets that joins `topic` on a worker that has delivered everything up to
@@ -187,7 +188,7 @@ impl LogState {
         topic: &str,
         request: &HistoryRequest,
         delivered: Position,
-        hears: impl Fn(&Record) -> bool,
+        hears: impl Fn(&KeptRecord) -> bool,
         now: Instant,
     ) -> Option<Recovery> {
         self.memories[index].expire(now);
@@ -200,16 +201,16 @@ impl LogState {
         &mut self,
         HistoryId(index): HistoryId,
         topic: &Topic,
-        after: Place,
+        after: LogPlace,
         delivered: Position,
-        hears: impl Fn(&Record) -> bool,
+        hears: impl Fn(&KeptRecord) -> bool,
     ) -> Option<Vec<Broadcast>> {
         if after >= delivered.place {
             return Some(Vec::new());
         }
         let records = self.memories[index].between(topic, after, delivered.place).filter(|_| self.knows(delivered))?;
         let mut bytes = 0;
-        let fits = |record: &&Record| {
+        let fits = |record: &&KeptRecord| {
             bytes += record.len();
             bytes - record.len() < BYTES_PER_STEP
         };
@@ -227,7 +228,7 @@ impl LogState {
     }
 
     /// Whether `position`, which a client has sent, belongs to this log.
-    pub(crate) fn check(&self, position: Position) -> Check {
+    pub(crate) fn check(&self, position: Position) -> PositionCheck {
         self.marks.check(position)
     }
 }

@@ -24,15 +24,15 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Strays {
-    waiting: Batch,
+pub(super) struct BypassReports {
+    waiting: BypassReport,
     /// The id and the content of the report that the node has appended and not read back yet.
-    sent: Option<(u64, Batch)>,
+    sent: Option<(u64, BypassReport)>,
     sent_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
-struct Batch {
+struct BypassReport {
     /// The events that have bypassed the log, by topic. The events matter, because the history of another node may
     /// exclude some of them.
     events: HashMap<Topic, HashSet<String>>,
@@ -42,11 +42,11 @@ struct Batch {
     is_missed: bool,
 }
 
-impl Strays {
+impl BypassReports {
     /// Adds the topic and the event of a broadcast that has bypassed the log. `pattern` is the pattern of its history.
     /// `None` stands for any broadcast of that history.
     pub(super) fn add(&mut self, broadcast: Option<(&Topic, &str)>, pattern: &str) {
-        let Batch { events, bytes, patterns, .. } = &mut self.waiting;
+        let BypassReport { events, bytes, patterns, .. } = &mut self.waiting;
         match broadcast {
             Some((topic, event)) if events.get(topic).is_some_and(|events| events.contains(event)) => {}
             Some((topic, event)) if *bytes + topic.len() + event.len() <= MAX_BYTES => {
@@ -92,7 +92,7 @@ impl Strays {
     }
 }
 
-impl Batch {
+impl BypassReport {
     fn contains(&self, topic: &str, pattern: &str) -> bool {
         self.events.contains_key(topic) || self.patterns.contains(pattern)
     }
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_topic_stays_until_a_note_that_was_made_after_its_broadcast_has_come_back() {
-        let (mut strays, now) = (Strays::default(), Instant::now());
+        let (mut strays, now) = (BypassReports::default(), Instant::now());
         strays.add(Some((&"a:1".into(), "e")), "a:*");
         let note = strays.poll_note(now, || 1).expect("a note");
         strays.add(Some((&"a:1".into(), "e")), "a:*");
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn too_many_topics_count_as_their_whole_history() {
-        let mut strays = Strays::default();
+        let mut strays = BypassReports::default();
         (0..20_000).for_each(|number| strays.add(Some((&format!("a:{number}").into(), "e")), "a:*"));
         assert!(strays.waiting.bytes <= MAX_BYTES && strays.contains("a:x", "a:*") && !strays.contains("b:1", "b:*"));
     }

@@ -11,7 +11,7 @@ use super::options::History;
 
 /// See the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Summary {
+pub(crate) struct HistorySummary {
     pub(crate) pattern: String,
     /// The patterns of the node's earlier histories that overlap with `pattern`. Their topics do not belong to this
     /// history.
@@ -22,7 +22,7 @@ pub(crate) struct Summary {
     pub(super) max_bytes: u64,
 }
 
-impl Summary {
+impl HistorySummary {
     /// Describes each history of a node.
     pub(super) fn of_all(histories: &[(TopicPattern, History)]) -> Box<[Self]> {
         let summary = |(index, (pattern, history)): (usize, &(TopicPattern, History))| {
@@ -88,7 +88,7 @@ fn includes(pattern: &str, other: &str) -> bool {
     pattern.strip_suffix('*').map_or(pattern == other, |prefix| other.starts_with(prefix))
 }
 
-impl fmt::Display for Summary {
+impl fmt::Display for HistorySummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { pattern, except, without_events, max_messages, max_bytes, .. } = self;
         write!(f, "{pattern:?} ({max_messages} messages, {:?}, {max_bytes} bytes", self.max_age())?;
@@ -107,10 +107,10 @@ mod tests {
     use super::*;
 
     /// Creates a history for each pattern, and returns the summary of the last one.
-    fn summary(patterns: &[&str], without_events: &'static [&'static str]) -> Summary {
+    fn summary(patterns: &[&str], without_events: &'static [&'static str]) -> HistorySummary {
         let history = History::new().without_events(without_events);
         let histories = Vec::from_iter(patterns.iter().map(|it| (TopicPattern::parse(it).unwrap(), history)));
-        Summary::of_all(&histories).into_vec().pop().unwrap()
+        HistorySummary::of_all(&histories).into_vec().pop().unwrap()
     }
 
     #[test]

@@ -12,14 +12,14 @@ pub(crate) const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Unkept {
+pub(super) struct UnkeptFilter {
     newest: SystemTime,
     /// The value of `newest` when the node began to read the log from the start. Messages are compared with this fixed
     /// time instead of `newest`, because many can have the same time.
     missed_after: SystemTime,
 }
 
-impl Unkept {
+impl UnkeptFilter {
     pub(super) fn since(start: SystemTime) -> Self {
         Self { newest: start, missed_after: start }
     }

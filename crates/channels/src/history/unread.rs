@@ -2,7 +2,7 @@
 //!
 //! A broker can confirm an entry and lose it before any node has read it. A Redis primary does so if it has been
 //! replaced and does not know that yet. Only the sending node can detect this loss. It then appends a
-//! [notice](super::entry::Message::notice), which makes all nodes report a gap.
+//! [notice](super::entry::LogMessage::notice), which makes all nodes report a gap.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -11,25 +11,26 @@ use std::time::Instant;
 /// unnoticed.
 const MAX_ENTRIES: usize = 65_536;
 
-/// See the [module](self). The [`Outbox`](super::Outbox) adds entries, and the [`Reader`](super::Reader) removes them.
+/// See the [module](self). The [`Outbox`](super::Outbox) adds entries, and the
+/// [`SharedLogReader`](super::SharedLogReader) removes them.
 #[derive(Debug, Default)]
-pub(super) struct Unread {
+pub(super) struct UnreadEntries {
     /// The entries, in the order of the log. Only the last one can be unconfirmed.
-    entries: VecDeque<Appended>,
+    entries: VecDeque<UnreadEntry>,
 }
 
 #[derive(Debug)]
-struct Appended {
+struct UnreadEntry {
     mark: u32,
     confirmed_at: Option<Instant>,
 }
 
-impl Unread {
+impl UnreadEntries {
     /// Call this when the node begins to append an entry, because the node may read the entry back before the broker's
     /// confirmation arrives.
     pub(super) fn add(&mut self, mark: u32) {
         if self.entries.len() < MAX_ENTRIES {
-            self.entries.push_back(Appended { mark, confirmed_at: None });
+            self.entries.push_back(UnreadEntry { mark, confirmed_at: None });
         }
     }
 

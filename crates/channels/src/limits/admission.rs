@@ -52,7 +52,7 @@ impl Limit {
 }
 
 /// The rate limits of one mount, with the counters that its connections share.
-pub(crate) struct Limits {
+pub(crate) struct MountLimits {
     pub(crate) rates: RateLimits,
     connects: Option<AddressLimiter>,
     pub(crate) ids: Option<Arc<IdLimiter>>,
@@ -61,7 +61,7 @@ pub(crate) struct Limits {
     log: LogThrottles<Limit>,
 }
 
-impl Limits {
+impl MountLimits {
     pub(crate) fn new(rates: RateLimits, max_connections_per_id: Option<usize>) -> Self {
         let connects = rates.connects.map(|rate| AddressLimiter::new(rate, rates.counts_private));
         let ids = max_connections_per_id.map(|most| Arc::new(IdLimiter::new(most)));
@@ -77,8 +77,8 @@ impl Limits {
         }
     }
 
-    /// Logs that a client has exceeded a limit, at most once a second for each limit. The log's field `unsaid` is the
-    /// number of lines that were suppressed since the last one.
+    /// Logs that a client has exceeded a limit, at most once a second for each limit. The log's field `suppressed` is
+    /// the number of lines that were suppressed since the last one.
     pub(crate) fn log(&self, limit: Limit, topic: Option<&str>, peer: Option<impl Value>, socket_id: Option<&str>) {
         let Some(suppressed) = self.log.admit(limit) else { return };
         let (limit, topic) = (limit.name(), topic.map(shorten));
@@ -89,11 +89,11 @@ impl Limits {
                     topic,
                     peer,
                     socket_id,
-                    unsaid = suppressed,
+                    suppressed,
                     "a client exceeded a limit; dry_run is on, so it is not refused"
                 );
             }
-            false => tracing::warn!(limit, topic, peer, socket_id, unsaid = suppressed, "a client exceeded a limit"),
+            false => tracing::warn!(limit, topic, peer, socket_id, suppressed, "a client exceeded a limit"),
         }
     }
 }

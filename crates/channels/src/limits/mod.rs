@@ -12,7 +12,7 @@ pub(crate) mod rate;
 mod rate_limits;
 
 pub use admission::Limit;
-pub(crate) use admission::Limits;
+pub(crate) use admission::MountLimits;
 pub(crate) use buckets::{BucketKey, Buckets};
 pub(crate) use ids::CountedConnection;
 pub use rate::{Rate, RateError};

@@ -14,7 +14,7 @@ use crate::over_http::cors::{JSON, Response, bare};
 /// The status in the body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u16)]
-pub(super) enum Status {
+pub(super) enum PollStatus {
     Ok = 200,
     /// No message for the client arrived while the poll waited (`LongPollOptions::window`).
     Nothing = 204,
@@ -25,7 +25,7 @@ pub(super) enum Status {
     Gone = 410,
 }
 
-impl Serialize for Status {
+impl Serialize for PollStatus {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_u16(*self as u16)
     }
@@ -33,7 +33,7 @@ impl Serialize for Status {
 
 /// The response to a poll. The fields have Phoenix's order.
 #[derive(Serialize)]
-pub(super) struct Polled<'a> {
+pub(super) struct PollResponse<'a> {
     /// How the response encodes binary messages. Only clients that have selected an encoding with `_wingbeat_binary`
     /// get this field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,20 +41,20 @@ pub(super) struct Polled<'a> {
     /// How many messages the session has sent so far; only for clients that acknowledge messages with `cursor`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cursor: Option<u64>,
-    pub(super) messages: Messages<'a>,
-    pub(super) status: Status,
+    pub(super) messages: PolledMessages<'a>,
+    pub(super) status: PollStatus,
     pub(super) token: &'a str,
 }
 
 /// The messages of a response, as a JSON array. Text messages are strings. Binary messages are `{"binary": "<base64>"}`
 /// if `marks_bytes` is set. Otherwise they are strings of base64, for clients that decode every string that does not
 /// begin like JSON.
-pub(super) struct Messages<'a> {
+pub(super) struct PolledMessages<'a> {
     pub(super) messages: &'a [OwnedMessage],
     pub(super) marks_bytes: bool,
 }
 
-impl Serialize for Messages<'_> {
+impl Serialize for PolledMessages<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
         #[serde(untagged)]
@@ -71,17 +71,17 @@ impl Serialize for Messages<'_> {
     }
 }
 
-impl Polled<'_> {
+impl PollResponse<'_> {
     pub(super) fn respond(&self) -> Response {
         json(self)
     }
 }
 
 /// A response with only a status.
-pub(super) fn status(status: Status) -> Response {
+pub(super) fn status(status: PollStatus) -> Response {
     #[derive(Serialize)]
     struct StatusOnly {
-        status: Status,
+        status: PollStatus,
     }
     json(&StatusOnly { status })
 }
@@ -99,7 +99,7 @@ pub(super) fn refused(refusal: http::Response<Bytes>) -> Response {
     let mut response = if head.status == StatusCode::TOO_MANY_REQUESTS || head.status.is_server_error() {
         bare(head.status, ResponseBody::new(body))
     } else {
-        let mut response = status(Status::Forbidden);
+        let mut response = status(PollStatus::Forbidden);
         if head.status.is_client_error() && head.status != StatusCode::FORBIDDEN {
             *response.status_mut() = head.status;
         }

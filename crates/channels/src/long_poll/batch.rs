@@ -14,12 +14,12 @@ const NDJSON: &[u8] = b"application/x-ndjson";
 
 /// One frame of a body.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Frame<'a> {
+pub(super) enum PostedFrame<'a> {
     Text(&'a str),
     Binary(Cow<'a, [u8]>),
 }
 
-impl Frame<'_> {
+impl PostedFrame<'_> {
     pub(super) fn as_message(&self) -> Message<'_> {
         match self {
             Self::Text(text) => Message::Text(text),
@@ -39,7 +39,10 @@ pub(super) enum FrameError {
 
 /// Decodes the frames of `body`, one at a time. Empty lines are skipped, for example the one after the last line break.
 /// (Phoenix takes them for empty binary frames and crashes.)
-pub(super) fn frames<'a>(headers: &HeaderMap, body: &'a [u8]) -> impl Iterator<Item = Result<Frame<'a>, FrameError>> {
+pub(super) fn frames<'a>(
+    headers: &HeaderMap,
+    body: &'a [u8],
+) -> impl Iterator<Item = Result<PostedFrame<'a>, FrameError>> {
     let is_ndjson = headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes() == NDJSON);
     let whole = (!is_ndjson).then(|| text(body));
     let lines = is_ndjson.then(|| body.split(|byte| *byte == b'\n')).into_iter().flatten();
@@ -49,25 +52,25 @@ pub(super) fn frames<'a>(headers: &HeaderMap, body: &'a [u8]) -> impl Iterator<I
 
 /// A text frame of version 2.0.0 is a JSON array, so a line that begins with `[` is text. All other lines are binary
 /// frames in base64: as plain base64, which `phoenix.js` sends, or as `{"binary": "<base64>"}`, which polls return.
-fn frame(line: &[u8]) -> Result<Frame<'_>, FrameError> {
+fn frame(line: &[u8]) -> Result<PostedFrame<'_>, FrameError> {
     #[derive(Deserialize)]
-    struct Marked<'a> {
+    struct BinaryLine<'a> {
         #[serde(borrow)]
         binary: Cow<'a, str>,
     }
     let bytes = match line.first() {
         Some(b'[') => return text(line),
         Some(b'{') => {
-            let Marked { binary } = serde_json::from_slice(line).map_err(|_| FrameError::Base64)?;
+            let BinaryLine { binary } = serde_json::from_slice(line).map_err(|_| FrameError::Base64)?;
             STANDARD.decode(&*binary)
         }
         _ => STANDARD.decode(line),
     };
-    bytes.map(|bytes| Frame::Binary(bytes.into())).map_err(|_| FrameError::Base64)
+    bytes.map(|bytes| PostedFrame::Binary(bytes.into())).map_err(|_| FrameError::Base64)
 }
 
-fn text(bytes: &[u8]) -> Result<Frame<'_>, FrameError> {
-    std::str::from_utf8(bytes).map(Frame::Text).map_err(|_| FrameError::Utf8)
+fn text(bytes: &[u8]) -> Result<PostedFrame<'_>, FrameError> {
+    std::str::from_utf8(bytes).map(PostedFrame::Text).map_err(|_| FrameError::Utf8)
 }
 
 #[cfg(test)]
@@ -76,25 +79,25 @@ mod tests {
 
     use super::*;
 
-    fn read(body: &[u8]) -> Vec<Result<Frame<'_>, FrameError>> {
+    fn read(body: &[u8]) -> Vec<Result<PostedFrame<'_>, FrameError>> {
         let headers = [(CONTENT_TYPE, "application/x-ndjson".parse().expect("a value"))].into_iter().collect();
         frames(&headers, body).collect()
     }
 
-    fn binary(bytes: &[u8]) -> Result<Frame<'_>, FrameError> {
-        Ok(Frame::Binary(bytes.into()))
+    fn binary(bytes: &[u8]) -> Result<PostedFrame<'_>, FrameError> {
+        Ok(PostedFrame::Binary(bytes.into()))
     }
 
     #[test]
     fn lines() {
-        assert_eq!(read(b"[1]\n[2]"), [Ok(Frame::Text("[1]")), Ok(Frame::Text("[2]"))]);
-        assert_eq!(read(b"[1]\r\nAAE=\r\n"), [Ok(Frame::Text("[1]")), binary(&[0, 1])]);
+        assert_eq!(read(b"[1]\n[2]"), [Ok(PostedFrame::Text("[1]")), Ok(PostedFrame::Text("[2]"))]);
+        assert_eq!(read(b"[1]\r\nAAE=\r\n"), [Ok(PostedFrame::Text("[1]")), binary(&[0, 1])]);
         assert_eq!(read(br#"{"binary":"AAE="}"#), [binary(&[0, 1])]);
         assert_eq!(read(b"{\"binary\":\"*\"}\n{}\n{"), [(); 3].map(|()| Err(FrameError::Base64)));
-        assert_eq!(read(b"[1]\n"), [Ok(Frame::Text("[1]"))], "a line break ends a line");
-        assert_eq!(read(b"\n\r\n[1]\n\n"), [Ok(Frame::Text("[1]"))]);
+        assert_eq!(read(b"[1]\n"), [Ok(PostedFrame::Text("[1]"))], "a line break ends a line");
+        assert_eq!(read(b"\n\r\n[1]\n\n"), [Ok(PostedFrame::Text("[1]"))]);
         assert_eq!(read(b""), []);
-        assert_eq!(read(b"***\n[2]"), [Err(FrameError::Base64), Ok(Frame::Text("[2]"))]);
+        assert_eq!(read(b"***\n[2]"), [Err(FrameError::Base64), Ok(PostedFrame::Text("[2]"))]);
         assert_eq!(read(b"[\xFF"), [Err(FrameError::Utf8)]);
     }
 
@@ -103,7 +106,7 @@ mod tests {
         for content_type in ["application/json", "application/x-ndjson; charset=utf-8", "text/plain"] {
             let headers = [(CONTENT_TYPE, content_type.parse().expect("a value"))].into_iter().collect();
             let frames: Vec<_> = frames(&headers, b"{}\n[]").collect();
-            assert_eq!(frames, [Ok(Frame::Text("{}\n[]"))], "{content_type}");
+            assert_eq!(frames, [Ok(PostedFrame::Text("{}\n[]"))], "{content_type}");
         }
         assert_eq!(frames(&HeaderMap::new(), b"\xFF").collect::<Vec<_>>(), [Err(FrameError::Utf8)]);
     }
@@ -114,8 +117,8 @@ mod tests {
         fn any_body(body: Vec<u8>) {
             for frame in read(&body).into_iter().flatten() {
                 match frame {
-                    Frame::Text(text) => prop_assert!(text.starts_with('[') && !text.contains('\n')),
-                    Frame::Binary(bytes) => prop_assert!(!bytes.is_empty()),
+                    PostedFrame::Text(text) => prop_assert!(text.starts_with('[') && !text.contains('\n')),
+                    PostedFrame::Binary(bytes) => prop_assert!(!bytes.is_empty()),
                 }
             }
         }
@@ -137,7 +140,7 @@ mod tests {
             let heard = read(body.as_bytes());
             prop_assert_eq!(heard.len(), said.len());
             for (heard, (text, bytes)) in heard.into_iter().zip(&said) {
-                let expected = if text.is_empty() { Frame::Binary(bytes.into()) } else { Frame::Text(text) };
+                let expected = if text.is_empty() { PostedFrame::Binary(bytes.into()) } else { PostedFrame::Text(text) };
                 prop_assert_eq!(heard, Ok(expected));
             }
         }

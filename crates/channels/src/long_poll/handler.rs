@@ -13,27 +13,27 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_transport::{Closed, Context, Fragment, Handler, Info, Message};
 
-use super::session::Session;
-use super::sessions::{SessionId, Sessions};
+use super::session::PollSession;
+use super::sessions::{PollSessionId, PollSessions};
 use crate::over_http::SocketHooks;
 
 /// A complete message is both its first and its final part.
-const WHOLE: Part = Part { is_first: true, is_final: true };
+const WHOLE: FragmentPosition = FragmentPosition { is_first: true, is_final: true };
 
 /// Where a part lies in its message.
 #[derive(Clone, Copy)]
-struct Part {
+struct FragmentPosition {
     is_first: bool,
     is_final: bool,
 }
 
 /// Reports to the session which messages were accepted, and to the table of sessions when the connection has ended.
-/// Does not forward Pings, because they come from [`Session`], not from the client.
+/// Does not forward Pings, because they come from [`PollSession`], not from the client.
 pub(crate) struct SessionHandler {
     pub(super) handler: Box<dyn Handler>,
-    pub(super) sessions: Weak<Sessions>,
-    pub(super) session: Weak<Session>,
-    pub(super) id: SessionId,
+    pub(super) sessions: Weak<PollSessions>,
+    pub(super) session: Weak<PollSession>,
+    pub(super) id: PollSessionId,
     /// Runs the timer that removes the session some time after its connection has ended.
     pub(super) runtime: Handle,
     /// Whether a worker has opened the connection.
@@ -62,7 +62,12 @@ impl SessionHandler {
 
     /// Passes a message or a fragment to the socket's handler, unless the message's POST has stopped waiting for it or
     /// the session has ended.
-    fn pass_on(&mut self, part: Part, cx: &mut Context<'_>, handle: impl FnOnce(&mut dyn Handler, &mut Context<'_>)) {
+    fn pass_on(
+        &mut self,
+        part: FragmentPosition,
+        cx: &mut Context<'_>,
+        handle: impl FnOnce(&mut dyn Handler, &mut Context<'_>),
+    ) {
         let Some(session) = self.session.upgrade() else { return };
         if part.is_first {
             self.note_closing(cx);
@@ -103,7 +108,7 @@ impl Handler for SessionHandler {
     }
 
     fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
-        let part = Part { is_first: fragment.is_first, is_final: fragment.is_final };
+        let part = FragmentPosition { is_first: fragment.is_first, is_final: fragment.is_final };
         self.pass_on(part, cx, |handler, cx| handler.handle_fragment(fragment, cx));
     }
 

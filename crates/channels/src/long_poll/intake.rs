@@ -8,10 +8,10 @@ use parking_lot::{Mutex, MutexGuard};
 
 /// Counts the messages of one session that its handler has not accepted yet. Only one POST at a time uses the intake.
 #[derive(Default)]
-pub(super) struct Intake(Mutex<State>);
+pub(super) struct Intake(Mutex<IntakeState>);
 
 #[derive(Default)]
-struct State {
+struct IntakeState {
     /// The number of messages that the handler must skip, because their POSTs were answered with 408. They are the
     /// oldest messages in the connection.
     given_up: u32,
@@ -27,7 +27,7 @@ struct State {
 
 /// The methods that a POST calls.
 impl Intake {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, IntakeState> {
         self.0.lock()
     }
 
@@ -51,7 +51,7 @@ impl Intake {
         self.poll_until(|state| state.has_ended, cx)
     }
 
-    fn poll_until(&self, is_so: impl Fn(&State) -> bool, cx: &Context<'_>) -> Poll<()> {
+    fn poll_until(&self, is_so: impl Fn(&IntakeState) -> bool, cx: &Context<'_>) -> Poll<()> {
         let mut state = self.state();
         if is_so(&state) {
             return Poll::Ready(());
@@ -106,7 +106,7 @@ impl Intake {
         self.change(|state| (state.has_ended, state.is_handling) = (true, false));
     }
 
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    fn change(&self, change: impl FnOnce(&mut IntakeState)) {
         let mut state = self.state();
         change(&mut state);
         let is_settled = state.pending == 0 || state.has_ended;

@@ -1,10 +1,10 @@
-//! Long polling, for clients whose network blocks WebSockets (protocol-long-poll.md).
+//! Long polling, for clients whose network blocks WebSockets (protocol.md).
 //!
 //! A session is a normal connection of a worker, with the same multiplexer, except that its stream is in memory. A GET
 //! request waits for messages to the client, and a POST request carries messages from the client. So output limits,
 //! slow clients, draining and the order of messages work as with WebSockets.
 //!
-//! `GET, POST → HttpMount → Sessions::find → Session → MemoryClient → worker → Multiplexer`
+//! `GET, POST → HttpMount → PollSessions::find → PollSession → MemoryClient → worker → Multiplexer`
 //!
 //! Binary messages are sent as base64, both in a line of a POST and in the response to a poll. The response marks them
 //! as binary, as Phoenix does since 1.8.17. Unlike Phoenix, the server sends the messages of a lost response again,
@@ -29,18 +29,18 @@ use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, note_limit, refuse};
 
-use self::answer::{Messages, Polled, Status};
+use self::answer::{PollResponse, PollStatus, PolledMessages};
 use self::batch::FrameError;
 pub(crate) use self::handler::SessionHandler;
 pub use self::options::LongPollOptions;
 use self::posts::{Post, PostId};
 pub(crate) use self::raw::RawOpener;
-use self::session::{PostPermit, Session};
-use self::sessions::{SessionId, Sessions};
+use self::session::{PollSession, PostPermit};
+use self::sessions::{PollSessionId, PollSessions};
 use crate::over_http::cors::{Response, preflight};
 use crate::over_http::{Opener, accept, not_opened};
 use crate::params::{Params, ParamsError};
-use crate::telemetry::{Peer, client_span};
+use crate::telemetry::{PeerIp, client_span};
 use crate::token::Tokens;
 
 /// The header field with the session's token, which clients send since Phoenix 1.8.10.
@@ -60,31 +60,31 @@ const OBJECT: &str = "object";
 
 /// A socket that is mounted for long polling.
 #[derive(Clone)]
-pub(crate) struct LongPollMount(Arc<Polling>);
+pub(crate) struct LongPollMount(Arc<PollMountState>);
 
-struct Polling {
+struct PollMountState {
     opener: Box<dyn Opener>,
     options: LongPollOptions,
     tokens: Tokens,
-    sessions: Arc<Sessions>,
+    sessions: Arc<PollSessions>,
 }
 
 impl LongPollMount {
     pub(crate) fn new(opener: Box<dyn Opener>, options: LongPollOptions, tokens: Tokens) -> Self {
-        let sessions = Arc::new(Sessions::new(options.idle_timeout()));
-        Self(Arc::new(Polling { opener, options, tokens, sessions }))
+        let sessions = Arc::new(PollSessions::new(options.idle_timeout()));
+        Self(Arc::new(PollMountState { opener, options, tokens, sessions }))
     }
 }
 
 impl HttpMount for LongPollMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
         let polling = self.0.clone();
-        let span = client_span(Peer::new(request.peer_addr), None);
+        let span = client_span(PeerIp::new(request.peer_addr), None);
         Box::pin(async move { polling.answer(request, body).await }.instrument(span))
     }
 }
 
-impl Polling {
+impl PollMountState {
     async fn answer(self: Arc<Self>, request: Request, body: RequestBody) -> Response {
         self.opener.note(&request);
         let params = match Params::of(&request) {
@@ -107,7 +107,7 @@ impl Polling {
 
     /// Finds the session of a request, and returns it with its token. The token is in the header field if there is one,
     /// otherwise in the query.
-    fn find(&self, request: &Request, params: &Params) -> Option<(Arc<Session>, String)> {
+    fn find(&self, request: &Request, params: &Params) -> Option<(Arc<PollSession>, String)> {
         let token = request.header(TOKEN_HEADER).or_else(|| params.get("token"))?;
         let session = self.sessions.find(&self.tokens, token, self.options.max_age)?;
         // Add the socket id to the current span, which is the span of this HTTP request.
@@ -123,11 +123,11 @@ impl Polling {
         let batch = session.poll(counted, self.options.window).await;
         let is_empty = batch.messages.is_empty();
         let binary = params.get(BINARY).filter(|form| *form == OBJECT);
-        let polled = Polled {
+        let polled = PollResponse {
             binary,
             cursor: counted.map(|_| batch.cursor),
-            messages: Messages { messages: &batch.messages, marks_bytes: binary.is_some() || counted.is_none() },
-            status: if is_empty { Status::Nothing } else { Status::Ok },
+            messages: PolledMessages { messages: &batch.messages, marks_bytes: binary.is_some() || counted.is_none() },
+            status: if is_empty { PollStatus::Nothing } else { PollStatus::Ok },
             token: &token,
         };
         let response = polled.respond().map(|body| session.count_response(body));
@@ -148,7 +148,7 @@ impl Polling {
                 Err(_) => return answer::failed(StatusCode::BAD_REQUEST),
             };
         }
-        if let Some(token) = params.get("token").filter(|token| Sessions::is_token(&self.tokens, token)) {
+        if let Some(token) = params.get("token").filter(|token| PollSessions::is_token(&self.tokens, token)) {
             params = match forget_token(&mut request, token) {
                 Ok(params) => params,
                 Err(_) => return answer::failed(StatusCode::BAD_REQUEST),
@@ -159,23 +159,29 @@ impl Polling {
             Err(refusal) => return answer::refused(refusal),
         };
         let token = self.sessions.token(&self.tokens, id, self.options.max_age);
-        let messages = Messages { messages: &[], marks_bytes: true };
-        Polled { binary: None, cursor: is_counted.then_some(0), messages, status: Status::Gone, token: &token }
-            .respond()
+        let messages = PolledMessages { messages: &[], marks_bytes: true };
+        PollResponse {
+            binary: None,
+            cursor: is_counted.then_some(0),
+            messages,
+            status: PollStatus::Gone,
+            token: &token,
+        }
+        .respond()
     }
 
-    async fn accept(&self, request: &Request, params: Params) -> Result<SessionId, http::Response<Bytes>> {
+    async fn accept(&self, request: &Request, params: Params) -> Result<PollSessionId, http::Response<Bytes>> {
         let opened = accept(&*self.opener, request, params, self.options.window).await?;
         self.sessions.open(request, opened, self.options.position_interval()).map_err(not_opened)
     }
 
     async fn publish(&self, request: &Request, params: &Params, body: RequestBody) -> Response {
-        let Some((session, _)) = self.find(request, params) else { return answer::status(Status::Gone) };
+        let Some((session, _)) = self.find(request, params) else { return answer::status(PollStatus::Gone) };
         let begun_at = Instant::now();
         // Wait for the session's earlier POSTs before reading the body. A session then has only one body in memory,
         // however many requests the client sends.
         let Some(permit) = session.post_permit(self.options.window).await else {
-            return answer::status(Status::Timeout);
+            return answer::status(PollStatus::Timeout);
         };
         tokio::select! {
             biased;
@@ -187,7 +193,7 @@ impl Polling {
     /// Reads the body of a POST, and passes its messages to the session.
     async fn post(
         &self,
-        session: &Session,
+        session: &PollSession,
         permit: PostPermit<'_>,
         headers: &HeaderMap,
         body: RequestBody,
@@ -214,13 +220,13 @@ impl Polling {
         };
         let post = Post { id: PostId::of(headers, &body), begun_at, frames: &frames };
         answer::status(match session.publish(permit, &post, self.options.window).await {
-            Status::Ok if lines.next().is_some() => {
+            PollStatus::Ok if lines.next().is_some() => {
                 note_limit("long_poll_lines", None);
-                Status::Timeout
+                PollStatus::Timeout
             }
-            Status::Timeout => {
+            PollStatus::Timeout => {
                 note_limit("long_poll_timeout", None);
-                Status::Timeout
+                PollStatus::Timeout
             }
             status => status,
         })

@@ -1,5 +1,5 @@
-//! Recognizes a POST that arrives twice. If the connection of a request breaks, a browser or a proxy may send the request
-//! again, and the page cannot see that. The messages of the request must still be handled at most once.
+//! Recognizes a POST that arrives twice. If the connection of a request breaks, a browser or a proxy may send the
+//! request again, and the page cannot see that. The messages of the request must still be handled at most once.
 //!
 //! Wingbeat's clients number their POSTs. The POSTs of other clients are compared by their bodies.
 
@@ -14,8 +14,8 @@ use http::header::ACCEPT;
 use tokio::time::Instant;
 use wingbeat_phoenix::{Serializer, events};
 
-use super::answer::Status;
-use super::batch::Frame;
+use super::answer::PollStatus;
+use super::batch::PostedFrame;
 use crate::header_parts::header_parts;
 
 /// The number of POSTs that a session remembers. A client sends one POST at a time, but a repeat of an older POST can
@@ -51,7 +51,7 @@ pub(super) struct Post<'a> {
     pub(super) id: PostId,
     /// When the head of the HTTP request arrived.
     pub(super) begun_at: Instant,
-    pub(super) frames: &'a [Frame<'a>],
+    pub(super) frames: &'a [PostedFrame<'a>],
 }
 
 /// The latest POSTs of one session.
@@ -60,10 +60,10 @@ pub(super) struct Posts {
     serializer: Option<Arc<dyn Serializer>>,
     highest_number: u64,
     /// The remembered POSTs, the newest last.
-    recent: VecDeque<Seen>,
+    recent: VecDeque<RememberedPost>,
 }
 
-struct Seen {
+struct RememberedPost {
     id: PostId,
     read_at: Instant,
     /// The number of frames at the end of the body that the handler has not got.
@@ -81,13 +81,13 @@ impl Posts {
     /// # Errors
     /// `post` is a repeat, and a newer POST has arrived before it. Its frames would be out of order, so none is sent.
     /// The error is the status for the response.
-    pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, Status> {
+    pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, PollStatus> {
         let mut original = self.recent.iter().rposition(|seen| seen.id == post.id);
         match post.id {
             PostId::Number(number) if original.is_none() && number.get() <= self.highest_number => {
                 // This POST is too old to be remembered. The client has sent a later POST, which it does only after
                 // this one has succeeded.
-                return Err(Status::Ok);
+                return Err(PollStatus::Ok);
             }
             PostId::Number(number) => self.highest_number = self.highest_number.max(number.get()),
             PostId::BodyHash(_) => {
@@ -97,14 +97,18 @@ impl Posts {
         }
         match original {
             Some(at) if at + 1 < self.recent.len() => {
-                return Err(if self.recent[at].unsent == 0 { Status::Ok } else { Status::Timeout });
+                return Err(if self.recent[at].unsent == 0 { PollStatus::Ok } else { PollStatus::Timeout });
             }
             Some(_) => {}
             None => {
                 if self.recent.len() == MAX_POSTS {
                     self.recent.pop_front();
                 }
-                self.recent.push_back(Seen { id: post.id, read_at: Instant::now(), unsent: post.frames.len() });
+                self.recent.push_back(RememberedPost {
+                    id: post.id,
+                    read_at: Instant::now(),
+                    unsent: post.frames.len(),
+                });
             }
         }
         Ok(&mut self.recent.back_mut().expect("the POST is the newest").unsent)
@@ -113,13 +117,13 @@ impl Posts {
     /// Whether an identical body must be a repeat: a client never sends the same frames twice on purpose if each has a
     /// ref. Returns `false` for a body of only heartbeats, because simple clients give all heartbeats the same ref, and
     /// handling a heartbeat twice does no harm.
-    fn is_unique(&self, frames: &[Frame<'_>]) -> bool {
+    fn is_unique(&self, frames: &[PostedFrame<'_>]) -> bool {
         let Some(serializer) = &self.serializer else { return false };
         let (mut scratch, mut has_push) = (Vec::new(), false);
         let have_refs = frames.iter().all(|frame| {
             let message = match frame {
-                Frame::Text(text) => serializer.decode_text(text, &mut scratch),
-                Frame::Binary(bytes) => serializer.decode_binary(bytes, &mut scratch),
+                PostedFrame::Text(text) => serializer.decode_text(text, &mut scratch),
+                PostedFrame::Binary(bytes) => serializer.decode_binary(bytes, &mut scratch),
             };
             message.is_ok_and(|message| {
                 let name = (message.topic.as_str(), message.event.as_str());
@@ -146,9 +150,9 @@ mod tests {
     }
 
     /// Begins a POST, and sends at most `most` of its lines. Returns how many it has sent.
-    fn post(posts: &mut Posts, accept: &str, body: &str, most: usize) -> Result<usize, Status> {
+    fn post(posts: &mut Posts, accept: &str, body: &str, most: usize) -> Result<usize, PollStatus> {
         let headers = [(ACCEPT, accept.parse().expect("a value"))].into_iter().collect();
-        let frames: Vec<_> = body.lines().map(Frame::Text).collect();
+        let frames: Vec<_> = body.lines().map(PostedFrame::Text).collect();
         let id = PostId::of(&headers, body.as_bytes());
         let unsent = posts.begin(&Post { id, begun_at: Instant::now(), frames: &frames })?;
         let sent = most.min(*unsent);
@@ -163,7 +167,7 @@ mod tests {
             assert_eq!(post(&mut posts, &format!("application/json; post={number}"), "same", 1), Ok(1));
         }
         tokio::time::advance(10 * MAX_AGE).await;
-        for (number, expected) in [(9, Ok(0)), (8, Err(Status::Ok)), (1, Err(Status::Ok)), (10, Ok(1))] {
+        for (number, expected) in [(9, Ok(0)), (8, Err(PollStatus::Ok)), (1, Err(PollStatus::Ok)), (10, Ok(1))] {
             assert_eq!(post(&mut posts, &format!("application/json;post={number}"), "same", 1), expected, "{number}");
         }
     }
@@ -195,7 +199,7 @@ mod tests {
         let mut posts = posts();
         assert_eq!([PUSH, OTHER].map(|body| post(&mut posts, "*/*", body, 9)), [Ok(1), Ok(1)]);
         tokio::time::advance(MAX_AGE).await;
-        assert_eq!(post(&mut posts, "*/*", PUSH, 9), Err(Status::Ok));
+        assert_eq!(post(&mut posts, "*/*", PUSH, 9), Err(PollStatus::Ok));
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!([PUSH, PUSH].map(|body| post(&mut posts, "*/*", body, 9)), [Ok(1), Ok(0)]);
     }
@@ -205,6 +209,6 @@ mod tests {
         let (mut posts, body) = (posts(), [PUSH; 5].join("\n"));
         assert_eq!([2, 1].map(|most| post(&mut posts, "*/*", &body, most)), [Ok(2), Ok(1)]);
         assert_eq!(post(&mut posts, "*/*", OTHER, 9), Ok(1));
-        assert_eq!(post(&mut posts, "*/*", &body, 9), Err(Status::Timeout));
+        assert_eq!(post(&mut posts, "*/*", &body, 9), Err(PollStatus::Timeout));
     }
 }

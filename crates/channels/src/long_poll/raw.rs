@@ -7,7 +7,7 @@ use http::Response;
 use wingbeat_transport::{Accept, CheckOrigin, Request, SocketOptions};
 
 use super::options::LongPollOptions;
-use crate::over_http::{Opened, Opener, Opening};
+use crate::over_http::{AcceptedHandler, OpenFuture, Opener};
 use crate::params::Params;
 
 /// Opens sessions of a raw handler, with the same function as its WebSockets.
@@ -31,11 +31,16 @@ where
         check_origin.unwrap_or(&self.options.check_origin).allows(request)
     }
 
-    fn open<'a>(&'a self, request: &'a Request, _: Params) -> Opening<'a> {
+    fn open<'a>(&'a self, request: &'a Request, _: Params) -> OpenFuture<'a> {
         Box::pin(async move {
             let (handler, options) = (self.open)(request)?.into_parts();
             let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
-            Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None, serializer: None })
+            Ok(AcceptedHandler {
+                handler,
+                options: own.unwrap_or_else(|| self.options.clone()),
+                hooks: None,
+                serializer: None,
+            })
         })
     }
 }

@@ -20,19 +20,19 @@ use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
 use wingbeat_transport::{Claim, MemoryClient, Message, OwnedMessage, ResponseBody, SendError, timeout};
 
-use super::answer::Status;
+use super::answer::PollStatus;
 use super::intake::Intake;
 use super::options::transfer_time;
 use super::posts::{Post, Posts};
-use crate::telemetry::Peer;
+use crate::telemetry::PeerIp;
 
 /// No message is added to a response that has reached this size. The next response has the rest.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 const MAX_BATCH_MESSAGES: usize = 1024;
 
-pub(super) struct Session {
+pub(super) struct PollSession {
     client: MemoryClient,
-    delivery: Mutex<Delivery>,
+    delivery: Mutex<PollDelivery>,
     pub(super) intake: Intake,
     /// The session's latest POSTs. A POST holds this lock while it reads its body and sends its messages.
     posts: tokio::sync::Mutex<Posts>,
@@ -41,12 +41,12 @@ pub(super) struct Session {
 
 /// The fields that identify the client of a session in the log.
 pub(super) struct ClientName {
-    pub(super) peer: Peer,
+    pub(super) peer: PeerIp,
     pub(super) socket_id: Option<Box<str>>,
 }
 
 #[derive(Default)]
-struct Delivery {
+struct PollDelivery {
     /// The number of the newest poll. Older polls get no messages any more.
     poll: u64,
     /// The number of messages that were sent in responses so far.
@@ -62,7 +62,7 @@ pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 /// A guard that reports the end of a poll to the connection when it is dropped. It therefore also works if the client
 /// cancels the request.
 struct OpenPoll<'a> {
-    session: &'a Session,
+    session: &'a PollSession,
     poll: u64,
 }
 
@@ -76,12 +76,12 @@ impl Drop for OpenPoll<'_> {
 }
 
 /// The result of a poll.
-pub(super) struct Batch {
+pub(super) struct PollBatch {
     pub(super) messages: Vec<OwnedMessage>,
     pub(super) cursor: u64,
 }
 
-impl Delivery {
+impl PollDelivery {
     /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
     fn acknowledge(&mut self, cursor: u64) {
         while self.cursor - (self.unacknowledged.len() as u64) < cursor
@@ -104,19 +104,19 @@ impl Delivery {
         self.bytes < MAX_BATCH_BYTES && self.unacknowledged.len() < MAX_BATCH_MESSAGES
     }
 
-    fn batch(&self) -> Batch {
-        Batch { messages: self.unacknowledged.iter().cloned().collect(), cursor: self.cursor }
+    fn batch(&self) -> PollBatch {
+        PollBatch { messages: self.unacknowledged.iter().cloned().collect(), cursor: self.cursor }
     }
 }
 
-impl Session {
+impl PollSession {
     pub(super) fn new(client: MemoryClient, serializer: Option<Arc<dyn Serializer>>) -> Self {
         let (posts, name) =
-            (Posts::new(serializer).into(), Box::new(ClientName { peer: Peer::new(None), socket_id: None }));
+            (Posts::new(serializer).into(), Box::new(ClientName { peer: PeerIp::new(None), socket_id: None }));
         Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, name }
     }
 
-    fn delivery(&self) -> MutexGuard<'_, Delivery> {
+    fn delivery(&self) -> MutexGuard<'_, PollDelivery> {
         self.delivery.lock()
     }
 
@@ -128,7 +128,7 @@ impl Session {
     /// Returns the messages for the client as soon as there are any. Returns an empty batch if no message arrives
     /// within `window`, if the session ends, or if a newer poll begins. Cancel-safe: the next poll gets the messages
     /// that were not returned.
-    pub(super) async fn poll(&self, cursor: Option<u64>, window: Duration) -> Batch {
+    pub(super) async fn poll(&self, cursor: Option<u64>, window: Duration) -> PollBatch {
         let (poll, old_cursor) = {
             let mut delivery = self.delivery();
             if let Some(cursor) = cursor {
@@ -148,10 +148,10 @@ impl Session {
         let batch = timeout(window, poll_fn(|cx| self.poll_batch(poll, cx))).await;
         let _ = self.client.ping();
         // An empty result keeps the old cursor, because another poll may have got new messages meanwhile.
-        batch.ok().flatten().unwrap_or(Batch { messages: Vec::new(), cursor: old_cursor })
+        batch.ok().flatten().unwrap_or(PollBatch { messages: Vec::new(), cursor: old_cursor })
     }
 
-    fn poll_batch(&self, poll: u64, cx: &mut Context<'_>) -> Poll<Option<Batch>> {
+    fn poll_batch(&self, poll: u64, cx: &mut Context<'_>) -> Poll<Option<PollBatch>> {
         let mut delivery = self.delivery();
         if delivery.poll != poll {
             return Poll::Ready(None);
@@ -227,9 +227,9 @@ impl Session {
     /// Sends the frames of `post` to the connection in order, and waits until the connection's handler has accepted
     /// them. After any status but [`Status::Ok`], the frames that the handler has not accepted are dropped. If `post`
     /// repeats an earlier POST, no frame is handled a second time, even if the earlier call was cancelled.
-    pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, window: Duration) -> Status {
+    pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, window: Duration) -> PollStatus {
         if self.intake.has_ended() || self.client.closed().is_some() {
-            return Status::Gone;
+            return PollStatus::Gone;
         }
         let unsent = match permit.0.begin(post) {
             Ok(unsent) => unsent,
@@ -251,7 +251,7 @@ impl Session {
         // `given_up` may include frames of an earlier POST that was cancelled, so limit the count to the frames of this
         // POST.
         *unsent = post.frames.len().min(*unsent + given_up);
-        if given_up > 0 || *unsent > 0 { Status::Timeout } else { Status::Ok }
+        if given_up > 0 || *unsent > 0 { PollStatus::Timeout } else { PollStatus::Ok }
     }
 
     /// Sends `message` to the connection as soon as the connection has space. This may take several attempts, because
@@ -283,15 +283,15 @@ mod tests {
     use tokio::time::Instant;
     use wingbeat_transport::{EncodedMessage, MemoryLimits, MemoryStream, memory};
 
-    use super::super::batch::Frame;
+    use super::super::batch::PostedFrame;
     use super::super::posts::PostId;
     use super::*;
 
     const WINDOW: Duration = Duration::from_secs(10);
 
-    fn session() -> (MemoryStream, Arc<Session>) {
+    fn session() -> (MemoryStream, Arc<PollSession>) {
         let (stream, client) = memory(MemoryLimits::default().with_max_waiting(1 << 20, 1 << 20));
-        (stream, Arc::new(Session::new(client, None)))
+        (stream, Arc::new(PollSession::new(client, None)))
     }
 
     /// Writes text messages for the client, as the session's worker would.
@@ -301,16 +301,16 @@ mod tests {
         }
     }
 
-    async fn poll(session: &Session, cursor: Option<u64>) -> (Vec<String>, u64) {
-        let Batch { messages, cursor } = session.poll(cursor, WINDOW).await;
+    async fn poll(session: &PollSession, cursor: Option<u64>) -> (Vec<String>, u64) {
+        let PollBatch { messages, cursor } = session.poll(cursor, WINDOW).await;
         let text = |message: OwnedMessage| String::from_utf8(message.as_message().as_bytes().to_vec()).expect("text");
         (messages.into_iter().map(text).collect(), cursor)
     }
 
     /// Publishes one message.
-    async fn publish(session: &Session) -> Status {
+    async fn publish(session: &PollSession) -> PollStatus {
         let permit = session.post_permit(WINDOW).await.expect("nobody else says anything");
-        let post = Post { id: PostId::BodyHash(0), begun_at: Instant::now(), frames: &[Frame::Text("[]")] };
+        let post = Post { id: PostId::BodyHash(0), begun_at: Instant::now(), frames: &[PostedFrame::Text("[]")] };
         session.publish(permit, &post, WINDOW).await
     }
 
@@ -398,7 +398,7 @@ mod tests {
         let begun = Instant::now();
         assert_eq!(poll(&session, None).await, expected(&[], 1));
         assert_eq!(begun.elapsed(), Duration::ZERO);
-        assert_eq!(publish(&session).await, Status::Gone);
+        assert_eq!(publish(&session).await, PollStatus::Gone);
     }
 
     #[tokio::test(start_paused = true)]
@@ -418,7 +418,7 @@ mod tests {
         let (stream, session) = session();
         let begun = Instant::now();
         let status = publish(&session).await;
-        assert_eq!((status, begun.elapsed()), (Status::Timeout, WINDOW));
+        assert_eq!((status, begun.elapsed()), (PollStatus::Timeout, WINDOW));
         assert!(!session.intake.begin_message(), "the handler skips it when it arrives");
         // The connection ends while a POST waits, so its message is never accepted.
         let waiting = tokio::spawn({
@@ -427,7 +427,7 @@ mod tests {
         });
         tokio::task::yield_now().await;
         drop(stream);
-        assert_eq!(waiting.await.expect("no panic"), Status::Timeout);
+        assert_eq!(waiting.await.expect("no panic"), PollStatus::Timeout);
         assert_eq!(begun.elapsed(), WINDOW, "at once");
     }
 
@@ -436,6 +436,6 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_session_is_small() {
-        assert!(size_of::<Session>() <= 216, "{} bytes", size_of::<Session>());
+        assert!(size_of::<PollSession>() <= 216, "{} bytes", size_of::<PollSession>());
     }
 }

@@ -12,9 +12,9 @@ use wingbeat_base::random_bytes;
 use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory, note_limit};
 
 use super::handler::{PolledSocket, SessionHandler};
-use super::session::{ClientName, Session};
-use crate::over_http::{Opened, WorkerRotation};
-use crate::telemetry::{Peer, client_span};
+use super::session::{ClientName, PollSession};
+use crate::over_http::{AcceptedHandler, WorkerRotation};
+use crate::telemetry::{PeerIp, client_span};
 use crate::token::{MaxAge, SignOptions, Tokens, VerifyOptions};
 
 /// The salt of session tokens.
@@ -24,14 +24,14 @@ const SALT: &str = "wingbeat long poll";
 const SHARDS: usize = 16;
 
 /// Identifies a session. It is random, so it cannot be guessed.
-pub(super) type SessionId = u128;
+pub(super) type PollSessionId = u128;
 
 /// The sessions of one mount.
-pub(super) struct Sessions {
+pub(super) struct PollSessions {
     /// A random name for this table. Session tokens contain the name, so a token of another node or mount is
     /// recognized.
     node: String,
-    shards: [Mutex<HashMap<SessionId, Arc<Session>>>; SHARDS],
+    shards: [Mutex<HashMap<PollSessionId, Arc<PollSession>>>; SHARDS],
     workers: WorkerRotation,
     /// How long the last messages of an ended session can still be polled.
     max_wait: Duration,
@@ -40,25 +40,25 @@ pub(super) struct Sessions {
 /// The content of a token: the name of the table, and the id of the session.
 type TokenContent = (String, String);
 
-impl Sessions {
+impl PollSessions {
     pub(super) fn new(max_wait: Duration) -> Self {
         let node = format!("{:032x}", random());
         Self { node, shards: std::array::from_fn(|_| Mutex::default()), workers: WorkerRotation::default(), max_wait }
     }
 
-    fn shard(&self, id: SessionId) -> MutexGuard<'_, HashMap<SessionId, Arc<Session>>> {
+    fn shard(&self, id: PollSessionId) -> MutexGuard<'_, HashMap<PollSessionId, Arc<PollSession>>> {
         self.shards[id as usize % SHARDS].lock()
     }
 
     /// Finds the session of `token`, if the token is valid and the session still exists. Sessions of another node are
     /// not found: nodes cannot ask each other yet, so a load balancer must send a client to the same node.
-    pub(super) fn find(&self, tokens: &Tokens, token: &str, max_age: Duration) -> Option<Arc<Session>> {
+    pub(super) fn find(&self, tokens: &Tokens, token: &str, max_age: Duration) -> Option<Arc<PollSession>> {
         let options = VerifyOptions::DEFAULT.with_max_age(max_age);
         let (node, id): TokenContent = tokens.verify_with(SALT, token, options).ok()?;
         if node != self.node {
             return None;
         }
-        let id = SessionId::from_str_radix(&id, 16).ok()?;
+        let id = PollSessionId::from_str_radix(&id, 16).ok()?;
         let session = self.shard(id).get(&id).cloned()?;
         if session.is_over() {
             self.remove(id);
@@ -78,17 +78,18 @@ impl Sessions {
     pub(super) fn open(
         self: &Arc<Self>,
         request: &Request,
-        opened: Opened,
+        opened: AcceptedHandler,
         position_interval: Duration,
-    ) -> Result<SessionId, OpenError> {
-        let Opened { handler, options, hooks, serializer } = opened;
+    ) -> Result<PollSessionId, OpenError> {
+        let AcceptedHandler { handler, options, hooks, serializer } = opened;
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
         let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
         let end = move |limit| Self::end_for_budget(&sessions, id, limit, &runtime);
         request.workers.count_memory_of(&client, end);
-        let mut owned = Session::new(client, serializer);
-        *owned.name = ClientName { peer: Peer::new(request.peer_addr), socket_id: handler.socket_id().map(Into::into) };
+        let mut owned = PollSession::new(client, serializer);
+        *owned.name =
+            ClientName { peer: PeerIp::new(request.peer_addr), socket_id: handler.socket_id().map(Into::into) };
         let owned = Arc::new(owned);
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
@@ -103,7 +104,7 @@ impl Sessions {
         Ok(id)
     }
 
-    pub(super) fn token(&self, tokens: &Tokens, id: SessionId, max_age: Duration) -> String {
+    pub(super) fn token(&self, tokens: &Tokens, id: PollSessionId, max_age: Duration) -> String {
         let content: TokenContent = (self.node.clone(), format!("{id:032x}"));
         let options = SignOptions::DEFAULT.with_max_age(max_age);
         tokens.sign_with(SALT, &content, options).expect("two short strings can be signed")
@@ -111,7 +112,7 @@ impl Sessions {
 
     /// The connection of a session has ended. Its last messages can be polled for a limited time, then the session is
     /// removed.
-    pub(super) fn handle_end(self: &Arc<Self>, id: SessionId, runtime: &Handle) {
+    pub(super) fn handle_end(self: &Arc<Self>, id: PollSessionId, runtime: &Handle) {
         let session = self.shard(id).get(&id).cloned();
         let Some(session) = session else { return };
         session.intake.handle_end();
@@ -126,7 +127,7 @@ impl Sessions {
 
     /// Removes a session with all its messages, because a memory budget of the server is used up. The removal runs in a
     /// task, because the caller may hold a lock of the session.
-    fn end_for_budget(sessions: &Weak<Self>, id: SessionId, limit: &'static str, runtime: &Handle) {
+    fn end_for_budget(sessions: &Weak<Self>, id: PollSessionId, limit: &'static str, runtime: &Handle) {
         let Some(sessions) = sessions.upgrade() else { return };
         runtime.spawn(async move {
             let session = sessions.shard(id).remove(&id);
@@ -137,7 +138,7 @@ impl Sessions {
         });
     }
 
-    pub(super) fn remove(&self, id: SessionId) {
+    pub(super) fn remove(&self, id: PollSessionId) {
         let session = self.shard(id).remove(&id);
         // Drop the session only after the lock was released, because dropping it wakes the session's worker.
         drop(session);
@@ -158,10 +159,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn last_messages_are_kept_for_a_limited_time() {
         const MAX_WAIT: Duration = Duration::from_secs(15);
-        let sessions = Arc::new(Sessions::new(MAX_WAIT));
+        let sessions = Arc::new(PollSessions::new(MAX_WAIT));
         let (mut stream, client) = memory(MemoryLimits::default());
         stream.write_all(EncodedMessage::text("last").as_frame()).await.expect("space");
-        sessions.shard(1).insert(1, Arc::new(Session::new(client, None)));
+        sessions.shard(1).insert(1, Arc::new(PollSession::new(client, None)));
         drop(stream);
         sessions.handle_end(1, &Handle::current());
         let is_there = || sessions.shard(1).contains_key(&1);

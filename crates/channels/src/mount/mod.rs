@@ -22,25 +22,25 @@ use wingbeat_transport::{Answer, Handler, Handshake, Mount, Request, SocketOptio
 use crate::callback::{catch, poll_once};
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
-use crate::limits::{CountedConnection, Limit, Limits, RateLimits};
+use crate::limits::{CountedConnection, Limit, MountLimits, RateLimits};
 use crate::multiplexer::listing::list;
 use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
 use crate::socket::{
-    ConnectInfo, KeptRequest, LoginTime, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport,
+    ConnectInfo, KeptRequest, LoginTime, MountOptions, MountState, RouteTable, Routes, SessionHook, Socket, Transport,
     expiry_of,
 };
 use crate::sse;
-use crate::telemetry::{Connecting, Histogram, ObservedLimit, Peer, Verdict, logged_id, note_request};
-use refused::Refused;
+use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, logged_id, note_request};
+use refused::RefusalHandler;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
-use subprotocols::{Agreed, agree, forget_tokens};
+use subprotocols::{SubprotocolChoice, agree, forget_tokens};
 
 /// A socket that is mounted at a path.
-pub(crate) struct SocketMount<S: Socket>(Arc<Mounted>, PhantomData<fn(S)>);
+pub(crate) struct SocketMount<S: Socket>(Arc<MountState>, PhantomData<fn(S)>);
 
 impl<S: Socket> Clone for SocketMount<S> {
     fn clone(&self) -> Self {
@@ -57,11 +57,11 @@ impl<S: Socket> SocketMount<S> {
     pub(crate) fn new(options: MountOptions, endpoint: Arc<EndpointState<S::State>>) -> Result<Self, Error> {
         let (handle, routes) = (endpoint.handle.clone(), Routes::<S>::declared());
         handle.listing().add::<S>(list::<S>);
-        Ok(Self(Mounted::new(routes, options, handle, &endpoint.rate_limits, endpoint.clone())?, PhantomData))
+        Ok(Self(MountState::new(routes, options, handle, &endpoint.rate_limits, endpoint.clone())?, PhantomData))
     }
 }
 
-impl Mounted {
+impl MountState {
     fn new(
         routes: RouteTable,
         options: MountOptions,
@@ -84,7 +84,7 @@ impl Mounted {
         let versions = options.serializers.iter().map(version).collect::<Result<_, Error>>()?;
         let telemetry = endpoint.telemetry().clone();
         let rates = options.rate_limits.clone().unwrap_or_else(|| rate_limits.clone());
-        let limits = Limits::new(rates, options.max_connections_per_id);
+        let limits = MountLimits::new(rates, options.max_connections_per_id);
         // The rate limit buckets of a topic outlive its channel. So allow buckets for four times as many topics as a
         // client may join: the joined ones, and those that it has left recently.
         let max_buckets =
@@ -114,7 +114,7 @@ impl Mounted {
 impl<S: Socket> Mount for SocketMount<S> {
     fn handle_request(&self, mut request: Request) -> Answer {
         self.0.note(&request);
-        let Checked { params, agreed, serializer } = match self.0.check(&mut request) {
+        let CheckedRequest { params, agreed, serializer } = match self.0.check(&mut request) {
             Ok(checked) => checked,
             Err(status) => return respond(status, ""),
         };
@@ -142,13 +142,13 @@ impl<S: Socket> Mount for SocketMount<S> {
 }
 
 /// A request that has passed the checks before the application's `connect`.
-struct Checked {
+struct CheckedRequest {
     params: Params,
-    agreed: Agreed,
+    agreed: SubprotocolChoice,
     serializer: SerializerId,
 }
 
-impl Mounted {
+impl MountState {
     /// Calls the application's `connect`; `None` if it panicked.
     async fn connect<S: Socket>(
         self: &Arc<Self>,
@@ -159,13 +159,13 @@ impl Mounted {
     ) -> Option<Result<Multiplexer<S>, Refusal>> {
         self.telemetry.recorder.detect();
         let _stopwatch = self.telemetry.recorder.stopwatch(|| Some(&self.connect_durations));
-        let connecting = Connecting::begin(&self.telemetry, type_name::<S>(), self.options.log);
+        let connecting = ConnectWatch::begin(&self.telemetry, type_name::<S>(), self.options.log);
         let connected = pin!(Some(connecting.within(async {
             let socket = S::connect(params, info).await?;
             let id = socket.id();
             let expiry = expiry_of(&socket)?.map(|at| Box::new((at, KeptRequest::of(info))));
             let counted = self.count_connection(id.as_deref())?;
-            let (mounted, peer, login_time) = (self.clone(), Peer::new(info.peer_addr), info.login_time);
+            let (mounted, peer, login_time) = (self.clone(), PeerIp::new(info.peer_addr), info.login_time);
             Ok(Multiplexer::new(
                 AcceptedClient { mounted, id, peer, serializer, transport, counted, expiry, login_time },
                 socket,
@@ -222,7 +222,7 @@ impl Mounted {
 
     /// Checks a request before the application's `connect` runs. The error is the status for a response without a body.
     /// If the client has sent an auth token as a subprotocol, removes the token from the request.
-    fn check(&self, request: &mut Request) -> Result<Checked, StatusCode> {
+    fn check(&self, request: &mut Request) -> Result<CheckedRequest, StatusCode> {
         // Over HTTP/1.1 the method is GET, over HTTP/2 it is an extended CONNECT (RFC 8441 §5).
         if request.head.method != Method::GET && request.protocol().is_none() {
             return Err(StatusCode::BAD_REQUEST);
@@ -236,7 +236,7 @@ impl Mounted {
         }
         let agreed = agree(&mut request.head.headers, &self.options)?;
         let serializer = self.choose(params.param("vsn")).ok_or(StatusCode::FORBIDDEN)?;
-        Ok(Checked { params, agreed, serializer })
+        Ok(CheckedRequest { params, agreed, serializer })
     }
 
     fn connect_info<A: Send + Sync + 'static>(
@@ -279,7 +279,7 @@ impl Mounted {
 
     fn refuse(&self, refusal: &Refusal, head: &Parts, subprotocol: Option<&str>) -> Answer {
         if self.options.tells_refusals {
-            return accept(head, subprotocol, Box::new(Refused::new(refusal)), self.socket_options.clone());
+            return accept(head, subprotocol, Box::new(RefusalHandler::new(refusal)), self.socket_options.clone());
         }
         Answer::Respond(match &self.options.error_handler {
             Some(handler) if refusal.payload().is_some() => with_retry_after(handler(refusal), refusal),

@@ -13,7 +13,7 @@ use super::{SocketMount, empty, plain_response};
 use crate::error::Error;
 use crate::long_poll::LongPollMount;
 use crate::multiplexer::Multiplexer;
-use crate::over_http::{Opened, Opener, Opening, SocketHooks};
+use crate::over_http::{AcceptedHandler, OpenFuture, Opener, SocketHooks};
 use crate::params::Params;
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
@@ -63,14 +63,14 @@ impl<S: Socket> Opener for SocketMount<S> {
         check_origin.unwrap_or(&self.0.options.check_origin).allows(request)
     }
 
-    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a> {
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a> {
         Box::pin(async move {
             let serializer = self.0.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
             let accepted = self.accept(request.clone(), &params, serializer, None).await;
             let handler = accepted.map_err(|refusal| response_to(refusal.as_ref()))?;
             let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
             let (options, serializer) = (self.0.polled_options.clone(), self.0.serializers.get(serializer).clone());
-            Ok(Opened {
+            Ok(AcceptedHandler {
                 handler,
                 options,
                 hooks: Some(SocketHooks { send_positions, has_ended }),
@@ -97,13 +97,15 @@ impl<S: Socket> Opener for SseOpener<S> {
         self.mount.allows(check_origin, request)
     }
 
-    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a> {
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a> {
         Box::pin(async move {
             let mut request = request.clone();
             request.head.extensions.insert(IsSse);
             let token = bearer_token(&request.head.headers).filter(|_| self.mount.0.options.auth_token);
             match self.mount.accept(request, &params, self.serializer, token).await {
-                Ok(handler) => Ok(Opened { handler, options: self.options.clone(), hooks: None, serializer: None }),
+                Ok(handler) => {
+                    Ok(AcceptedHandler { handler, options: self.options.clone(), hooks: None, serializer: None })
+                }
                 Err(refusal) => {
                     let json = refusal.as_ref().and_then(Refusal::payload).and_then(Payload::as_json);
                     Err(response_to(refusal.as_ref()).map(|_| json.unwrap_or("{}").to_owned().into()))

@@ -7,12 +7,12 @@ use wingbeat_websocket::CloseCode;
 use crate::refusal::{Refusal, to_millis};
 
 /// Closes the connection as soon as it is open.
-pub(crate) struct Refused {
+pub(crate) struct RefusalHandler {
     code: CloseCode,
     reason: String,
 }
 
-impl Refused {
+impl RefusalHandler {
     /// The close code is 4000 plus the refusal's HTTP status, such as 4401, 4403 or 4429. The close reason is the
     /// refusal's reason, cut to the length that fits into a Close frame. Web pages read both.
     pub(crate) fn new(refusal: &Refusal) -> Self {
@@ -26,7 +26,7 @@ impl Refused {
     }
 }
 
-impl Handler for Refused {
+impl Handler for RefusalHandler {
     fn handle_open(&mut self, cx: &mut Context<'_>) {
         cx.close(self.code, &self.reason);
     }

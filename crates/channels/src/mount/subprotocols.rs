@@ -26,7 +26,7 @@ const OPTION_IS_OFF: &str = "ignoring an auth token: to read it, set MountOption
 /// so only tests get `Debug`.
 #[derive(Default, PartialEq, Eq)]
 #[cfg_attr(test, derive(Debug))]
-pub(crate) struct Agreed {
+pub(crate) struct SubprotocolChoice {
     pub(crate) subprotocol: Option<String>,
     pub(crate) auth_token: Option<String>,
 }
@@ -34,8 +34,8 @@ pub(crate) struct Agreed {
 /// Selects a subprotocol. If the mount accepts tokens, also removes the token from the offered subprotocols. The error
 /// is the status for a response without a body: 403 if no offered subprotocol is supported, or 400 if the token is
 /// invalid. Phoenix answers an invalid token with 500, although it is the client's mistake.
-pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<Agreed, StatusCode> {
-    let mut agreed = Agreed::default();
+pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<SubprotocolChoice, StatusCode> {
+    let mut agreed = SubprotocolChoice::default();
     if options.auth_token {
         agreed.auth_token = take_token(headers)?;
     } else if offers(headers).any(is_token) {
@@ -239,7 +239,10 @@ mod tests {
         let offer = HeaderValue::from_bytes(b"\xFC, phoenix, base64url.bearer.phx.dG9r").unwrap();
         let mut headers = HeaderMap::from_iter([(SEC_WEBSOCKET_PROTOCOL, offer)]);
         let agreed = agree(&mut headers, &MountOptions::new().with_auth_token(true));
-        assert_eq!(agreed, Ok(Agreed { subprotocol: Some("phoenix".into()), auth_token: Some("tok".into()) }));
+        assert_eq!(
+            agreed,
+            Ok(SubprotocolChoice { subprotocol: Some("phoenix".into()), auth_token: Some("tok".into()) })
+        );
         assert_eq!(headers[SEC_WEBSOCKET_PROTOCOL], "phoenix");
     }
 

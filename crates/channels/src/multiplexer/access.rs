@@ -9,7 +9,7 @@ use wingbeat_transport as transport;
 use wingbeat_websocket::CloseCode;
 
 use super::open_socket::OpenSocket;
-use crate::channel::Right;
+use crate::channel::AccessRight;
 use crate::reason::Reason;
 use crate::socket::LoginTime;
 use crate::worker::StaleLogin;
@@ -21,10 +21,10 @@ impl OpenSocket<'_> {
         if self.has_expired() { Some(&Reason::Expired) } else { self.client.removal(topic) }
     }
 
-    /// Creates the `Right` with which a channel checks for a logout, a kick or an expiry by itself, when it still runs
-    /// after it has left this socket.
-    pub(super) fn right(&self, topic: &Topic, instance: u32) -> Right {
-        Right::new(self.client, topic, instance, self.expiry().map(|expiry| expiry.deadline))
+    /// Creates the `AccessRight` with which a channel checks for a logout, a kick or an expiry by itself, when it still
+    /// runs after it has left this socket.
+    pub(super) fn right(&self, topic: &Topic, instance: u32) -> AccessRight {
+        AccessRight::new(self.client, topic, instance, self.expiry().map(|expiry| expiry.deadline))
     }
 
     /// Closes a new socket if its user was logged out while `connect` was checking the login. This check must wait
@@ -41,7 +41,7 @@ impl OpenSocket<'_> {
     /// Answers a message of a client that was kicked, was logged out or has expired. Only a kicked client needs an
     /// answer: in the other cases, the connection is about to close.
     #[cold]
-    pub(super) fn turn_away(&self, message: &Message<'_>, reason: &Reason, cx: &mut transport::Context<'_>) {
+    pub(super) fn refuse_removed(&self, message: &Message<'_>, reason: &Reason, cx: &mut transport::Context<'_>) {
         let (Reason::Kicked, Some(topic)) = (reason, message.topic.as_str()) else { return };
         match message.event.as_str() {
             Some(events::JOIN) => {

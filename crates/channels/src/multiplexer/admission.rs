@@ -8,7 +8,7 @@ use wingbeat_transport as transport;
 
 use super::backpressure::SMALL_BYTES;
 use super::open_socket::OpenSocket;
-use super::slots::Stage;
+use super::slots::SlotStage;
 use crate::limits::{BucketKey, Limit, rate};
 use crate::refusal::Refusal;
 use crate::telemetry::{ObservedLimit, logged_id};
@@ -49,7 +49,7 @@ impl OpenSocket<'_> {
     #[inline]
     pub(super) fn regulate_after(&mut self, bytes: usize, cx: &mut transport::Context<'_>) {
         if bytes > SMALL_BYTES {
-            self.regulate(cx);
+            self.apply_backpressure(cx);
         }
     }
 
@@ -58,7 +58,7 @@ impl OpenSocket<'_> {
     fn admit_large(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
         let index = topic.and_then(|topic| self.find_slot(topic));
-        let is_raw = index.is_some_and(|index| matches!(self.slots[index].stage, Stage::Raw(..)));
+        let is_raw = index.is_some_and(|index| matches!(self.slots[index].stage, SlotStage::Raw(..)));
         if is_raw || event == Some(events::LEAVE) || self.has_space_for(message) {
             return Admission::Admitted;
         }

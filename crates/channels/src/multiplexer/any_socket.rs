@@ -7,12 +7,12 @@ use std::time::SystemTime;
 
 use wingbeat_phoenix::{PayloadRef, Topic};
 
-use super::slots::Slots;
+use super::slots::TopicSlots;
 use crate::refusal::Refusal;
 use crate::socket::{KeptRequest, Renewal, Socket, TypedClient};
 
 /// A future that checks a client's new credentials, and returns the socket's new expiry time.
-type Check = Pin<Box<dyn Future<Output = Result<Option<SystemTime>, Refusal>> + Send>>;
+type CredentialCheck = Pin<Box<dyn Future<Output = Result<Option<SystemTime>, Refusal>> + Send>>;
 
 /// The application's socket of one client, with its type erased. A join gets the concrete type back with
 /// [`TypedClient::of`].
@@ -25,10 +25,10 @@ pub(super) trait AnySocket: Any {
 
     /// The index of the slot whose topic the client knows as `name`. The search is a method of this trait so that a
     /// push needs one dynamic call, and not a call of `unscope` for each slot.
-    fn find_slot(&self, slots: &Slots, name: &str) -> Option<usize>;
+    fn find_slot(&self, slots: &TopicSlots, name: &str) -> Option<usize>;
 
     /// Reads the payload of a `reauth`, and returns a future that checks its credentials.
-    fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<Check, Refusal>;
+    fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<CredentialCheck, Refusal>;
 }
 
 impl<S: Socket> AnySocket for Arc<TypedClient<S>> {
@@ -40,11 +40,11 @@ impl<S: Socket> AnySocket for Arc<TypedClient<S>> {
         S::unscope(topic)
     }
 
-    fn find_slot(&self, slots: &Slots, name: &str) -> Option<usize> {
+    fn find_slot(&self, slots: &TopicSlots, name: &str) -> Option<usize> {
         slots.find_by(name, S::unscope)
     }
 
-    fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<Check, Refusal> {
+    fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<CredentialCheck, Refusal> {
         Ok(Box::pin(Renewal::read(payload, request, &self.mounted)?.check(self.clone())))
     }
 }

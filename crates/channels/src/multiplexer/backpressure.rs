@@ -13,7 +13,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
-use super::slots::{Activity, Slot, Stage, WaitingPushes};
+use super::slots::{SlotStage, TaskActivity, TopicSlot, WaitingPushes};
 use crate::channel::{Alarm, AlarmKind, FiredAlarm};
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
@@ -77,7 +77,7 @@ impl OpenSocket<'_> {
 
     /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has
     /// grown, and also when it has shrunk while the client has a `Backpressure`.
-    pub(super) fn regulate(&mut self, cx: &mut transport::Context<'_>) {
+    pub(super) fn apply_backpressure(&mut self, cx: &mut transport::Context<'_>) {
         let WaitingPushes { memory_bytes, count } = self.slots.waiting_pushes();
         let is_counted = memory_bytes > Claim::UNCOUNTED_BYTES;
         if (!is_counted && !self.has_backpressure()) || self.ignores_messages(cx) {
@@ -139,8 +139,8 @@ impl OpenSocket<'_> {
     /// Ends a pause in reading that has lasted too long, by ending the channel whose waiting pushes take the most
     /// memory. Returns a close code if that channel cannot be ended, because its join has no reply yet.
     pub(super) fn end_pause(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) -> Result<(), CloseCode> {
-        let can_free = |slot: &Slot| match &slot.stage {
-            Stage::Busy(busy) if busy.mailbox.bytes() > 0 || !matches!(busy.activity, Activity::Ending(_)) => {
+        let can_free = |slot: &TopicSlot| match &slot.stage {
+            SlotStage::Busy(busy) if busy.mailbox.bytes() > 0 || !matches!(busy.activity, TaskActivity::Ending(_)) => {
                 Some(busy.memory_bytes())
             }
             _ => None,
@@ -148,19 +148,19 @@ impl OpenSocket<'_> {
         let fullest = self.slots.iter().enumerate().filter_map(|(index, slot)| Some((can_free(slot)?, index))).max();
         let Some((_, index)) = fullest.filter(|_| alarm.is_current() && cx.is_open()) else { return Ok(()) };
         self.client.note_limit("pause_timeout", Some(&self.slots[index].topic));
-        let Stage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
+        let SlotStage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
         busy.mailbox = Mailbox::default();
-        if matches!(busy.activity, Activity::Handling(..) | Activity::Ending(_)) {
+        if matches!(busy.activity, TaskActivity::Handling(..) | TaskActivity::Ending(_)) {
             self.interrupt(index, busy, Reason::Other("too many pushes".into()), cx);
         } else {
-            self.slots[index].stage = Stage::Busy(busy);
+            self.slots[index].stage = SlotStage::Busy(busy);
             return Err(CloseCode::TRY_AGAIN_LATER);
         }
         if let Some(state) = &mut self.rare().backpressure {
             state.pause = None;
         }
         cx.resume();
-        self.regulate(cx);
+        self.apply_backpressure(cx);
         Ok(())
     }
 }

@@ -10,9 +10,12 @@ use wingbeat_transport as transport;
 
 use super::mailbox::{Mailbox, Notification};
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, Activity, Busy, Stage};
+use super::slots::{ActiveJoin, Busy, SlotStage, TaskActivity};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, AlarmKind, Done, Finished, Grace, Outcome, Reply, SpareTask, Task, TimeLimit};
+use crate::channel::{
+    Activation, Actor, AlarmKind, CallbackEnd, CallbackTask, Outcome, Reply, ShutdownGrace, SpareTask, TaskReport,
+    TimeLimit,
+};
 use crate::reason::Reason;
 
 impl OpenSocket<'_> {
@@ -40,10 +43,10 @@ impl OpenSocket<'_> {
         };
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
-            Stage::Idle(join, actor) if is_expiry || actor.has_expired() => {
+            SlotStage::Idle(join, actor) if is_expiry || actor.has_expired() => {
                 self.crash(index, join, actor, Reason::Expired, cx);
             }
-            Stage::Idle(join, actor) => {
+            SlotStage::Idle(join, actor) => {
                 let activation = match notification {
                     Notification::Info(info) => actor.handle_info(info),
                     Notification::Alarm(_) => actor.handle_timeout(),
@@ -57,10 +60,10 @@ impl OpenSocket<'_> {
                 self.run(index, join, activation, None, cx);
             }
             // Interrupt the callback, because an expired client must not stay in the topic until the callback returns.
-            Stage::Busy(busy) if is_expiry && matches!(busy.activity, Activity::Handling(..)) => {
+            SlotStage::Busy(busy) if is_expiry && matches!(busy.activity, TaskActivity::Handling(..)) => {
                 self.interrupt(index, busy, Reason::Expired, cx);
             }
-            Stage::Busy(mut busy) => {
+            SlotStage::Busy(mut busy) => {
                 // If the channel expires while its `join` waits, the client first gets the reply to the join. So the
                 // alarm goes into the mailbox, and only the channel's presences end now.
                 if is_expiry {
@@ -71,20 +74,20 @@ impl OpenSocket<'_> {
                 if !busy.mailbox.may_wait_for_output() {
                     busy.task.wait = None;
                 }
-                self.slots[index].stage = Stage::Busy(busy);
+                self.slots[index].stage = SlotStage::Busy(busy);
                 if is_end {
                     self.expect_end(index);
                 }
             }
-            Stage::Raw(join, raw) => match notification {
+            SlotStage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
                 // Raw channels ignore these notifications: they set no alarms, intercept no broadcasts, enter no rooms,
                 // and have no callback for renewals.
                 Notification::Alarm(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => {
-                    self.slots[index].stage = Stage::Raw(join, raw);
+                    self.slots[index].stage = SlotStage::Raw(join, raw);
                 }
             },
-            Stage::Vacant => {}
+            SlotStage::Vacant => {}
         }
     }
 
@@ -103,7 +106,7 @@ impl OpenSocket<'_> {
             Poll::Ready(done) => self.settle(index, join, done, message_ref, cx),
             Poll::Pending => {
                 let instance = join.instance;
-                let activity = Activity::Handling(join, message_ref.map(Ref::to_buf));
+                let activity = TaskActivity::Handling(join, message_ref.map(Ref::to_buf));
                 let topic = &self.slots[index].topic;
                 let mut busy = match SpareTask::resume(instance, activation) {
                     Ok(task) => {
@@ -112,7 +115,7 @@ impl OpenSocket<'_> {
                     Err(activation) => self.continue_as_task(topic, instance, activity, activation, TimeLimit::None),
                 };
                 busy.callback_bytes = message.map_or(0, |(_, bytes)| bytes);
-                self.slots[index].stage = Stage::Busy(busy);
+                self.slots[index].stage = SlotStage::Busy(busy);
             }
         }
     }
@@ -126,17 +129,17 @@ impl OpenSocket<'_> {
         space: impl Future<Output = ()> + Send + 'static,
         cx: &mut transport::Context<'_>,
     ) {
-        let Stage::Idle(join, actor) = self.slots.take(index) else { unreachable!("the caller has checked it") };
+        let SlotStage::Idle(join, actor) = self.slots.take(index) else { unreachable!("the caller has checked it") };
         let (wait, given_up) = oneshot::channel();
         let activation = Box::pin(async move {
             tokio::select! {
                 () = space => {}
                 _ = given_up => {}
             }
-            Done::Handled(actor, Outcome::NoReply)
+            CallbackEnd::Handled(actor, Outcome::NoReply)
         });
         self.run(index, join, activation, None, cx);
-        if let Stage::Busy(busy) = &mut self.slots[index].stage {
+        if let SlotStage::Busy(busy) = &mut self.slots[index].stage {
             busy.task.wait = Some(wait);
         }
     }
@@ -146,13 +149,13 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         join: ActiveJoin,
-        done: Done,
+        done: CallbackEnd,
         message_ref: Option<&Ref<'_>>,
         cx: &mut transport::Context<'_>,
     ) {
         let (actor, outcome) = match done {
-            Done::Handled(actor, outcome) => (actor, outcome),
-            Done::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
+            CallbackEnd::Handled(actor, outcome) => (actor, outcome),
+            CallbackEnd::Crashed(actor) => return self.crash(index, join, actor, Reason::Crashed, cx),
             _ => {
                 self.unsubscribe(index, &join, cx);
                 return self.fail(index, &join.join_ref, Reason::Crashed.error(), cx);
@@ -177,7 +180,7 @@ impl OpenSocket<'_> {
             }
         }
         match outcome {
-            Outcome::NoReply | Outcome::Reply(_) => self.slots[index].stage = Stage::Idle(join, actor),
+            Outcome::NoReply | Outcome::Reply(_) => self.slots[index].stage = SlotStage::Idle(join, actor),
             Outcome::Stop(reason, _) if reason.is_graceful() => self.close(index, &join, actor, &reason, cx),
             Outcome::Stop(reason, _) => self.crash(index, join, actor, reason, cx),
         }
@@ -185,9 +188,9 @@ impl OpenSocket<'_> {
 
     /// Handles the result of a callback that ran as a task, and then the messages that have waited in the channel's
     /// mailbox.
-    pub(super) fn handle_finished(&mut self, mut finished: Box<Finished>, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_finished(&mut self, mut finished: Box<TaskReport>, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find_instance(finished.instance) else { return };
-        let Stage::Busy(busy) = self.slots.take(index) else { return };
+        let SlotStage::Busy(busy) = self.slots.take(index) else { return };
         let (instance, done) = (finished.instance, finished.take_done());
         let topic = self.slots[index].topic.clone();
         let Busy { activity, mut task, mut mailbox, .. } = *busy;
@@ -198,19 +201,19 @@ impl OpenSocket<'_> {
             mailbox.restart_leave();
         }
         match activity {
-            Activity::Subscribing(subscribing) => {
+            TaskActivity::Subscribing(subscribing) => {
                 self.slots.remove(index);
                 self.resume_join(&topic, subscribing, &done, cx);
             }
-            Activity::Joining(joining) => {
+            TaskActivity::Joining(joining) => {
                 self.slots.remove(index);
                 self.finish_join(topic.clone(), joining, done, cx);
             }
-            Activity::Handling(join, message_ref) => {
+            TaskActivity::Handling(join, message_ref) => {
                 let message_ref = message_ref.as_ref().map(|message_ref| message_ref.as_ref());
                 self.settle(index, join, done, message_ref.as_ref(), cx);
             }
-            activity @ (Activity::Ending(_) | Activity::Replacing { .. }) => {
+            activity @ (TaskActivity::Ending(_) | TaskActivity::Replacing { .. }) => {
                 self.settle_end(index, instance, activity, done, cx);
             }
         }
@@ -220,7 +223,7 @@ impl OpenSocket<'_> {
         SpareTask { task, finished }.offer(|| self.open_mailbox(&topic, mailbox, cx));
         // If the next callback waits, it may only be waiting for a task that is ready to run. So hold the output
         // briefly: the reply of that callback can then share one write with the reply that was just sent.
-        if self.slots.find(&topic).is_some_and(|index| matches!(self.slots[index].stage, Stage::Busy(_))) {
+        if self.slots.find(&topic).is_some_and(|index| matches!(self.slots[index].stage, SlotStage::Busy(_))) {
             cx.hold_output();
         }
     }
@@ -230,19 +233,19 @@ impl OpenSocket<'_> {
         &self,
         topic: &Topic,
         instance: u32,
-        activity: Activity,
+        activity: TaskActivity,
         activation: Activation,
         limit: TimeLimit,
     ) -> Box<Busy> {
-        let task = Task::spawn(activation, self.client.connection.clone(), instance, limit, self.grace(topic));
+        let task = CallbackTask::spawn(activation, self.client.connection.clone(), instance, limit, self.grace(topic));
         Box::new(Busy { instance, activity, task, mailbox: Mailbox::default(), callback_bytes: 0 })
     }
 
     /// The grace period for which a waiting callback may continue after its channel has ended. A shutdown waits as long
     /// as the returned value exists.
-    pub(super) fn grace(&self, topic: &Topic) -> Grace {
+    pub(super) fn grace(&self, topic: &Topic) -> ShutdownGrace {
         let workers = self.client.mounted.endpoint.workers().expect("a channel runs on a worker");
         let guard = workers.task_guard(self.client.connection.id().worker());
-        Grace { period: self.client.mounted.options.shutdown_grace, topic: topic.clone(), guard }
+        ShutdownGrace { period: self.client.mounted.options.shutdown_grace, topic: topic.clone(), guard }
     }
 }

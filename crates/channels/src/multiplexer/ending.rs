@@ -10,9 +10,9 @@ use wingbeat_websocket::CloseCode;
 
 use super::backpressure::claim_for_task;
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage, Subscribing};
+use super::slots::{ActiveJoin, Busy, EndingChannel, JoinRef, SlotStage, Subscribing, TaskActivity};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, Done, TimeLimit};
+use crate::channel::{Activation, Actor, CallbackEnd, TimeLimit};
 use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
@@ -82,10 +82,10 @@ impl OpenSocket<'_> {
     pub(super) fn kick(&mut self, topic: &Topic, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find(topic) else { return };
         match self.slots.take(index) {
-            Stage::Idle(join, actor) => self.close(index, &join, actor, &Reason::Kicked, cx),
-            Stage::Busy(busy) => self.interrupt(index, busy, Reason::Kicked, cx),
-            Stage::Raw(join, raw) => self.kick_raw(index, &join, raw, cx),
-            Stage::Vacant => {}
+            SlotStage::Idle(join, actor) => self.close(index, &join, actor, &Reason::Kicked, cx),
+            SlotStage::Busy(busy) => self.interrupt(index, busy, Reason::Kicked, cx),
+            SlotStage::Raw(join, raw) => self.kick_raw(index, &join, raw, cx),
+            SlotStage::Vacant => {}
         }
     }
 
@@ -106,36 +106,36 @@ impl OpenSocket<'_> {
         }
         let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
         let error_to = match busy.activity {
-            Activity::Handling(join, _) => {
+            TaskActivity::Handling(join, _) => {
                 self.unsubscribe(index, &join, cx);
                 if reason.is_graceful() {
                     self.send_close(&join.join_ref, &topic, &reason, cx);
                 }
                 (!reason.is_graceful()).then_some(join.join_ref)
             }
-            Activity::Joining(joining) => {
+            TaskActivity::Joining(joining) => {
                 self.refuse_joining(&topic, joining, &reason, cx);
                 None
             }
-            Activity::Subscribing(Subscribing { join, replaces, .. }) => {
+            TaskActivity::Subscribing(Subscribing { join, replaces, .. }) => {
                 self.refuse_for_good(&topic, &join, replaces, &reason, cx);
                 None
             }
-            Activity::Replacing { old, join } => {
+            TaskActivity::Replacing { old, join } => {
                 self.refuse_for_good(&topic, &join, Some(old), &reason, cx);
                 None
             }
             // The channel is ending already.
-            Activity::Ending(ending) => {
-                busy.activity = Activity::Ending(ending);
-                self.slots[index].stage = Stage::Busy(busy);
+            TaskActivity::Ending(ending) => {
+                busy.activity = TaskActivity::Ending(ending);
+                self.slots[index].stage = SlotStage::Busy(busy);
                 return self.refuse_joins(&topic, &waiting, cx);
             }
         };
         self.refuse_joins(&topic, &waiting, cx);
         busy.task.cancel(reason.clone(), claim_for_task(busy.callback_bytes, cx));
-        busy.activity = Activity::Ending(Ending { reason, error_to });
-        self.slots[index].stage = Stage::Busy(busy);
+        busy.activity = TaskActivity::Ending(EndingChannel { reason, error_to });
+        self.slots[index].stage = SlotStage::Busy(busy);
     }
 
     /// Call this for a channel that ends. If its client was kicked or has expired, the worker drops any replies that
@@ -195,8 +195,8 @@ impl OpenSocket<'_> {
             return self.fail(index, &join.join_ref, error, cx);
         }
         self.hide_if_dismissed(&self.slots[index].topic, join.instance, &reason);
-        let ending = Ending { reason, error_to: Some(join.join_ref) };
-        self.wait_for_terminate(index, join.instance, Activity::Ending(ending), terminating);
+        let ending = EndingChannel { reason, error_to: Some(join.join_ref) };
+        self.wait_for_terminate(index, join.instance, TaskActivity::Ending(ending), terminating);
     }
 
     /// Continues `terminate` as a task. Messages for the topic wait in its mailbox until `terminate` has ended.
@@ -204,11 +204,11 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         instance: u32,
-        activity: Activity,
+        activity: TaskActivity,
         terminating: Activation,
     ) {
         let busy = self.continue_as_task(&self.slots[index].topic, instance, activity, terminating, TimeLimit::Grace);
-        self.slots[index].stage = Stage::Busy(busy);
+        self.slots[index].stage = SlotStage::Busy(busy);
     }
 
     /// Sends `phx_error` and removes the topic's slot, so that the client can join again.
@@ -222,24 +222,24 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         instance: u32,
-        activity: Activity,
-        done: Done,
+        activity: TaskActivity,
+        done: CallbackEnd,
         cx: &mut transport::Context<'_>,
     ) {
         // The task returns the channel if its callback had returned before it could be cancelled. `terminate` has then
         // not run yet.
         if let Some(actor) = done.into_actor() {
             let reason = match &activity {
-                Activity::Ending(ending) => ending.reason.clone(),
+                TaskActivity::Ending(ending) => ending.reason.clone(),
                 _ => Reason::Duplicate,
             };
             return self.wait_for_terminate(index, instance, activity, actor.terminate(reason));
         }
         match activity {
-            Activity::Ending(Ending { reason, error_to: Some(join_ref) }) => {
+            TaskActivity::Ending(EndingChannel { reason, error_to: Some(join_ref) }) => {
                 self.fail(index, &join_ref, reason.error(), cx);
             }
-            Activity::Replacing { old, join } => {
+            TaskActivity::Replacing { old, join } => {
                 let topic = self.slots.remove(index).topic;
                 self.join(&join.to_message(self.socket.unscope(&topic)), Some(old), cx);
             }

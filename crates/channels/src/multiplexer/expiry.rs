@@ -1,4 +1,4 @@
-//! The expiry of a whole socket, and its renewal (protocol-extensions.md). The server notifies the client when it
+//! The expiry of a whole socket, and its renewal (protocol.md). The server notifies the client when it
 //! should renew its credentials. So the client needs no clock, and no timer, which a browser would delay in a hidden
 //! page.
 
@@ -14,8 +14,8 @@ use wingbeat_transport as transport;
 use super::expiry_alarms::ExpiryAlarm;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
-use super::slots::Slot;
-use crate::channel::{ChannelCommand, Checked};
+use super::slots::TopicSlot;
+use crate::channel::{ChannelCommand, RenewalResult};
 use crate::limits::Rate;
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::KeptRequest;
@@ -117,7 +117,7 @@ impl OpenSocket<'_> {
         };
         let (connection, message_ref) = (self.client.connection.clone(), message.message_ref.to_buf());
         let task = tokio::spawn(async move {
-            let checked = Checked { message_ref, expires_at: check.await };
+            let checked = RenewalResult { message_ref, expires_at: check.await };
             post::report(&connection, ChannelCommand::Checked(Box::new(checked)));
         });
         expiry.check = Some(task.abort_handle());
@@ -125,14 +125,14 @@ impl OpenSocket<'_> {
 
     /// Answers a `reauth` whose credentials have been checked. If they were refused, the socket keeps its old expiry
     /// time.
-    pub(super) fn handle_checked(&mut self, checked: Checked, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_checked(&mut self, checked: RenewalResult, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
         expiry.check = None;
         let (status, payload) = match checked.expires_at {
             Ok(expires_at) => {
                 expiry.renew(expires_at, cx);
                 let remaining = expiry.remaining();
-                for instance in Vec::from_iter(self.slots.iter().filter_map(Slot::instance)) {
+                for instance in Vec::from_iter(self.slots.iter().filter_map(TopicSlot::instance)) {
                     self.notify(instance, Notification::Renewal, cx);
                 }
                 ("ok", remaining)

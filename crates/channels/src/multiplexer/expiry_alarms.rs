@@ -15,16 +15,16 @@ use crate::worker::post;
 /// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket at a set time. Dropping this value cancels the alarm.
 pub(super) struct ExpiryAlarm {
     queue: SharedQueue,
-    entry: Entry,
+    entry: ExpiryEntry,
 }
 
 /// The alarms of one worker. Only the worker's thread uses them; the lock exists because handlers and tasks must be
 /// `Send`.
-type SharedQueue = Arc<Mutex<Queue>>;
+type SharedQueue = Arc<Mutex<ExpiryQueue>>;
 
 #[derive(Default)]
-struct Queue {
-    entries: BTreeSet<Entry>,
+struct ExpiryQueue {
+    entries: BTreeSet<ExpiryEntry>,
     /// The number of the newest entry.
     serial: u32,
     /// The task that fires the alarms. It runs while there are entries, and wakes no later than the first entry is due.
@@ -32,7 +32,7 @@ struct Queue {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
+struct ExpiryEntry {
     due: Instant,
     connection: ConnectionId,
     /// Distinguishes an alarm from the alarm that replaces it, which may be due at the same time.
@@ -44,7 +44,7 @@ impl ExpiryAlarm {
         let shared = cx.turn().local::<SharedQueue>();
         let mut queue = shared.lock();
         queue.serial = queue.serial.wrapping_add(1);
-        let entry = Entry { due, connection: cx.id(), serial: queue.serial };
+        let entry = ExpiryEntry { due, connection: cx.id(), serial: queue.serial };
         if queue.entries.first().is_none_or(|first| due < first.due) {
             queue.stop();
             queue.task = Some(tokio::spawn(run(Arc::clone(&shared), cx.turn().workers().clone())).abort_handle());
@@ -70,7 +70,7 @@ impl Drop for ExpiryAlarm {
     }
 }
 
-impl Queue {
+impl ExpiryQueue {
     fn stop(&mut self) {
         self.task.take().iter().for_each(AbortHandle::abort);
     }

@@ -12,16 +12,16 @@ use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, shorten};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::recovery::Asked;
-use super::slots::{Activity, JoinRef, Joining, Stage, Subscribing};
+use super::recovery::RecoveryRequest;
+use super::slots::{JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, Done, JoinRequest, TimeLimit};
+use crate::channel::{Activation, Actor, CallbackEnd, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
 use crate::handle::revocations;
 use crate::history::HistoryRequest;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{Entry, JoinChannel};
+use crate::socket::{JoinChannel, JoinFunction};
 
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
@@ -46,7 +46,7 @@ pub(super) fn is_too_long(join: &Message<'_>) -> bool {
 }
 
 /// A join whose callback has not been called.
-struct Attempt<'a> {
+struct JoinAttempt<'a> {
     message: &'a Message<'a>,
     /// The earlier join of the same topic, which this join replaces. The client gets its `phx_close` after the reply to
     /// this join, so a step that delays the reply takes this value along.
@@ -56,7 +56,7 @@ struct Attempt<'a> {
 }
 
 /// Why a join stops before its next step.
-enum Halt {
+enum JoinHalt {
     /// No route matches the topic.
     Unmatched,
     /// The client gets an error with this reason.
@@ -68,35 +68,35 @@ enum Halt {
 }
 
 /// A channel whose join was accepted and answered, with the names of the broadcast events that its client must not get.
-type Accepted = (Box<dyn Actor>, &'static [&'static str]);
+type AcceptedChannel = (Box<dyn Actor>, &'static [&'static str]);
 
 impl OpenSocket<'_> {
     /// Joins a topic in which the client has no channel. `replaces` is an earlier join of the topic, whose channel was
     /// ended to make way for this join. The client gets its `phx_close` after the reply, whether the new join is
     /// accepted or refused.
     pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
-        self.attempt(Attempt { message, replaces, confirmed: None }, cx);
+        self.attempt(JoinAttempt { message, replaces, confirmed: None }, cx);
     }
 
     /// Runs the steps of a join up to and including the application's `join` callback. If the callback does not wait,
     /// also finishes the join.
-    fn begin_join(&mut self, attempt: &mut Attempt<'_>, cx: &mut transport::Context<'_>) -> Result<(), Halt> {
+    fn begin_join(&mut self, attempt: &mut JoinAttempt<'_>, cx: &mut transport::Context<'_>) -> Result<(), JoinHalt> {
         let message = attempt.message;
         let (name, entry) = self.find_route(message)?;
         self.check_limits(name, message)?;
         let topic = self.scope(name, entry, message);
         let lost = self.lost_right(Some(&topic)).or_else(|| self.take_late_kick(&topic));
-        lost.map_or(Ok(()), |reason| Err(Halt::LostRight(reason)))?;
+        lost.map_or(Ok(()), |reason| Err(JoinHalt::LostRight(reason)))?;
         let at_broker = self.subscribe_at_broker(&topic, attempt)?;
         let callback = match entry {
-            Entry::Channel(callback) => callback,
-            Entry::Raw(callback) => {
+            JoinFunction::Channel(callback) => callback,
+            JoinFunction::Raw(callback) => {
                 self.join_raw(topic, at_broker, callback, message, cx);
                 return Ok(());
             }
         };
         let history = self.read_history_request(&topic, message, cx)?;
-        let joining = self.reserve_place(&topic, attempt, history, at_broker);
+        let joining = self.begin_joining(&topic, attempt, history, at_broker);
         let (joining, done) = self.call_join(callback, &topic, joining, message)?;
         self.finish_join(topic, joining, done, cx);
         Ok(())
@@ -108,10 +108,10 @@ impl OpenSocket<'_> {
         &mut self,
         topic: Topic,
         mut joining: Joining,
-        done: Done,
+        done: CallbackEnd,
         cx: &mut transport::Context<'_>,
     ) {
-        if let Done::Joined(actor, ..) = &done
+        if let CallbackEnd::Joined(actor, ..) = &done
             && let Some(reason) = self.lost_right(Some(&topic)).or(actor.has_expired().then_some(&Reason::Expired))
         {
             return self.revoke_join(&topic, joining, done, reason, cx);
@@ -126,10 +126,10 @@ impl OpenSocket<'_> {
         match actor.handle_replied() {
             Ok(activation) => {
                 let index = self.slots.len();
-                self.slots.push(topic, Stage::Vacant);
+                self.slots.push(topic, SlotStage::Vacant);
                 self.run(index, join, activation, None, cx);
             }
-            Err(actor) => self.slots.push(topic, Stage::Idle(join, actor)),
+            Err(actor) => self.slots.push(topic, SlotStage::Idle(join, actor)),
         }
         self.ask_after_join(instance, cx);
     }
@@ -142,7 +142,7 @@ impl OpenSocket<'_> {
         &mut self,
         topic: &Topic,
         joining: Joining,
-        done: Done,
+        done: CallbackEnd,
         reason: &Reason,
         cx: &mut transport::Context<'_>,
     ) {
@@ -165,7 +165,7 @@ impl OpenSocket<'_> {
         let join_ref = joining.join_ref.clone();
         let refusal =
             if *reason == Reason::Expired { Refusal::reason(reason.error()) } else { Refusal::reason(reason) };
-        self.finish_join(topic.clone(), joining, Done::Refused(refusal), cx);
+        self.finish_join(topic.clone(), joining, CallbackEnd::Refused(refusal), cx);
         // Send `phx_close`, so that the client does not try the join again. An expired or disconnected client gets
         // none, because it should try again with a new token or connection.
         if !matches!(reason, Reason::Expired | Reason::Closed) {
@@ -174,13 +174,13 @@ impl OpenSocket<'_> {
     }
 
     /// Runs the steps of a join, and answers the client if a step refuses the join.
-    fn attempt(&mut self, mut attempt: Attempt<'_>, cx: &mut transport::Context<'_>) {
+    fn attempt(&mut self, mut attempt: JoinAttempt<'_>, cx: &mut transport::Context<'_>) {
         let message = attempt.message;
         match self.begin_join(&mut attempt, cx) {
-            Ok(()) | Err(Halt::Waits) => {}
-            Err(Halt::LostRight(reason)) => self.turn_away(message, reason, cx),
-            Err(Halt::Unmatched) => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
-            Err(Halt::Refused(reason)) => self.refuse(&message.join_ref, message, &reason, cx),
+            Ok(()) | Err(JoinHalt::Waits) => {}
+            Err(JoinHalt::LostRight(reason)) => self.refuse_removed(message, reason, cx),
+            Err(JoinHalt::Unmatched) => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
+            Err(JoinHalt::Refused(reason)) => self.refuse(&message.join_ref, message, &reason, cx),
         }
         if let Some(topic) = message.topic.as_str() {
             self.close_replaced(topic, attempt.replaces, cx);
@@ -188,7 +188,7 @@ impl OpenSocket<'_> {
     }
 
     /// Returns the topic as the client names it, and its route.
-    fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, Entry), Halt> {
+    fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinFunction), JoinHalt> {
         let routes = &self.client.mounted.routes;
         let name = message.topic.as_str().filter(|name| !name.starts_with(revocations::TOPIC_PREFIX));
         name.and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
@@ -198,48 +198,52 @@ impl OpenSocket<'_> {
                 let _client = self.client.name_in_log();
                 tracing::warn!(topic, served, suppressed, "{text}");
             }
-            Halt::Unmatched
+            JoinHalt::Unmatched
         })
     }
 
-    fn check_limits(&self, topic: &str, message: &Message<'_>) -> Result<(), Halt> {
+    fn check_limits(&self, topic: &str, message: &Message<'_>) -> Result<(), JoinHalt> {
         if is_too_long(message) {
-            return Err(Halt::Refused(TOO_LONG.into()));
+            return Err(JoinHalt::Refused(TOO_LONG.into()));
         }
         let max_channels = self.client.mounted.options.max_channels_per_transport;
         if self.slots.len() + self.ending() >= max_channels {
-            if let Some(unsaid) = transport::count_limit("channels") {
+            if let Some(suppressed) = transport::count_limit("channels") {
                 let _client = self.client.name_in_log();
-                tracing::error!(topic, max_channels, unsaid, "a client joins more channels than it may");
+                tracing::error!(topic, max_channels, suppressed, "a client joins more channels than it may");
             }
-            return Err(Halt::Refused("too many channels joined".into()));
+            return Err(JoinHalt::Refused("too many channels joined".into()));
         }
         Ok(())
     }
 
     /// Converts the name that the client has joined to the topic that the server uses; see `Socket::scope`. A raw
     /// channel keeps the name.
-    fn scope(&self, name: &str, entry: Entry, message: &Message<'_>) -> Topic {
+    fn scope(&self, name: &str, entry: JoinFunction, message: &Message<'_>) -> Topic {
         match entry {
-            Entry::Channel(_) => self.socket.scope(name, message.payload),
-            Entry::Raw(_) => name.into(),
+            JoinFunction::Channel(_) => self.socket.scope(name, message.payload),
+            JoinFunction::Raw(_) => name.into(),
         }
     }
 
     /// Returns this node's subscription to `topic` at the broker, if it needs no confirmation. Otherwise the join waits
     /// for the broker: the `join` callback may read some state, and the client must then get every later broadcast that
     /// changes that state.
-    fn subscribe_at_broker(&mut self, topic: &Topic, attempt: &mut Attempt<'_>) -> Result<BrokerSubscription, Halt> {
+    fn subscribe_at_broker(
+        &mut self,
+        topic: &Topic,
+        attempt: &mut JoinAttempt<'_>,
+    ) -> Result<BrokerSubscription, JoinHalt> {
         if let Some(at_broker) = attempt.confirmed.take() {
             return Ok(at_broker);
         }
         let (at_broker, confirmation) = BrokerSubscription::new(self.pubsub().broker(), topic);
         let Some(confirmation) = confirmation else { return Ok(at_broker) };
         let subscribing = Subscribing { join: attempt.message.to_buf(), replaces: attempt.replaces.take(), at_broker };
-        let waiting = Box::pin(async { Done::Subscribed { is_confirmed: confirmation.await } });
+        let waiting = Box::pin(async { CallbackEnd::Subscribed { is_confirmed: confirmation.await } });
         let instance = self.new_instance();
-        self.wait_for_join(topic, instance, Activity::Subscribing(subscribing), waiting, 0);
-        Err(Halt::Waits)
+        self.wait_for_join(topic, instance, TaskActivity::Subscribing(subscribing), waiting, 0);
+        Err(JoinHalt::Waits)
     }
 
     /// Continues a join that has waited for the broker. The join repeats its first checks, because the client may have
@@ -248,15 +252,15 @@ impl OpenSocket<'_> {
         &mut self,
         topic: &Topic,
         Subscribing { join, replaces, at_broker }: Subscribing,
-        done: &Done,
+        done: &CallbackEnd,
         cx: &mut transport::Context<'_>,
     ) {
         let message = &join.to_message(self.socket.unscope(topic));
         let reason = match done {
-            Done::Subscribed { is_confirmed: true } => {
-                return self.attempt(Attempt { message, replaces, confirmed: Some(at_broker) }, cx);
+            CallbackEnd::Subscribed { is_confirmed: true } => {
+                return self.attempt(JoinAttempt { message, replaces, confirmed: Some(at_broker) }, cx);
             }
-            Done::JoinTimedOut => self.note_join_timeout(topic),
+            CallbackEnd::JoinTimedOut => self.note_join_timeout(topic),
             _ => UNAVAILABLE,
         };
         self.refuse(&message.join_ref, message, reason, cx);
@@ -270,26 +274,26 @@ impl OpenSocket<'_> {
         topic: &Topic,
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
-    ) -> Result<Option<Box<Asked>>, Halt> {
+    ) -> Result<Option<Box<RecoveryRequest>>, JoinHalt> {
         let Some(request) = HistoryRequest::read(message.payload).transpose() else { return Ok(None) };
         let history = self.pubsub().histories().and_then(|histories| histories.feed().patterns().find(topic));
         let request = match (history, request) {
             // A malformed request is ignored in a topic without a history, because the application may use the same
             // payload field for something else.
             (None, Err(_)) => return Ok(None),
-            (Some(_), Err(reason)) => return Err(Halt::Refused(reason.into())),
-            (Some(_), Ok(_)) if !self.can_recover(cx) => return Err(Halt::Refused("not ready".into())),
+            (Some(_), Err(reason)) => return Err(JoinHalt::Refused(reason.into())),
+            (Some(_), Ok(_)) if !self.can_recover(cx) => return Err(JoinHalt::Refused("not ready".into())),
             (_, Ok(request)) => request,
         };
-        Ok(Some(Box::new(Asked { history, request })))
+        Ok(Some(Box::new(RecoveryRequest { history, request })))
     }
 
     /// Gives the join its instance number, and registers this worker for the broadcasts of `topic` from now on.
-    fn reserve_place(
+    fn begin_joining(
         &mut self,
         topic: &Topic,
-        attempt: &mut Attempt<'_>,
-        history: Option<Box<Asked>>,
+        attempt: &mut JoinAttempt<'_>,
+        history: Option<Box<RecoveryRequest>>,
         at_broker: BrokerSubscription,
     ) -> Joining {
         let Message { join_ref, message_ref, .. } = attempt.message;
@@ -311,7 +315,7 @@ impl OpenSocket<'_> {
         topic: &Topic,
         joining: Joining,
         message: &Message<'_>,
-    ) -> Result<(Joining, Done), Halt> {
+    ) -> Result<(Joining, CallbackEnd), JoinHalt> {
         let mut activation = callback(JoinRequest {
             client: self.socket,
             topic: topic.clone(),
@@ -323,8 +327,8 @@ impl OpenSocket<'_> {
         if let Poll::Ready(done) = poll_once(&mut activation) {
             return Ok((joining, done));
         }
-        self.wait_for_join(topic, joining.instance, Activity::Joining(joining), activation, message.len());
-        Err(Halt::Waits)
+        self.wait_for_join(topic, joining.instance, TaskActivity::Joining(joining), activation, message.len());
+        Err(JoinHalt::Waits)
     }
 
     /// Sends the reply. Returns the channel if it has joined.
@@ -332,21 +336,21 @@ impl OpenSocket<'_> {
         &mut self,
         topic: &Topic,
         joining: &Joining,
-        done: Done,
+        done: CallbackEnd,
         cx: &mut transport::Context<'_>,
-    ) -> Option<Accepted> {
+    ) -> Option<AcceptedChannel> {
         // A client of server-sent events gets the refusal's HTTP status in place of `error`. Its HTTP response needs
         // that status, which the refusal's payload does not contain.
         let kind = match &done {
-            Done::Refused(refusal) if self.client.is_sse() => Some(refusal.status()),
+            CallbackEnd::Refused(refusal) if self.client.is_sse() => Some(refusal.status()),
             _ => None,
         };
         let error = kind.as_ref().map_or("error", http::StatusCode::as_str);
         let refused = |refusal: Refusal| (error, refusal.payload().cloned(), None);
         let (status, payload, accepted) = match done {
-            Done::Joined(actor, reply, deaf_to) => ("ok", reply, Some((actor, deaf_to))),
-            Done::Refused(refusal) => refused(refusal),
-            Done::JoinTimedOut => refused(Refusal::reason(self.note_join_timeout(topic))),
+            CallbackEnd::Joined(actor, reply, deaf_to) => ("ok", reply, Some((actor, deaf_to))),
+            CallbackEnd::Refused(refusal) => refused(refusal),
+            CallbackEnd::JoinTimedOut => refused(Refusal::reason(self.note_join_timeout(topic))),
             _ => refused(Refusal::reason(CRASHED)),
         };
         let name = &Name::from(topic.as_str());
@@ -379,11 +383,18 @@ impl OpenSocket<'_> {
 
     /// Continues `waiting` as a task, within the time limit of joins. `bytes` is the size of the client's message that
     /// the task keeps in memory.
-    fn wait_for_join(&mut self, topic: &Topic, instance: u32, activity: Activity, waiting: Activation, bytes: usize) {
+    fn wait_for_join(
+        &mut self,
+        topic: &Topic,
+        instance: u32,
+        activity: TaskActivity,
+        waiting: Activation,
+        bytes: usize,
+    ) {
         let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
         let mut busy = self.continue_as_task(topic, instance, activity, waiting, limit);
         busy.callback_bytes = bytes;
-        self.slots.push(topic.clone(), Stage::Busy(busy));
+        self.slots.push(topic.clone(), SlotStage::Busy(busy));
     }
 
     /// Logs and counts a join that took too long. Returns the reason for its client.

@@ -9,7 +9,7 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::slots::{Activity, Stage};
+use super::slots::{SlotStage, TaskActivity};
 use crate::reason::Reason;
 
 /// How long a late kick is kept to refuse the client's next join. Clients join again within 10 s, but a hidden browser
@@ -22,7 +22,8 @@ pub(super) struct LateKicks(VecDeque<(Topic, Instant)>);
 
 impl OpenSocket<'_> {
     pub(super) fn handle_late_kick(&mut self, topic: Topic, cx: &mut transport::Context<'_>) {
-        let is_ending = |stage: &Stage| matches!(stage, Stage::Busy(it) if matches!(it.activity, Activity::Ending(_)));
+        let is_ending =
+            |stage: &SlotStage| matches!(stage, SlotStage::Busy(it) if matches!(it.activity, TaskActivity::Ending(_)));
         if self.slots.find(&topic).is_some_and(|index| !is_ending(&self.slots[index].stage)) {
             return self.kick(&topic, cx);
         }

@@ -6,8 +6,8 @@ use std::any::type_name;
 use wingbeat_transport::{ConnectionId, Turn};
 
 use super::open_socket::SocketState;
-use super::slots::{Activity, Slot, Stage};
-use super::{Multiplexer, Phase};
+use super::slots::{SlotStage, TaskActivity, TopicSlot};
+use super::{Multiplexer, SocketPhase};
 use crate::handle::{ChannelStatus, ListedChannel, ListedSocket};
 use crate::long_poll::SessionHandler;
 use crate::socket::Socket;
@@ -18,8 +18,8 @@ pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(L
     let of_interest =
         turn.handlers::<Multiplexer<S>>().chain(polled).filter(|(id, _)| only.is_none_or(|only| only == *id));
     let open = of_interest.filter_map(|(id, multiplexer)| match &multiplexer.phase {
-        Phase::Open(client, state) => Some((id, client, state)),
-        Phase::Opening(_) | Phase::Closed(_) => None,
+        SocketPhase::Open(client, state) => Some((id, client, state)),
+        SocketPhase::Opening(_) | SocketPhase::Closed(_) => None,
     });
     open.map(|(connection, client, state)| {
         let socket = ListedSocket {
@@ -38,13 +38,15 @@ fn channels(state: &SocketState) -> Vec<ListedChannel> {
     state.slots.iter().map(|slot| ListedChannel { topic: slot.topic.clone(), status: status(slot) }).collect()
 }
 
-fn status(slot: &Slot) -> ChannelStatus {
+fn status(slot: &TopicSlot) -> ChannelStatus {
     match &slot.stage {
-        Stage::Idle(..) | Stage::Raw(..) | Stage::Vacant => ChannelStatus::Joined,
-        Stage::Busy(busy) => match busy.activity {
-            Activity::Subscribing(_) | Activity::Joining(_) | Activity::Replacing { .. } => ChannelStatus::Joining,
-            Activity::Handling(..) => ChannelStatus::Joined,
-            Activity::Ending(_) => ChannelStatus::Leaving,
+        SlotStage::Idle(..) | SlotStage::Raw(..) | SlotStage::Vacant => ChannelStatus::Joined,
+        SlotStage::Busy(busy) => match busy.activity {
+            TaskActivity::Subscribing(_) | TaskActivity::Joining(_) | TaskActivity::Replacing { .. } => {
+                ChannelStatus::Joining
+            }
+            TaskActivity::Handling(..) => ChannelStatus::Joined,
+            TaskActivity::Ending(_) => ChannelStatus::Leaving,
         },
     }
 }

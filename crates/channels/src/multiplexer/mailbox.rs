@@ -142,13 +142,13 @@ impl Mailbox {
             return true;
         }
         if self.dropped == 0
-            && let Some(unsaid) = count_limit("mailbox_infos")
+            && let Some(suppressed) = count_limit("mailbox_infos")
         {
             self.is_logged = true;
             let _client = client.map(Client::name_in_log);
             tracing::error!(
                 topic = topic.as_str(),
-                unsaid,
+                suppressed,
                 "a channel's mailbox is full; infos or broadcasts are dropped"
             );
         }

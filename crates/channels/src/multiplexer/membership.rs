@@ -4,9 +4,9 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::recovery::Positioned;
+use super::recovery::HistoryChannel;
 use super::slots::{ActiveJoin, Joining};
-use crate::delivery::{Broker as _, Interest, Member, MemberId};
+use crate::delivery::{Interest, Member, MemberId, TopicBroker as _};
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
@@ -31,7 +31,7 @@ impl OpenSocket<'_> {
         let lane = deliveries.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
         let member = Member { id, serializer: self.client.serializer, lane };
         let index = match history {
-            Some(asked) => self.recover(Positioned { topic, join_ref: &join_ref, member }, &asked, interest, cx),
+            Some(asked) => self.recover(HistoryChannel { topic, join_ref: &join_ref, member }, &asked, interest, cx),
             None => deliveries.add_member(topic, member, interest),
         };
         at_broker.keep();

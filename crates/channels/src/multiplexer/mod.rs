@@ -48,7 +48,7 @@ use std::time::SystemTime;
 
 use admission::Admission;
 use mailbox::Notification;
-use open_socket::{OpenSocket, Queued, SocketState};
+use open_socket::{OpenSocket, QueuedWorkPolicy, SocketState};
 use wingbeat_phoenix::{DecodeError, UncheckedMessage};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
@@ -59,14 +59,14 @@ use crate::delivery::{SOCKET, SocketCommand};
 use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
-use crate::socket::{Control, KeptRequest, LoginTime, Mounted, Socket, Transport, TypedClient};
-use crate::telemetry::{Peer, Telemetry, logged_id};
+use crate::socket::{Control, KeptRequest, LoginTime, MountState, Socket, Transport, TypedClient};
+use crate::telemetry::{PeerIp, Telemetry, logged_id};
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
 pub(crate) struct AcceptedClient {
-    pub(crate) mounted: Arc<Mounted>,
+    pub(crate) mounted: Arc<MountState>,
     pub(crate) id: Option<String>,
-    pub(crate) peer: Peer,
+    pub(crate) peer: PeerIp,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
     pub(crate) counted: Option<CountedConnection>,
@@ -76,10 +76,10 @@ pub(crate) struct AcceptedClient {
 
 /// One client's connection.
 pub(crate) struct Multiplexer<S: Socket> {
-    phase: Phase<S>,
+    phase: SocketPhase<S>,
 }
 
-enum Phase<S: Socket> {
+enum SocketPhase<S: Socket> {
     Opening(Option<Box<(AcceptedClient, S)>>),
     Open(Arc<TypedClient<S>>, SocketState),
     /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. The
@@ -89,7 +89,7 @@ enum Phase<S: Socket> {
 
 impl<S: Socket> Multiplexer<S> {
     pub(crate) fn new(accepted: AcceptedClient, socket: S) -> Self {
-        Self { phase: Phase::Opening(Some(Box::new((accepted, socket)))) }
+        Self { phase: SocketPhase::Opening(Some(Box::new((accepted, socket)))) }
     }
 
     /// Sends the client of `handler`, which must be a multiplexer, its position in each topic with history.
@@ -103,13 +103,13 @@ impl<S: Socket> Multiplexer<S> {
     /// Whether `handler`, which must be a multiplexer, ignores the messages of its client.
     pub(crate) fn has_ended(handler: &dyn Handler) -> bool {
         let handler: &dyn Any = handler;
-        matches!(handler.downcast_ref(), Some(Self { phase: Phase::Closed(_) }))
+        matches!(handler.downcast_ref(), Some(Self { phase: SocketPhase::Closed(_) }))
     }
 
     /// Calls `handle` if the socket is open. Drops the socket's state afterwards if `handle` has ended the socket.
     #[inline]
     fn with_open(&mut self, handle: impl FnOnce(&mut OpenSocket<'_>)) {
-        let Phase::Open(client, state) = &mut self.phase else { return };
+        let SocketPhase::Open(client, state) = &mut self.phase else { return };
         let mut open = state.view(client, client);
         handle(&mut open);
         if open.has_ended {
@@ -118,14 +118,14 @@ impl<S: Socket> Multiplexer<S> {
     }
 
     fn close(&mut self) {
-        if let Phase::Open(client, _) = &self.phase {
-            let closed = Phase::Closed(Some(client.telemetry().clone()));
+        if let SocketPhase::Open(client, _) = &self.phase {
+            let closed = SocketPhase::Closed(Some(client.telemetry().clone()));
             discard(std::mem::replace(&mut self.phase, closed));
         }
     }
 
     fn handle_control(&self, control: Control<'_>) {
-        if let Phase::Open(client, _) = &self.phase {
+        if let SocketPhase::Open(client, _) = &self.phase {
             client.socket.handle_control(control);
         }
     }
@@ -133,13 +133,13 @@ impl<S: Socket> Multiplexer<S> {
 
 impl<S: Socket> Handler for Multiplexer<S> {
     fn handle_open(&mut self, cx: &mut transport::Context<'_>) {
-        if let Phase::Opening(opening) = &mut self.phase
+        if let SocketPhase::Opening(opening) = &mut self.phase
             && let Some(opening) = opening.take()
         {
             let (accepted, socket) = *opening;
             let login_time = accepted.login_time;
             let (client, state) = SocketState::new(accepted, cx);
-            self.phase = Phase::Open(Arc::new(TypedClient::new(client, socket)), state);
+            self.phase = SocketPhase::Open(Arc::new(TypedClient::new(client, socket)), state);
             self.with_open(|open| open.check_login(login_time, cx));
         }
     }
@@ -176,16 +176,16 @@ impl<S: Socket> Handler for Multiplexer<S> {
             open.count_dropped(cx);
             open.end_with(&closed, cx);
         });
-        if let Phase::Closed(Some(telemetry)) = std::mem::replace(&mut self.phase, Phase::Closed(None)) {
+        if let SocketPhase::Closed(Some(telemetry)) = std::mem::replace(&mut self.phase, SocketPhase::Closed(None)) {
             telemetry.note_disconnect(cx.id(), &closed);
         }
     }
 
     fn socket_id(&self) -> Option<&str> {
         match &self.phase {
-            Phase::Opening(opening) => opening.as_ref()?.0.id.as_deref().map(logged_id),
-            Phase::Open(client, _) => client.id.as_deref().map(logged_id),
-            Phase::Closed(_) => None,
+            SocketPhase::Opening(opening) => opening.as_ref()?.0.id.as_deref().map(logged_id),
+            SocketPhase::Open(client, _) => client.id.as_deref().map(logged_id),
+            SocketPhase::Closed(_) => None,
         }
     }
 }
@@ -238,7 +238,7 @@ impl OpenSocket<'_> {
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         self.dispatch(info, cx);
         if !self.has_ended && self.has_backpressure() {
-            self.regulate(cx);
+            self.apply_backpressure(cx);
         }
     }
 
@@ -296,9 +296,9 @@ impl OpenSocket<'_> {
             return self.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
-        if let Some(unsaid) = transport::count_limit("malformed") {
+        if let Some(suppressed) = transport::count_limit("malformed") {
             let _client = self.client.name_in_log();
-            tracing::warn!(error = error.to_string(), %code, unsaid, "closing the connection: the client sent a malformed message");
+            tracing::warn!(error = error.to_string(), %code, suppressed, "closing the connection: the client sent a malformed message");
         }
         self.disconnect(code, "", cx);
     }
@@ -326,6 +326,6 @@ impl OpenSocket<'_> {
     /// client, which may need a long time to read the Close frame.
     fn end_now(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
         self.count_dropped(cx);
-        self.end(reason, Queued::Drop, cx);
+        self.end(reason, QueuedWorkPolicy::Drop, cx);
     }
 }

@@ -1,6 +1,6 @@
 //! The state of an open socket. It passes the client's messages to their topics, keeps the messages that must wait for
 //! a callback, and ends all channels when the connection ends. There may be millions of idle clients, so state that few
-//! of them need belongs in [`RareState`].
+//! of them need belongs in [`RareSocketState`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
 use super::mailbox::{Mailbox, MailboxItem};
 use super::open_questions::OpenQuestions;
-use super::slots::{Activity, Slots, Stage};
-use crate::delivery::{Lane, Member, MemberId, MemberIndex, SOCKET};
+use super::slots::{SlotStage, TaskActivity, TopicSlots};
+use crate::delivery::{DeliveryLane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::online::OnlineSocket;
 use crate::pubsub::PubSub;
@@ -32,7 +32,7 @@ use crate::worker::Deliveries;
 
 /// The state of a client's open connection.
 pub(super) struct SocketState {
-    pub(super) slots: Slots,
+    pub(super) slots: TopicSlots,
     /// The last instance number that was given to a join. Each join of this client gets a new number, which identifies
     /// its channel. [`SOCKET`] is reserved for the socket itself.
     instances: u32,
@@ -41,7 +41,7 @@ pub(super) struct SocketState {
     member_index: Option<MemberIndex>,
     /// The rate limit of joins.
     joins: Bucket,
-    rare: Option<Box<RareState>>,
+    rare: Option<Box<RareSocketState>>,
 }
 
 /// A client and the fields of its [`SocketState`], borrowed for one event.
@@ -51,11 +51,11 @@ pub(super) struct SocketState {
 pub(super) struct OpenSocket<'a> {
     pub(super) client: &'a Client,
     pub(super) socket: &'a dyn AnySocket,
-    pub(super) slots: &'a mut Slots,
+    pub(super) slots: &'a mut TopicSlots,
     pub(super) instances: &'a mut u32,
     pub(super) member_index: &'a mut Option<MemberIndex>,
     pub(super) joins: &'a mut Bucket,
-    pub(super) rare: &'a mut Option<Box<RareState>>,
+    pub(super) rare: &'a mut Option<Box<RareSocketState>>,
     /// All channels have ended, so the multiplexer must drop the state after this event.
     pub(super) has_ended: bool,
 }
@@ -63,7 +63,7 @@ pub(super) struct OpenSocket<'a> {
 /// State that few clients need. It is boxed to save memory for the other clients. Its larger fields are boxed too,
 /// because most clients with this state need only one of the fields.
 #[derive(Default)]
-pub(super) struct RareState {
+pub(super) struct RareSocketState {
     /// The number of malformed messages.
     pub(super) malformed: u32,
     /// Counts the channels that have left their topics and still run `terminate`: each of them holds a clone of this
@@ -81,7 +81,8 @@ pub(super) struct RareState {
 }
 
 /// State that exists only after a room has kicked this client, or the application has asked it a question. The fields
-/// share one box to keep [`RareState`] small, because every client with an expiry or a rate limit has a `RareState`.
+/// share one box to keep [`RareSocketState`] small, because every client with an expiry or a rate limit has a
+/// `RareSocketState`.
 #[derive(Default)]
 pub(super) struct SeldomState {
     pub(super) late_kicks: LateKicks,
@@ -93,7 +94,7 @@ const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
 
 /// What happens to the events and infos that wait in mailboxes when the connection ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Queued {
+pub(super) enum QueuedWorkPolicy {
     /// Each channel handles its waiting events and infos before it terminates, as in Phoenix.
     Handle,
     /// The waiting events and infos are dropped, because the client was logged out or has broken a rule.
@@ -106,7 +107,7 @@ impl SocketState {
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
-            let member = Member { id: id_of_socket, serializer, lane: Lane::FAST };
+            let member = Member { id: id_of_socket, serializer, lane: DeliveryLane::FAST };
             let interest = mounted.endpoint.pubsub().add_interest(id, connection.id().worker());
             Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });
@@ -121,9 +122,10 @@ impl SocketState {
         let client = Client { id, peer, serializer, transport, logged_out, checked, heartbeat_ms, connection, mounted };
         client.note_heartbeat();
         let counted = counted.map(Box::new);
-        let rare = (counted.is_some() || online.is_some() || expiry.is_some())
-            .then(|| Box::new(RareState { _counted: counted, _online: online, expiry, ..RareState::default() }));
-        (client, Self { slots: Slots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
+        let rare = (counted.is_some() || online.is_some() || expiry.is_some()).then(|| {
+            Box::new(RareSocketState { _counted: counted, _online: online, expiry, ..RareSocketState::default() })
+        });
+        (client, Self { slots: TopicSlots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
     }
 
     #[inline]
@@ -140,7 +142,7 @@ impl OpenSocket<'_> {
         self.socket.find_slot(self.slots, name)
     }
 
-    pub(super) fn rare(&mut self) -> &mut RareState {
+    pub(super) fn rare(&mut self) -> &mut RareSocketState {
         self.rare.get_or_insert_default()
     }
 
@@ -173,7 +175,7 @@ impl OpenSocket<'_> {
         }
         let index = topic.and_then(|topic| self.find_slot(topic));
         if let Some(reason) = self.lost_right(index.map(|index| &*self.slots[index].topic)) {
-            return self.turn_away(message, reason, cx);
+            return self.refuse_removed(message, reason, cx);
         }
         let Some(index) = index else {
             return match event {
@@ -186,28 +188,28 @@ impl OpenSocket<'_> {
             return;
         }
         // Refuse a join that is too long before it can replace the topic's present channel.
-        let is_raw = matches!(self.slots[index].stage, Stage::Raw(..));
+        let is_raw = matches!(self.slots[index].stage, SlotStage::Raw(..));
         if event == Some(events::JOIN) && !is_raw && is_too_long(message) {
             return self.refuse(&message.join_ref, message, TOO_LONG, cx);
         }
         match self.slots.take(index) {
-            Stage::Busy(busy) => {
-                self.slots[index].stage = Stage::Busy(busy);
+            SlotStage::Busy(busy) => {
+                self.slots[index].stage = SlotStage::Busy(busy);
                 self.keep(index, message, cx);
             }
-            Stage::Idle(join, actor) if event == Some(events::JOIN) => {
+            SlotStage::Idle(join, actor) if event == Some(events::JOIN) => {
                 self.rejoin_idle(index, join, actor, message, cx);
             }
-            Stage::Idle(join, actor) => {
+            SlotStage::Idle(join, actor) => {
                 let is_stale = !join.join_ref.accepts(&message.join_ref);
                 match event {
-                    _ if is_stale => self.slots[index].stage = Stage::Idle(join, actor),
+                    _ if is_stale => self.slots[index].stage = SlotStage::Idle(join, actor),
                     Some(events::LEAVE) => self.leave(index, join, actor, message, cx),
                     _ => self.deliver(index, join, actor, message, cx),
                 }
             }
-            Stage::Raw(join, raw) => self.deliver_raw(index, join, raw, message, cx),
-            Stage::Vacant => {}
+            SlotStage::Raw(join, raw) => self.deliver_raw(index, join, raw, message, cx),
+            SlotStage::Vacant => {}
         }
     }
 
@@ -218,8 +220,9 @@ impl OpenSocket<'_> {
     /// callback hangs, the client repeats its join after a timeout, and that join replaces the channel.
     pub(super) fn keep(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let (has_space, options) = (self.has_space_for(message), &self.client.mounted.options);
-        let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
-        let is_rejoin = message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, Activity::Handling(..));
+        let SlotStage::Busy(busy) = &mut self.slots[index].stage else { return };
+        let is_rejoin =
+            message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, TaskActivity::Handling(..));
         // The time limit is for callbacks that hang. It does not apply while the channel only waits for its client to
         // read.
         let grace = if busy.task.wait.is_some() { Duration::MAX } else { options.shutdown_grace };
@@ -230,7 +233,7 @@ impl OpenSocket<'_> {
             {
                 self.expect_end(index);
             }
-            self.regulate(cx);
+            self.apply_backpressure(cx);
         } else if is_rejoin {
             self.rejoin_busy(index, message, cx);
         } else {
@@ -241,7 +244,7 @@ impl OpenSocket<'_> {
     /// Call this when a leave or a `Notification::End` has entered a channel's mailbox. Fails the channel's open
     /// questions: the client will not answer them, so the running callback must not wait for an answer.
     pub(super) fn expect_end(&mut self, index: usize) {
-        let Stage::Busy(busy) = &self.slots[index].stage else { return };
+        let SlotStage::Busy(busy) = &self.slots[index].stage else { return };
         self.end_questions(busy.instance);
     }
 
@@ -265,13 +268,13 @@ impl OpenSocket<'_> {
         mailbox.report_dropped(topic, self.client);
         while !mailbox.is_empty() {
             if let Some(index) = self.slots.find(topic) {
-                if matches!(self.slots[index].stage, Stage::Idle(..))
+                if matches!(self.slots[index].stage, SlotStage::Idle(..))
                     && mailbox.may_wait_for_output()
                     && let Some(space) = cx.wait_for_space()
                 {
                     self.wait_for_output(index, space, cx);
                 }
-                if let Stage::Busy(busy) = &mut self.slots[index].stage {
+                if let SlotStage::Busy(busy) = &mut self.slots[index].stage {
                     return busy.mailbox.prepend(mailbox);
                 }
             }
@@ -294,12 +297,16 @@ impl OpenSocket<'_> {
             _ => Reason::Closed,
         };
         let has_misbehaved = matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig);
-        let queued = if has_misbehaved || self.client.is_logged_out() { Queued::Drop } else { Queued::Handle };
+        let queued = if has_misbehaved || self.client.is_logged_out() {
+            QueuedWorkPolicy::Drop
+        } else {
+            QueuedWorkPolicy::Handle
+        };
         self.end(&reason, queued, cx);
     }
 
     /// Ends every channel, because the connection is closed or about to be.
-    pub(super) fn end(&mut self, reason: &Reason, queued: Queued, cx: &mut transport::Context<'_>) {
+    pub(super) fn end(&mut self, reason: &Reason, queued: QueuedWorkPolicy, cx: &mut transport::Context<'_>) {
         self.has_ended = true;
         let (deliveries, connection) = (Deliveries::of(cx.turn()), self.client.connection.id());
         deliveries.forget_dismissals(connection);
@@ -310,21 +317,21 @@ impl OpenSocket<'_> {
         self.end_backpressure();
         for slot in self.slots.drain() {
             match slot.stage {
-                Stage::Raw(join, raw) => {
+                SlotStage::Raw(join, raw) => {
                     self.leave_topic(&slot.topic, &join, cx);
                     // The connection is closed, so nothing can be sent.
                     raw.handle_end(reason.clone(), &mut |_| {});
                 }
-                Stage::Idle(join, actor) => {
+                SlotStage::Idle(join, actor) => {
                     self.leave_topic(&slot.topic, &join, cx);
                     self.terminate(&slot.topic, join.instance, actor, reason);
                 }
-                Stage::Busy(mut busy) => {
-                    if let Activity::Handling(join, _) = &busy.activity {
+                SlotStage::Busy(mut busy) => {
+                    if let TaskActivity::Handling(join, _) = &busy.activity {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.hide_if_dismissed(&slot.topic, busy.instance, reason);
-                    if queued == Queued::Drop {
+                    if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
                     let claim = claim_for_task(busy.memory_bytes(), cx);
@@ -332,7 +339,7 @@ impl OpenSocket<'_> {
                     let right = self.right(&slot.topic, busy.instance);
                     busy.task.cancel_after(work, claim, right, reason.clone());
                 }
-                Stage::Vacant => {}
+                SlotStage::Vacant => {}
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Sends the application's questions to the client, and passes the answers back (protocol-extensions.md, "Questions").
+//! Sends the application's questions to the client, and passes the answers back (protocol.md, "Questions").
 //!
 //! An answer never enters a mailbox, because the callback that blocks the mailbox may be waiting for it. For the same
 //! reason, the questions of a channel fail as soon as its mailbox has an item that will end the channel, such as a
@@ -14,7 +14,7 @@ use wingbeat_transport as transport;
 
 use super::open_questions::OpenQuestions;
 use super::open_socket::OpenSocket;
-use super::slots::{Activity, Stage};
+use super::slots::{SlotStage, TaskActivity};
 use crate::channel::{AskError, Question};
 
 /// The reason in the reply to an answer that cannot be read.
@@ -30,7 +30,7 @@ struct AskPayload<'a> {
 
 /// The payload of `phx_answer`.
 #[derive(Deserialize)]
-struct Answer<'a> {
+struct ClientAnswer<'a> {
     id: u64,
     #[serde(borrow)]
     status: Cow<'a, str>,
@@ -49,7 +49,7 @@ impl OpenSocket<'_> {
         let Some(index) = self.slots.find_instance(question.instance) else { return };
         let slot = &self.slots[index];
         let (is_joining, is_ending) = match &slot.stage {
-            Stage::Busy(busy) => (matches!(busy.activity, Activity::Joining(_)), busy.has_end()),
+            SlotStage::Busy(busy) => (matches!(busy.activity, TaskActivity::Joining(_)), busy.has_end()),
             _ => (false, false),
         };
         let is_member = is_joining || slot.join().is_some();
@@ -96,12 +96,14 @@ impl OpenSocket<'_> {
     pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
         let slot = &self.slots[index];
         let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
-        if matches!(slot.stage, Stage::Raw(..)) || !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed)) {
+        if matches!(slot.stage, SlotStage::Raw(..))
+            || !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed))
+        {
             return false;
         }
         if let Some(join) = slot.join().filter(|join| join.join_ref.accepts(&message.join_ref)) {
             let join_ref = join.join_ref.stamp().as_ref();
-            match message.payload.parse::<Answer<'_>>() {
+            match message.payload.parse::<ClientAnswer<'_>>() {
                 Ok(_) => self.reply(&join_ref, message, "ok", None, cx),
                 Err(_) => self.refuse(&join_ref, message, MALFORMED, cx),
             }
@@ -151,7 +153,7 @@ impl OpenSocket<'_> {
         let may_answer = self.lost_right(Some(&slot.topic)).is_none();
         let join = slot.join().filter(|join| may_answer && join.join_ref.accepts(&message.join_ref))?;
         let (instance, join_ref) = (join.instance, join.join_ref.stamp().clone());
-        let Answer { id, status, response } = message.payload.parse().ok()?;
+        let ClientAnswer { id, status, response } = message.payload.parse().ok()?;
         let asker = self.questions()?.take_sent(id, instance)?;
         self.reply(&join_ref.as_ref(), message, "ok", None, cx);
         let response = PayloadRef::Json(response.unwrap_or(RawValue::NULL)).to_payload();

@@ -8,9 +8,9 @@ use wingbeat_transport as transport;
 
 use super::joining::CRASHED;
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, JoinRef, Stage};
+use super::slots::{ActiveJoin, JoinRef, SlotStage};
 use crate::callback::discard;
-use crate::channel::{Info, Panicked, Raw, RawJoin};
+use crate::channel::{AnyRawChannel, Info, RawChannelPanic, RawJoin};
 use crate::delivery::{BrokerSubscription, Member, MemberId};
 use crate::reason::Reason;
 use crate::socket::JoinRaw;
@@ -36,10 +36,10 @@ impl OpenSocket<'_> {
                 let member_index = Some(deliveries.add_member(&topic, member, interest));
                 at_broker.keep();
                 let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
-                self.slots.push(topic, Stage::Raw(ActiveJoin { join_ref, instance, member_index }, raw));
+                self.slots.push(topic, SlotStage::Raw(ActiveJoin { join_ref, instance, member_index }, raw));
             }
             Ok(None) => {}
-            Err(Panicked) => self.refuse(&message.join_ref, message, CRASHED, cx),
+            Err(RawChannelPanic) => self.refuse(&message.join_ref, message, CRASHED, cx),
         }
     }
 
@@ -47,7 +47,7 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         join: ActiveJoin,
-        mut raw: Box<dyn Raw>,
+        mut raw: Box<dyn AnyRawChannel>,
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
@@ -59,7 +59,7 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         join: ActiveJoin,
-        mut raw: Box<dyn Raw>,
+        mut raw: Box<dyn AnyRawChannel>,
         info: Info,
         cx: &mut transport::Context<'_>,
     ) {
@@ -71,18 +71,18 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         join: ActiveJoin,
-        raw: Box<dyn Raw>,
-        kept: Result<ControlFlow<()>, Panicked>,
+        raw: Box<dyn AnyRawChannel>,
+        kept: Result<ControlFlow<()>, RawChannelPanic>,
         cx: &mut transport::Context<'_>,
     ) {
         if let Ok(ControlFlow::Continue(())) = kept {
-            self.slots[index].stage = Stage::Raw(join, raw);
+            self.slots[index].stage = SlotStage::Raw(join, raw);
             return;
         }
         self.unsubscribe(index, &join, cx);
         discard(raw);
         match kept {
-            Err(Panicked) => self.fail(index, &join.join_ref, Reason::Crashed.error(), cx),
+            Err(RawChannelPanic) => self.fail(index, &join.join_ref, Reason::Crashed.error(), cx),
             Ok(_) => drop(self.slots.remove(index)),
         }
     }
@@ -91,7 +91,7 @@ impl OpenSocket<'_> {
         &mut self,
         index: usize,
         join: &ActiveJoin,
-        raw: Box<dyn Raw>,
+        raw: Box<dyn AnyRawChannel>,
         cx: &mut transport::Context<'_>,
     ) {
         self.unsubscribe(index, join, cx);

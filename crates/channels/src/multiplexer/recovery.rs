@@ -11,11 +11,11 @@ use wingbeat_transport as transport;
 use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
 use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position};
-use crate::history::{Answer, Client, Feed, HistoryId, HistoryRequest, RecoveryState, gap, not_kept};
+use crate::history::{Feed, HistoryAnswer, HistoryId, HistoryRequest, RecoveryState, ReplayClient, gap, not_kept};
 use crate::worker::Deliveries;
 
 /// A joining client's request for the history of a topic, with the id of that history.
-pub(super) struct Asked {
+pub(super) struct RecoveryRequest {
     /// `None` if the topic has no history.
     pub(super) history: Option<HistoryId>,
     pub(super) request: HistoryRequest,
@@ -23,7 +23,7 @@ pub(super) struct Asked {
 
 /// A channel whose client gets its positions in the topic's history.
 #[derive(Clone, Copy)]
-pub(super) struct Positioned<'a> {
+pub(super) struct HistoryChannel<'a> {
     pub(super) topic: &'a Topic,
     pub(super) join_ref: &'a JoinRef,
     pub(super) member: Member,
@@ -33,8 +33,8 @@ impl OpenSocket<'_> {
     /// Adds a member to its topic, and answers its history request.
     pub(super) fn recover(
         &self,
-        channel @ Positioned { topic, join_ref, mut member }: Positioned<'_>,
-        Asked { history, request }: &Asked,
+        channel @ HistoryChannel { topic, join_ref, mut member }: HistoryChannel<'_>,
+        RecoveryRequest { history, request }: &RecoveryRequest,
         interest: Interest,
         cx: &mut transport::Context<'_>,
     ) -> MemberIndex {
@@ -49,7 +49,7 @@ impl OpenSocket<'_> {
                 );
             }
             let index = Deliveries::of(cx.turn()).add_member(topic, member, interest);
-            Connection { socket: self, channel, cx }.send_history(not_kept(request));
+            ReplayOutput { socket: self, channel, cx }.send_history(not_kept(request));
             return index;
         };
         let (histories, serializers) =
@@ -58,7 +58,7 @@ impl OpenSocket<'_> {
         let (feed, deliveries) = (histories.feed(), Deliveries::of(cx.turn()));
         deliveries.catch_up(feed, cx.turn());
         let replay = deliveries.replay(feed, topic, member);
-        let mut client = Connection { socket: self, channel: Positioned { topic, join_ref, member }, cx };
+        let mut client = ReplayOutput { socket: self, channel: HistoryChannel { topic, join_ref, member }, cx };
         let index = replay.join(*history, request, interest, &mut client, Instant::now().into_std());
         deliveries.start_timer(feed, cx.turn());
         index
@@ -78,8 +78,8 @@ impl OpenSocket<'_> {
         if deliveries.catch_up(feed, cx.turn()).is_in_step() {
             return;
         }
-        for channel @ Positioned { topic, member, .. } in self.positioned(&deliveries) {
-            deliveries.replay(feed, topic, member).resume(&mut Connection { socket: self, channel, cx });
+        for channel @ HistoryChannel { topic, member, .. } in self.positioned(&deliveries) {
+            deliveries.replay(feed, topic, member).resume(&mut ReplayOutput { socket: self, channel, cx });
         }
     }
 
@@ -103,18 +103,18 @@ impl OpenSocket<'_> {
         Some(self.pubsub().histories()?.feed())
     }
 
-    fn positioned<'a>(&'a self, deliveries: &'a Deliveries) -> impl Iterator<Item = Positioned<'a>> {
+    fn positioned<'a>(&'a self, deliveries: &'a Deliveries) -> impl Iterator<Item = HistoryChannel<'a>> {
         self.slots.iter().filter_map(|slot| {
             let join = slot.join()?;
             let member = deliveries.member(&slot.topic, join.member_index?)?;
             let gets_positions = self.client.mounted.serializers.sends_positions(member.serializer);
-            gets_positions.then_some(Positioned { topic: &slot.topic, join_ref: &join.join_ref, member })
+            gets_positions.then_some(HistoryChannel { topic: &slot.topic, join_ref: &join.join_ref, member })
         })
     }
 
     fn send_history(
         &self,
-        Positioned { topic, join_ref, .. }: Positioned<'_>,
+        HistoryChannel { topic, join_ref, .. }: HistoryChannel<'_>,
         payload: &Payload,
         cx: &mut transport::Context<'_>,
     ) {
@@ -122,7 +122,7 @@ impl OpenSocket<'_> {
     }
 }
 
-/// An [`Answer`] as the client gets it.
+/// A [`HistoryAnswer`] as the client gets it.
 #[derive(Serialize)]
 struct AnswerPayload {
     at: String,
@@ -133,13 +133,13 @@ struct AnswerPayload {
 }
 
 /// Sends the messages of a history's replay to the client of one channel.
-struct Connection<'a, 'turn> {
+struct ReplayOutput<'a, 'turn> {
     socket: &'a OpenSocket<'a>,
-    channel: Positioned<'a>,
+    channel: HistoryChannel<'a>,
     cx: &'a mut transport::Context<'turn>,
 }
 
-impl Connection<'_, '_> {
+impl ReplayOutput<'_, '_> {
     fn send_history(&mut self, payload: impl Serialize) {
         if let Ok(payload) = Payload::json(&payload) {
             self.socket.send_history(self.channel, &payload, self.cx);
@@ -147,8 +147,8 @@ impl Connection<'_, '_> {
     }
 }
 
-impl Client for Connection<'_, '_> {
-    fn send_answer(&mut self, Answer { state, missed, at, author }: Answer) {
+impl ReplayClient for ReplayOutput<'_, '_> {
+    fn send_answer(&mut self, HistoryAnswer { state, missed, at, author }: HistoryAnswer) {
         let tally = self.socket.client.tally();
         match state {
             RecoveryState::New => {}

@@ -7,7 +7,7 @@ use wingbeat_transport as transport;
 use super::backpressure::claim_for_task;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, Activity, Stage};
+use super::slots::{ActiveJoin, SlotStage, TaskActivity};
 use crate::callback::poll_once;
 use crate::channel::Actor;
 use crate::reason::Reason;
@@ -29,21 +29,21 @@ impl OpenSocket<'_> {
             self.slots.remove(index);
             return self.join(message, Some(join.join_ref), cx);
         }
-        let activity = Activity::Replacing { old: join.join_ref, join: message.to_buf() };
+        let activity = TaskActivity::Replacing { old: join.join_ref, join: message.to_buf() };
         self.wait_for_terminate(index, join.instance, activity, terminating);
     }
 
     /// Handles a second join while a callback waits. The callback may continue for the grace period. Messages that
     /// waited for the old channel are dropped.
     pub(super) fn rejoin_busy(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
-        let Stage::Busy(mut busy) = self.slots.take(index) else { return };
+        let SlotStage::Busy(mut busy) = self.slots.take(index) else { return };
         tracing::debug!(topic = self.slots[index].topic.as_str(), "a client joins anew; the join before ends");
-        if let Activity::Handling(join, _) = busy.activity {
+        if let TaskActivity::Handling(join, _) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
             busy.task.cancel(Reason::Duplicate, claim_for_task(busy.callback_bytes, cx));
-            busy.activity = Activity::Replacing { old: join.join_ref, join: message.to_buf() };
+            busy.activity = TaskActivity::Replacing { old: join.join_ref, join: message.to_buf() };
         }
-        self.slots[index].stage = Stage::Busy(busy);
+        self.slots[index].stage = SlotStage::Busy(busy);
     }
 }

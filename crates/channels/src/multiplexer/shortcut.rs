@@ -15,7 +15,7 @@ use wingbeat_phoenix::{UncheckedMessage, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::slots::Stage;
+use super::slots::SlotStage;
 
 impl OpenSocket<'_> {
     /// Tries to pass a push directly to its idle channel. Returns whether the channel has taken the message.
@@ -32,14 +32,14 @@ impl OpenSocket<'_> {
             return false;
         }
         self.slots[index].stage = match self.slots.take(index) {
-            Stage::Idle(join, actor) if join.join_ref.accepts(&message.join_ref) => {
+            SlotStage::Idle(join, actor) if join.join_ref.accepts(&message.join_ref) => {
                 match actor.handle_unchecked(event, message.payload, &message.message_ref) {
                     Ok(activation) => {
                         self.run(index, join, activation, Some((&message.message_ref, message.len())), cx);
                         self.regulate_after(message.len(), cx);
                         return true;
                     }
-                    Err(actor) => Stage::Idle(join, actor),
+                    Err(actor) => SlotStage::Idle(join, actor),
                 }
             }
             stage => stage,

@@ -1,8 +1,8 @@
 //! The topics of one client, with one slot for each. There are usually few, so the slots are in a small vector, which
 //! is freed when it is empty.
 //!
-//! Code that [takes](Slots::take) the `Stage` out of a slot must put a stage back or remove the slot. A slot that stays
-//! vacant ignores all further messages of its topic, joins included.
+//! Code that [takes](TopicSlots::take) the `SlotStage` out of a slot must put a stage back or remove the slot. A slot
+//! that stays vacant ignores all further messages of its topic, joins included.
 
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
@@ -10,8 +10,8 @@ use std::ops::{Index, IndexMut};
 use wingbeat_phoenix::{MessageBuf, Ref, RefBuf, Topic};
 
 use super::mailbox::Mailbox;
-use super::recovery::Asked;
-use crate::channel::{Actor, QueuedWork, Raw, Task};
+use super::recovery::RecoveryRequest;
+use crate::channel::{Actor, AnyRawChannel, CallbackTask, QueuedWork};
 use crate::delivery::{BrokerSubscription, Interest, MemberIndex};
 use crate::reason::Reason;
 
@@ -19,42 +19,43 @@ use crate::reason::Reason;
 const MESSAGE_OVERHEAD_BYTES: usize = 192;
 
 /// The state of one topic of one client.
-pub(super) struct Slot {
+pub(super) struct TopicSlot {
     pub(super) topic: Topic,
-    pub(super) stage: Stage,
+    pub(super) stage: SlotStage,
 }
 
-impl Slot {
+impl TopicSlot {
     /// The instance number of the slot's join, which distinguishes it from the client's other joins.
     pub(super) fn instance(&self) -> Option<u32> {
         match &self.stage {
-            Stage::Idle(join, _) | Stage::Raw(join, _) => Some(join.instance),
-            Stage::Busy(busy) => Some(busy.instance),
-            Stage::Vacant => None,
+            SlotStage::Idle(join, _) | SlotStage::Raw(join, _) => Some(join.instance),
+            SlotStage::Busy(busy) => Some(busy.instance),
+            SlotStage::Vacant => None,
         }
     }
 
     /// The join of the channel, if it has joined and is not ending.
     pub(super) fn join(&self) -> Option<&ActiveJoin> {
         match &self.stage {
-            Stage::Idle(join, _) | Stage::Raw(join, _) => Some(join),
-            Stage::Busy(busy) => match &busy.activity {
-                Activity::Handling(join, _) => Some(join),
-                Activity::Subscribing(_) | Activity::Joining(_) | Activity::Ending(_) | Activity::Replacing { .. } => {
-                    None
-                }
+            SlotStage::Idle(join, _) | SlotStage::Raw(join, _) => Some(join),
+            SlotStage::Busy(busy) => match &busy.activity {
+                TaskActivity::Handling(join, _) => Some(join),
+                TaskActivity::Subscribing(_)
+                | TaskActivity::Joining(_)
+                | TaskActivity::Ending(_)
+                | TaskActivity::Replacing { .. } => None,
             },
-            Stage::Vacant => None,
+            SlotStage::Vacant => None,
         }
     }
 }
 
 /// The state of a topic.
-pub(super) enum Stage {
+pub(super) enum SlotStage {
     /// A channel without a running callback.
     Idle(ActiveJoin, Box<dyn Actor>),
     /// A raw channel, whose callbacks never wait.
-    Raw(ActiveJoin, Box<dyn Raw>),
+    Raw(ActiveJoin, Box<dyn AnyRawChannel>),
     /// A callback waits in a task.
     Busy(Box<Busy>),
     /// A placeholder while the real stage is taken out of the slot: while a callback is polled, or before the slot is
@@ -110,8 +111,8 @@ impl JoinRef {
 /// A topic whose callback waits, and the messages that have arrived for it meanwhile.
 pub(super) struct Busy {
     pub(super) instance: u32,
-    pub(super) activity: Activity,
-    pub(super) task: Task,
+    pub(super) activity: TaskActivity,
+    pub(super) task: CallbackTask,
     pub(super) mailbox: Mailbox,
     /// The size of the client's message that the callback handles, in bytes.
     pub(super) callback_bytes: usize,
@@ -144,7 +145,7 @@ impl Busy {
 }
 
 /// What the task of a busy topic is doing, with the data that is needed when the task ends.
-pub(super) enum Activity {
+pub(super) enum TaskActivity {
     /// The task waits until the broker has confirmed the subscription to the topic. Afterwards `join` is called.
     Subscribing(Subscribing),
     /// The task runs the `join` callback. Afterwards the client gets the reply, and `phx_close` for an earlier join
@@ -154,13 +155,13 @@ pub(super) enum Activity {
     /// field is the ref of that message.
     Handling(ActiveJoin, Option<RefBuf>),
     /// The task finishes the channel's last callback, and then runs `terminate`. Afterwards the slot is removed.
-    Ending(Ending),
+    Ending(EndingChannel),
     /// The task finishes the old channel's last callback, and then runs its `terminate`. Afterwards the new join is
     /// handled.
     Replacing { old: JoinRef, join: MessageBuf },
 }
 
-impl Activity {
+impl TaskActivity {
     /// The ref of the channel's join, if `join` has been called and the channel is not ending.
     pub(super) fn join_ref(&self) -> Option<&JoinRef> {
         match self {
@@ -179,7 +180,7 @@ impl Activity {
 }
 
 /// A channel that is ending.
-pub(super) struct Ending {
+pub(super) struct EndingChannel {
     pub(super) reason: Reason,
     /// The join for which the client gets `phx_error` once the channel has terminated. `None` if the client already got
     /// an event that ends the channel.
@@ -200,7 +201,7 @@ pub(super) struct Joining {
     pub(super) replaces: Option<JoinRef>,
     pub(super) instance: u32,
     /// The client's request for the history of the topic.
-    pub(super) history: Option<Box<Asked>>,
+    pub(super) history: Option<Box<RecoveryRequest>>,
     pub(super) interest: Interest,
     pub(super) at_broker: BrokerSubscription,
 }
@@ -214,9 +215,9 @@ pub(super) struct WaitingPushes {
 
 /// The topics of one client.
 #[derive(Default)]
-pub(super) struct Slots(Vec<Slot>);
+pub(super) struct TopicSlots(Vec<TopicSlot>);
 
-impl Slots {
+impl TopicSlots {
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }
@@ -234,10 +235,10 @@ impl Slots {
     }
 
     fn busy(&self) -> impl Iterator<Item = &Busy> {
-        self.0.iter().filter_map(|slot| if let Stage::Busy(busy) = &slot.stage { Some(&**busy) } else { None })
+        self.0.iter().filter_map(|slot| if let SlotStage::Busy(busy) = &slot.stage { Some(&**busy) } else { None })
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Slot> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &TopicSlot> {
         self.0.iter()
     }
 
@@ -257,14 +258,14 @@ impl Slots {
     }
 
     /// Adds a topic. Most clients have one channel, so the vector starts with space for one, and then doubles.
-    pub(super) fn push(&mut self, topic: Topic, stage: Stage) {
+    pub(super) fn push(&mut self, topic: Topic, stage: SlotStage) {
         if self.0.len() == self.0.capacity() {
             self.0.reserve_exact(self.0.len().max(1));
         }
-        self.0.push(Slot { topic, stage });
+        self.0.push(TopicSlot { topic, stage });
     }
 
-    pub(super) fn remove(&mut self, index: usize) -> Slot {
+    pub(super) fn remove(&mut self, index: usize) -> TopicSlot {
         let slot = self.0.swap_remove(index);
         if self.0.is_empty() {
             self.0 = Vec::new();
@@ -273,29 +274,29 @@ impl Slots {
     }
 
     /// Takes the stage out, leaving the slot vacant.
-    pub(super) fn take(&mut self, index: usize) -> Stage {
-        std::mem::replace(&mut self.0[index].stage, Stage::Vacant)
+    pub(super) fn take(&mut self, index: usize) -> SlotStage {
+        std::mem::replace(&mut self.0[index].stage, SlotStage::Vacant)
     }
 
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = Slot> + use<> {
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = TopicSlot> + use<> {
         std::mem::take(&mut self.0).into_iter()
     }
 }
 
-impl Index<usize> for Slots {
-    type Output = Slot;
+impl Index<usize> for TopicSlots {
+    type Output = TopicSlot;
 
-    fn index(&self, index: usize) -> &Slot {
+    fn index(&self, index: usize) -> &TopicSlot {
         &self.0[index]
     }
 }
 
-impl IndexMut<usize> for Slots {
-    fn index_mut(&mut self, index: usize) -> &mut Slot {
+impl IndexMut<usize> for TopicSlots {
+    fn index_mut(&mut self, index: usize) -> &mut TopicSlot {
         &mut self.0[index]
     }
 }
 
 /// Checks the size of a slot. A joined channel with its slot, its context, its client and its connection must stay
 /// below 1 KiB.
-const _: () = assert!(size_of::<Slot>() <= 80);
+const _: () = assert!(size_of::<TopicSlot>() <= 80);

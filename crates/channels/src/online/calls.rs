@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use wingbeat_base::{backoff, random_fraction, warn_throttled};
 
-use super::ledger::Ledger;
+use super::ledger::ReportLedger;
 use super::{Change, Reporter, Retry};
 use crate::callback::catch;
 use crate::cluster::BoxFuture;
-use crate::presence::Key;
+use crate::presence::PresenceKey;
 
 /// The bounds of [`Reporter::max_calls`]. Retries get at most half of the calls, and need at least one.
 const MIN_CALLS: usize = 2;
@@ -53,39 +53,40 @@ impl<T: Reporter> AnyReporter for T {
 }
 
 /// See the [module](self). Dropping this cancels the calls.
-pub(super) struct Calls {
+pub(super) struct ReporterCalls {
     reporter: Arc<dyn AnyReporter>,
-    fresh: VecDeque<Key>,
+    fresh: VecDeque<PresenceKey>,
     /// Whether the latest first attempt came from the back of `fresh`.
-    is_newest_turn: bool,
-    retries: BTreeSet<(Instant, Attempt)>,
-    fresh_pace: Pace,
-    retry_pace: Pace,
-    running: JoinSet<(Attempt, Result<(), Retry>)>,
+    took_newest: bool,
+    retries: BTreeSet<(Instant, ReportAttempt)>,
+    fresh_pace: CallPace,
+    retry_pace: CallPace,
+    running: JoinSet<(ReportAttempt, Result<(), Retry>)>,
     running_retries: usize,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Attempt {
-    id: Key,
+struct ReportAttempt {
+    id: PresenceKey,
     /// How often reporting the user's oldest change has failed.
     failures: u32,
 }
 
 #[derive(Default)]
-struct Pace {
+struct CallPace {
     failures: u32,
     paused_until: Option<Instant>,
 }
 
-impl Calls {
+impl ReporterCalls {
     pub(super) fn new(reporter: Arc<dyn AnyReporter>) -> Self {
         let (fresh, retries, fresh_pace, retry_pace, running) = Default::default();
-        Self { reporter, fresh, retries, fresh_pace, retry_pace, running, running_retries: 0, is_newest_turn: false }
+        Self { reporter, fresh, retries, fresh_pace, retry_pace, running, running_retries: 0, took_newest: false }
     }
 
-    /// Adds users with queued changes. A user may be added again only after [`next_end`](Self::next_end) has returned it.
-    pub(super) fn add(&mut self, ids: Vec<Key>) {
+    /// Adds users with queued changes. A user may be added again only after [`next_end`](Self::next_end) has returned
+    /// it.
+    pub(super) fn add(&mut self, ids: Vec<PresenceKey>) {
         self.fresh.extend(ids);
     }
 
@@ -94,7 +95,7 @@ impl Calls {
     }
 
     /// Starts the calls that are due.
-    pub(super) fn start(&mut self, ledger: &Ledger) {
+    pub(super) fn start(&mut self, ledger: &ReportLedger) {
         let (now, max_calls) = (Instant::now(), self.reporter.max_calls());
         while self.running.len() < max_calls
             && let Some(attempt) = self.take_due(max_calls / 2, now)
@@ -107,10 +108,10 @@ impl Calls {
     }
 
     /// Waits until a call ends, and returns its user if it has succeeded. Cancel-safe.
-    pub(super) async fn next_end(&mut self) -> Option<Key> {
+    pub(super) async fn next_end(&mut self) -> Option<PresenceKey> {
         let Some(ended) = self.running.join_next().await else { return std::future::pending().await };
         // Panics are caught, so an error means that the runtime shuts down.
-        let (Attempt { id, failures }, result) = ended.ok()?;
+        let (ReportAttempt { id, failures }, result) = ended.ok()?;
         self.running_retries -= usize::from(failures > 0);
         let Err(Retry { after }) = result else {
             (self.fresh_pace, self.retry_pace) = Default::default();
@@ -125,11 +126,11 @@ impl Calls {
             self.fresh_pace.pause(now + after.min(MAX_DELAY));
         }
         let delay = backoff::delay(FIRST_DELAY, MAX_DELAY, failures, random_fraction());
-        self.retries.insert((now + delay.max(after), Attempt { id, failures }));
+        self.retries.insert((now + delay.max(after), ReportAttempt { id, failures }));
         None
     }
 
-    fn take_due(&mut self, max_retries: usize, now: Instant) -> Option<Attempt> {
+    fn take_due(&mut self, max_retries: usize, now: Instant) -> Option<ReportAttempt> {
         let has_retry = self.running_retries < max_retries && self.retries.first().is_some_and(|(at, _)| *at <= now);
         if has_retry && self.retry_pace.admit(now) {
             return self.retries.pop_first().map(|(_, attempt)| attempt);
@@ -139,13 +140,13 @@ impl Calls {
         }
         // During a slowdown, alternate between the oldest and the newest user. The older part of the queue may hold
         // only users whose reports always fail, and a success for a newer user ends the slowdown.
-        self.is_newest_turn = self.fresh_pace.is_slow() && !self.is_newest_turn;
-        let id = if self.is_newest_turn { self.fresh.pop_back() } else { self.fresh.pop_front() };
-        id.map(|id| Attempt { id, failures: 0 })
+        self.took_newest = self.fresh_pace.is_slow() && !self.took_newest;
+        let id = if self.took_newest { self.fresh.pop_back() } else { self.fresh.pop_front() };
+        id.map(|id| ReportAttempt { id, failures: 0 })
     }
 }
 
-impl Pace {
+impl CallPace {
     fn is_slow(&self) -> bool {
         self.failures >= SLOW_AFTER_FAILURES
     }

@@ -7,11 +7,11 @@ use wingbeat_base::random_bytes;
 
 /// A user has come online, or has gone offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change(pub(super) Record);
+pub struct Change(pub(super) ChangeRecord);
 
 /// A change as nodes exchange it. This is a type of its own, so that the format is not public.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(super) struct ChangeRecord {
     pub(super) id: Box<str>,
     pub(super) is_online: bool,
     /// When the change was queued, in microseconds since 1970.
@@ -42,7 +42,7 @@ impl Change {
     }
 }
 
-impl Record {
+impl ChangeRecord {
     pub(super) fn new(id: &str, is_online: bool) -> Self {
         let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         Self { id: id.into(), is_online, micros, key: format!("{:032x}", u128::from_be_bytes(random_bytes())).into() }

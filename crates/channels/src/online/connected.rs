@@ -7,9 +7,11 @@ use std::time::Duration;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{PayloadRef, Topic};
 
-use super::link::{DOWN_AFTER, Link, TICK};
+use super::link::{DOWN_AFTER, OnlineLink, TICK};
 use super::sockets::Sockets;
-use crate::presence::{Diff, Key, Output, Replica, Replication, ReplicationOptions, State, WireMeta};
+use crate::presence::{
+    PresenceKey, PresenceSet, Replica, Replication, ReplicationOptions, ReplicationOutput, ShardDiff, WireMeta,
+};
 
 /// The state has one shard and one topic, and a node has at most one presence for each user.
 const SHARDS: usize = 1;
@@ -17,15 +19,15 @@ const TOPIC: &str = "online";
 const OWNER: u64 = 1;
 
 /// See the [module](self).
-pub(super) struct Connected {
-    state: State<()>,
+pub(super) struct ConnectedUsers {
+    state: PresenceSet<()>,
     replication: Replication<()>,
-    link: Arc<Link>,
+    link: Arc<OnlineLink>,
 }
 
-/// A user has opened or closed a socket. Ask [`Connected::has`] for the result.
-pub(super) struct Movement {
-    pub(super) id: Key,
+/// A user has opened or closed a socket. Ask [`ConnectedUsers::has`] for the result.
+pub(super) struct UserMovement {
+    pub(super) id: PresenceKey,
     /// Whether the user has certainly had a socket just now. It is `false` for the users of a node that becomes
     /// reachable again, because they may have left long ago.
     pub(super) has_come: bool,
@@ -41,11 +43,11 @@ impl WireMeta for () {
     }
 }
 
-impl Connected {
-    pub(super) fn new(replica: Replica, link: Arc<Link>) -> Self {
+impl ConnectedUsers {
+    pub(super) fn new(replica: Replica, link: Arc<OnlineLink>) -> Self {
         let options =
             ReplicationOptions::new().with_broadcast_period(TICK, 2).with_down_period(DOWN_AFTER, 6 * DOWN_AFTER);
-        let mut state = State::new(replica.clone());
+        let mut state = PresenceSet::new(replica.clone());
         if link.cluster.is_some() {
             state.replicate(replica, options.max_delta_size);
         }
@@ -57,7 +59,7 @@ impl Connected {
         !self.state.members(TOPIC, id).is_empty()
     }
 
-    pub(super) fn ids(&self) -> impl Iterator<Item = &Key> {
+    pub(super) fn ids(&self) -> impl Iterator<Item = &PresenceKey> {
         self.state.list(TOPIC).map(|(id, _)| id)
     }
 
@@ -67,7 +69,7 @@ impl Connected {
     }
 
     /// Takes the changes of this node's sockets, and sends them to the other nodes.
-    pub(super) fn handle_tick(&mut self, sockets: &Sockets, now: Duration) -> Vec<Movement> {
+    pub(super) fn handle_tick(&mut self, sockets: &Sockets, now: Duration) -> Vec<UserMovement> {
         let (topic, mut movements) = (Topic::from(TOPIC), Vec::new());
         for id in sockets.take_changed() {
             let has_come = self.state.join(&topic, OWNER, &id, ()).is_ok();
@@ -78,14 +80,14 @@ impl Connected {
                 (false, true) => sockets.note_changed(id.clone()),
                 (false, false) => _ = self.state.leave(TOPIC, OWNER, &id),
             }
-            movements.push(Movement { id, has_come });
+            movements.push(UserMovement { id, has_come });
         }
         let output = self.replication.handle_timeout(&mut self.state, now);
         movements.extend(self.send(output));
         movements
     }
 
-    pub(super) fn handle_message(&mut self, message: &[u8], now: Duration) -> Vec<Movement> {
+    pub(super) fn handle_message(&mut self, message: &[u8], now: Duration) -> Vec<UserMovement> {
         match self.replication.handle_message(&mut self.state, message, now) {
             Ok(output) => self.send(output),
             Err(error) => {
@@ -100,12 +102,12 @@ impl Connected {
     }
 
     /// Sends the messages of `output`, and returns its changes.
-    fn send(&self, output: Output<()>) -> Vec<Movement> {
+    fn send(&self, output: ReplicationOutput<()>) -> Vec<UserMovement> {
         for (to, message) in &output.messages {
             self.link.send(to.node(), PayloadRef::Binary(message));
         }
-        let Diff { joins, leaves } = output.diff;
-        let joins = joins.into_iter().map(|join| Movement { id: join.key, has_come: !join.is_back });
-        joins.chain(leaves.into_iter().map(|leave| Movement { id: leave.key, has_come: false })).collect()
+        let ShardDiff { joins, leaves } = output.diff;
+        let joins = joins.into_iter().map(|join| UserMovement { id: join.key, has_come: !join.is_back });
+        joins.chain(leaves.into_iter().map(|leave| UserMovement { id: leave.key, has_come: false })).collect()
     }
 }

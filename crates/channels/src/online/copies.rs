@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
-use super::ledger::{Entry, Ledger};
-use super::link::{DOWN_AFTER, Link};
-use crate::presence::Key;
+use super::ledger::{LedgerEntry, ReportLedger};
+use super::link::{DOWN_AFTER, OnlineLink};
+use crate::presence::PresenceKey;
 
 /// How long a node waits for the next part of a copy, before it asks again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
@@ -23,20 +23,20 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
 const HEAD_BYTES: usize = 256;
 
 /// See the [module](self).
-pub(super) struct Copies {
-    ledger: Ledger,
-    version: Version,
+pub(super) struct LedgerReplica {
+    ledger: ReportLedger,
+    version: LedgerVersion,
     /// Entries that this node has applied to `ledger` but not sent to the other nodes. `version` does not include them
     /// yet.
-    unsent: Vec<Entry>,
-    peers: HashMap<Box<str>, Peer>,
+    unsent: Vec<LedgerEntry>,
+    peers: HashMap<Box<str>, LedgerPeer>,
     asks_from: Duration,
-    link: Arc<Link>,
+    link: Arc<OnlineLink>,
 }
 
 /// The version of a ledger. If the ledgers of two nodes differ, the one with the greater version replaces the other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Version {
+pub(super) struct LedgerVersion {
     /// Grows whenever a node begins to report.
     generation: u64,
     updates: u64,
@@ -48,59 +48,59 @@ pub(super) struct Version {
 /// The payload of an envelope. Nodes of different releases must agree on its JSON.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Message {
-    Status { version: Version, is_reporting: bool },
-    Update { from: Version, to: Version, entries: Vec<Entry> },
+pub(super) enum LedgerMessage {
+    Status { version: LedgerVersion, is_reporting: bool },
+    Update { from: LedgerVersion, to: LedgerVersion, entries: Vec<LedgerEntry> },
     Ask(()),
-    Copy { version: Version, part: usize, is_last: bool, entries: Vec<Entry> },
+    Copy { version: LedgerVersion, part: usize, is_last: bool, entries: Vec<LedgerEntry> },
     // Users who have come online, but are not in the ledger with this `version`. Each entry is an `Entry::Online`. If
     // `version` is `None`, the users are from a ledger with another id, and apply to every version.
-    Arrivals { version: Option<Version>, entries: Vec<Entry> },
+    Arrivals { version: Option<LedgerVersion>, entries: Vec<LedgerEntry> },
     Goodbye(()),
 }
 
 #[derive(Default)]
-struct Peer {
-    version: Version,
+struct LedgerPeer {
+    version: LedgerVersion,
     is_reporting: bool,
     heard_at: Duration,
     incoming: Option<PartialCopy>,
 }
 
 struct PartialCopy {
-    ledger: Ledger,
-    version: Version,
+    ledger: ReportLedger,
+    version: LedgerVersion,
     next_part: usize,
 }
 
 /// What a message has done to the ledger.
-pub(super) enum Effect {
+pub(super) enum LedgerEffect {
     None,
     /// The ledger is unchanged, but these users have come online and are not in it yet.
-    Arrived(Vec<Key>),
+    Arrived(Vec<PresenceKey>),
     /// The message has added entries to the ledger, which queue an "online" report for these users.
-    Updated(Vec<Key>),
+    Updated(Vec<PresenceKey>),
     /// The message has replaced the whole ledger. With `is_first`, this node had no ledger before.
     Replaced {
         is_first: bool,
         /// The users whom the application may believe online, although the new ledger does not know that.
-        missing: Vec<Key>,
+        missing: Vec<PresenceKey>,
     },
 }
 
-impl Copies {
-    pub(super) fn new(link: Arc<Link>) -> Self {
+impl LedgerReplica {
+    pub(super) fn new(link: Arc<OnlineLink>) -> Self {
         let (ledger, version, unsent, peers, asks_from) = Default::default();
         Self { ledger, version, unsent, peers, asks_from, link }
     }
 
-    pub(super) fn ledger(&self) -> &Ledger {
+    pub(super) fn ledger(&self) -> &ReportLedger {
         &self.ledger
     }
 
     /// Whether this node has a real ledger: one that a reporting node has begun, instead of the empty default.
     pub(super) fn has_begun(&self) -> bool {
-        self.version != Version::default()
+        self.version != LedgerVersion::default()
     }
 
     pub(super) fn is_behind(&self) -> bool {
@@ -119,11 +119,11 @@ impl Copies {
     pub(super) fn begin(&mut self, generation: u64) {
         let generation = generation.max(self.version.generation.saturating_add(1));
         let ledger_id = if self.has_begun() { self.version.ledger_id } else { random_u64() };
-        self.send_update(Version { generation, updates: 0, ledger_id }, Vec::new());
+        self.send_update(LedgerVersion { generation, updates: 0, ledger_id }, Vec::new());
     }
 
     /// Applies `entry` to the ledger, and queues it for the other nodes. Only the reporting node may call this.
-    pub(super) fn write(&mut self, entry: Entry) {
+    pub(super) fn write(&mut self, entry: LedgerEntry) {
         if self.link.cluster.is_some() {
             self.unsent.push(entry.clone());
         }
@@ -135,20 +135,20 @@ impl Copies {
         let mut unsent = std::mem::take(&mut self.unsent).into_iter().peekable();
         while unsent.peek().is_some() {
             let entries = self.take_part(&mut unsent);
-            self.send_update(Version { updates: self.version.updates + 1, ..self.version }, entries);
+            self.send_update(LedgerVersion { updates: self.version.updates + 1, ..self.version }, entries);
         }
     }
 
     pub(super) fn handle_tick(&mut self, is_reporting: bool, now: Duration) {
         self.flush();
-        self.send(None, &Message::Status { version: self.version, is_reporting });
+        self.send(None, &LedgerMessage::Status { version: self.version, is_reporting });
         self.peers.retain(|_, peer| now <= peer.heard_at + DOWN_AFTER);
         // Prefer to ask the reporting node for a copy of the ledger, because its next update applies to the version of
         // that copy.
         let ahead = self.peers.iter().filter(|(_, peer)| peer.version > self.version);
         match ahead.max_by_key(|(_, peer)| (peer.is_reporting, peer.version, peer.heard_at)) {
             Some((node, _)) if now >= self.asks_from => {
-                self.send(Some(node), &Message::Ask(()));
+                self.send(Some(node), &LedgerMessage::Ask(()));
                 self.asks_from = now + ASK_AGAIN_AFTER;
             }
             Some(_) => {}
@@ -156,27 +156,29 @@ impl Copies {
         }
     }
 
-    pub(super) fn handle_message(&mut self, node: &str, message: Message, now: Duration) -> Effect {
+    pub(super) fn handle_message(&mut self, node: &str, message: LedgerMessage, now: Duration) -> LedgerEffect {
         self.flush();
         let peer = self.peers.entry(node.into()).or_default();
         peer.heard_at = now;
         match message {
-            Message::Status { version, is_reporting } => (peer.version, peer.is_reporting) = (version, is_reporting),
-            Message::Update { from, to, entries } if from == self.version => {
-                let effect = Effect::Updated(entries.iter().filter_map(Entry::online_id).collect());
+            LedgerMessage::Status { version, is_reporting } => {
+                (peer.version, peer.is_reporting) = (version, is_reporting);
+            }
+            LedgerMessage::Update { from, to, entries } if from == self.version => {
+                let effect = LedgerEffect::Updated(entries.iter().filter_map(LedgerEntry::online_id).collect());
                 entries.into_iter().for_each(|entry| self.ledger.apply(entry));
                 self.version = to;
                 return effect;
             }
-            Message::Update { to, .. } => peer.version = to,
-            Message::Ask(()) => self.send_copy(Some(node)),
-            Message::Copy { version, part, is_last, entries } => {
+            LedgerMessage::Update { to, .. } => peer.version = to,
+            LedgerMessage::Ask(()) => self.send_copy(Some(node)),
+            LedgerMessage::Copy { version, part, is_last, entries } => {
                 if part == 0 {
-                    peer.incoming = Some(PartialCopy { ledger: Ledger::default(), version, next_part: 0 });
+                    peer.incoming = Some(PartialCopy { ledger: ReportLedger::default(), version, next_part: 0 });
                 }
                 let is_next = |copy: &PartialCopy| (copy.version, copy.next_part) == (version, part);
                 let copy = peer.incoming.take().filter(|copy| is_next(copy) && version > self.version);
-                let Some(mut copy) = copy else { return Effect::None };
+                let Some(mut copy) = copy else { return LedgerEffect::None };
                 entries.into_iter().for_each(|entry| copy.ledger.apply(entry));
                 if is_last {
                     return self.replace(copy.ledger, version);
@@ -184,30 +186,30 @@ impl Copies {
                 peer.incoming = Some(PartialCopy { next_part: part + 1, ..copy });
                 self.asks_from = now + ASK_AGAIN_AFTER;
             }
-            Message::Arrivals { version, entries } if version.is_none_or(|version| version == self.version) => {
-                return Effect::Arrived(entries.iter().filter_map(Entry::online_id).collect());
+            LedgerMessage::Arrivals { version, entries } if version.is_none_or(|version| version == self.version) => {
+                return LedgerEffect::Arrived(entries.iter().filter_map(LedgerEntry::online_id).collect());
             }
-            Message::Arrivals { .. } => {}
-            Message::Goodbye(()) => drop(self.peers.remove(node)),
+            LedgerMessage::Arrivals { .. } => {}
+            LedgerMessage::Goodbye(()) => drop(self.peers.remove(node)),
         }
-        Effect::None
+        LedgerEffect::None
     }
 
     /// Announces that this node shuts down. Before that, sends all nodes a copy of the ledger, and the `arrivals`:
     /// users who have come online and have no queued report yet. The only remaining node may be so new that it has
     /// neither, and that this node has received no message from it.
-    pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = Key>) {
+    pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = PresenceKey>) {
         self.flush();
         if self.link.cluster.is_some() {
             self.send_copy(None);
             self.send_arrivals(Some(self.version), arrivals);
-            self.send(None, &Message::Goodbye(()));
+            self.send(None, &LedgerMessage::Goodbye(()));
         }
     }
 
     /// Replaces the ledger with a copy from another node. If the copy has another `ledger_id`, all nodes treat the
     /// users of the old ledger as newly online, so that those who have left are then reported offline.
-    fn replace(&mut self, ledger: Ledger, version: Version) -> Effect {
+    fn replace(&mut self, ledger: ReportLedger, version: LedgerVersion) -> LedgerEffect {
         let (is_first, mut missing) = (!self.has_begun(), Vec::new());
         if !is_first && version.ledger_id != self.version.ledger_id {
             let leaving = self.ledger.waiting().filter(|id| !self.ledger.is_online(id));
@@ -219,26 +221,26 @@ impl Copies {
             self.send_arrivals(None, missing.iter().cloned());
         }
         (self.ledger, self.version) = (ledger, version);
-        Effect::Replaced { is_first, missing }
+        LedgerEffect::Replaced { is_first, missing }
     }
 
-    fn send_arrivals(&self, version: Option<Version>, ids: impl Iterator<Item = Key>) {
-        let mut rest = ids.map(|id| Entry::Online((*id).into())).peekable();
+    fn send_arrivals(&self, version: Option<LedgerVersion>, ids: impl Iterator<Item = PresenceKey>) {
+        let mut rest = ids.map(|id| LedgerEntry::Online((*id).into())).peekable();
         while rest.peek().is_some() {
-            self.send(None, &Message::Arrivals { version, entries: self.take_part(&mut rest) });
+            self.send(None, &LedgerMessage::Arrivals { version, entries: self.take_part(&mut rest) });
         }
     }
 
-    fn send_update(&mut self, to: Version, entries: Vec<Entry>) {
+    fn send_update(&mut self, to: LedgerVersion, entries: Vec<LedgerEntry>) {
         let from = std::mem::replace(&mut self.version, to);
-        self.send(None, &Message::Update { from, to, entries });
+        self.send(None, &LedgerMessage::Update { from, to, entries });
     }
 
     fn send_copy(&self, to: Option<&str>) {
         let mut rest = self.ledger.entries().peekable();
         for part in 0.. {
             let (entries, is_last) = (self.take_part(&mut rest), rest.peek().is_none());
-            self.send(to, &Message::Copy { version: self.version, part, is_last, entries });
+            self.send(to, &LedgerMessage::Copy { version: self.version, part, is_last, entries });
             if is_last {
                 return;
             }
@@ -246,7 +248,7 @@ impl Copies {
     }
 
     /// Takes as many entries as fit into a message, but at least one.
-    fn take_part(&self, entries: &mut std::iter::Peekable<impl Iterator<Item = Entry>>) -> Vec<Entry> {
+    fn take_part(&self, entries: &mut std::iter::Peekable<impl Iterator<Item = LedgerEntry>>) -> Vec<LedgerEntry> {
         let (mut part, mut bytes, max) = (Vec::new(), HEAD_BYTES, self.link.max_message_bytes());
         while let Some(entry) = entries.next_if(|entry| part.is_empty() || bytes + entry.max_json_bytes() <= max) {
             bytes += entry.max_json_bytes();
@@ -255,7 +257,7 @@ impl Copies {
         part
     }
 
-    fn send(&self, to: Option<&str>, message: &Message) {
+    fn send(&self, to: Option<&str>, message: &LedgerMessage) {
         self.link.send(to, Payload::json(message).expect("strings and numbers").borrow());
     }
 }
@@ -277,7 +279,7 @@ mod tests {
             r#"{"goodbye":null}"#,
         ] {
             let json = json.replace('V', r#"{"generation":1,"updates":2,"ledger_id":3}"#);
-            assert_eq!(serde_json::to_string(&serde_json::from_str::<Message>(&json).unwrap()).unwrap(), json);
+            assert_eq!(serde_json::to_string(&serde_json::from_str::<LedgerMessage>(&json).unwrap()).unwrap(), json);
         }
     }
 }

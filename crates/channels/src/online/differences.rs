@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use wingbeat_base::LogThrottle;
 
-use super::change::Record;
-use super::connected::{Connected, Movement};
-use super::copies::{Copies, Effect};
-use super::ledger::{Entry, Ledger};
+use super::change::ChangeRecord;
+use super::connected::{ConnectedUsers, UserMovement};
+use super::copies::{LedgerEffect, LedgerReplica};
+use super::ledger::{LedgerEntry, ReportLedger};
 use super::link::TICK;
-use crate::presence::Key;
+use crate::presence::PresenceKey;
 
 /// How long a node remembers a user who came online and left again before the report could be queued, and how many such
 /// users it remembers.
@@ -28,9 +28,9 @@ pub(super) struct Differences {
     offline_after: Duration,
     /// Users who have come online, each with the time until which that is still reported even if the user has left
     /// again.
-    arrivals: HashMap<Key, Duration>,
+    arrivals: HashMap<PresenceKey, Duration>,
     /// Users without a socket, each with the time from which the user counts as offline.
-    departures: HashMap<Key, Duration>,
+    departures: HashMap<PresenceKey, Duration>,
     full_log: LogThrottle,
 }
 
@@ -49,12 +49,12 @@ impl Differences {
 
     pub(super) fn handle_movement(
         &mut self,
-        movement: Movement,
-        connected: &Connected,
-        ledger: &Ledger,
+        movement: UserMovement,
+        connected: &ConnectedUsers,
+        ledger: &ReportLedger,
         now: Duration,
     ) {
-        let Movement { id, has_come } = movement;
+        let UserMovement { id, has_come } = movement;
         let is_connected = connected.has(&id);
         if (has_come || is_connected) && !ledger.is_online(&id) {
             let until = if has_come && self.arrivals.len() < MAX_VISITS { now + VISIT_KEPT_FOR } else { now };
@@ -67,21 +67,21 @@ impl Differences {
         }
     }
 
-    pub(super) fn arrivals(&self) -> impl Iterator<Item = Key> {
+    pub(super) fn arrivals(&self) -> impl Iterator<Item = PresenceKey> {
         self.arrivals.keys().cloned()
     }
 
     /// Forgets the newly online users whose report another node has queued, or may have queued.
-    pub(super) fn handle_effect(&mut self, effect: &Effect) {
+    pub(super) fn handle_effect(&mut self, effect: &LedgerEffect) {
         match effect {
-            Effect::None | Effect::Arrived(_) | Effect::Replaced { is_first: true, .. } => {}
-            Effect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(id)),
-            Effect::Replaced { is_first: false, .. } => self.arrivals.clear(),
+            LedgerEffect::None | LedgerEffect::Arrived(_) | LedgerEffect::Replaced { is_first: true, .. } => {}
+            LedgerEffect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(id)),
+            LedgerEffect::Replaced { is_first: false, .. } => self.arrivals.clear(),
         }
     }
 
     /// Compares all connected users with the ledger. Call this when this node begins to report.
-    pub(super) fn find_all(&mut self, connected: &Connected, ledger: &Ledger, now: Duration) {
+    pub(super) fn find_all(&mut self, connected: &ConnectedUsers, ledger: &ReportLedger, now: Duration) {
         for id in connected.ids().filter(|id| !ledger.is_online(id)) {
             self.arrivals.entry(id.clone()).or_insert(now);
         }
@@ -91,7 +91,7 @@ impl Differences {
     }
 
     /// Forgets the users who no longer need a report.
-    pub(super) fn prune(&mut self, connected: &Connected, ledger: &Ledger, now: Duration) {
+    pub(super) fn prune(&mut self, connected: &ConnectedUsers, ledger: &ReportLedger, now: Duration) {
         self.arrivals.retain(|id, until| !ledger.is_online(id) && (now < *until || connected.has(id)));
         self.departures.retain(|id, _| ledger.is_online(id) || self.arrivals.contains_key(id));
         for users in [&mut self.arrivals, &mut self.departures] {
@@ -101,16 +101,16 @@ impl Differences {
 
     /// Queues a report for all users who have come online, and for those who count as offline by the time `due`.
     /// Returns the users who had no queued report before.
-    pub(super) fn queue(&mut self, copies: &mut Copies, due: Duration) -> Vec<Key> {
+    pub(super) fn queue(&mut self, copies: &mut LedgerReplica, due: Duration) -> Vec<PresenceKey> {
         let (mut first, mut left_out) = (Vec::new(), 0_usize);
-        let mut queue = |id: &Key, is_online| {
+        let mut queue = |id: &PresenceKey, is_online| {
             let ledger = copies.ledger();
             if ledger.is_online(id) == is_online || !ledger.has_space_for(id) {
                 left_out += 1;
                 return false;
             }
             first.extend(ledger.queued(id).is_empty().then(|| id.clone()));
-            copies.write(Entry::Queued(Record::new(id, is_online)));
+            copies.write(LedgerEntry::Queued(ChangeRecord::new(id, is_online)));
             true
         };
         self.arrivals.retain(|id, _| !queue(id, true));

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use wingbeat_base::{OutageCauses, random_u64};
 
-use super::link::{Link, TICK};
+use super::link::{OnlineLink, TICK};
 use crate::cluster::{Claim, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, Leases, lease_request};
 
 /// The length of the topic name that nodes claim to become the reporting node. Nodes of different releases must agree
@@ -22,12 +22,12 @@ const DOUBT_AFTER: Duration = Duration::from_secs(4);
 /// See the [module](self). Without an adapter, this node has always won.
 pub(super) struct Election {
     leases: Option<Arc<dyn Leases>>,
-    link: Arc<Link>,
-    lease: Mutex<Option<Lease>>,
+    link: Arc<OnlineLink>,
+    lease: Mutex<Option<ElectionLease>>,
 }
 
 #[derive(Clone, Copy)]
-struct Lease {
+struct ElectionLease {
     id: u64,
     /// When the node sent the last successful request to begin or renew the lease.
     renewed_at: Instant,
@@ -37,7 +37,7 @@ struct Lease {
 }
 
 impl Election {
-    pub(super) fn new(link: Arc<Link>) -> Self {
+    pub(super) fn new(link: Arc<OnlineLink>) -> Self {
         Self { leases: link.cluster.as_ref().and_then(|cluster| cluster.leases()), link, lease: Mutex::new(None) }
     }
 
@@ -90,7 +90,7 @@ impl Election {
         let Some(lease) = lease else {
             let id = random_u64();
             lease_request(leases.begin(id)).await?;
-            *self.lease.lock() = Some(Lease { id, renewed_at, is_candidate: false, generation: None });
+            *self.lease.lock() = Some(ElectionLease { id, renewed_at, is_candidate: false, generation: None });
             return Ok(());
         };
         if !lease_request(leases.renew(lease.id)).await? {
@@ -109,11 +109,11 @@ impl Election {
         Ok(())
     }
 
-    fn renewed_within(&self, time: Duration) -> Option<Lease> {
+    fn renewed_within(&self, time: Duration) -> Option<ElectionLease> {
         self.lease.lock().filter(|lease| lease.renewed_at.elapsed() < time)
     }
 
-    fn change(&self, change: impl FnOnce(&mut Lease)) {
+    fn change(&self, change: impl FnOnce(&mut ElectionLease)) {
         if let Some(lease) = &mut *self.lease.lock() {
             change(lease);
         }

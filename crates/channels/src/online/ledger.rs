@@ -5,8 +5,8 @@ use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::change::Record;
-use crate::presence::Key;
+use super::change::ChangeRecord;
+use crate::presence::PresenceKey;
 
 /// The most memory that all queued changes may take, in bytes.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
@@ -16,40 +16,40 @@ const MAX_CHANGES_PER_USER: usize = 16;
 
 /// See the [module](self).
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Ledger {
-    online: HashSet<Key>,
+pub(super) struct ReportLedger {
+    online: HashSet<PresenceKey>,
     /// The changes that wait to be reported, by user, the oldest first.
-    queued: HashMap<Key, Vec<Record>>,
+    queued: HashMap<PresenceKey, Vec<ChangeRecord>>,
     queued_bytes: usize,
 }
 
 /// One modification of a ledger. The reporting node sends these entries to the other nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Entry {
-    Queued(Record),
+pub(super) enum LedgerEntry {
+    Queued(ChangeRecord),
     /// The oldest change of this user was reported.
     Reported(Box<str>),
     /// This user is online. Unlike `Queued`, this causes no report.
     Online(Box<str>),
 }
 
-impl Ledger {
+impl ReportLedger {
     pub(super) fn is_online(&self, id: &str) -> bool {
         self.online.contains(id)
     }
 
-    pub(super) fn online(&self) -> impl Iterator<Item = &Key> {
+    pub(super) fn online(&self) -> impl Iterator<Item = &PresenceKey> {
         self.online.iter()
     }
 
     /// The users with queued changes.
-    pub(super) fn waiting(&self) -> impl ExactSizeIterator<Item = &Key> {
+    pub(super) fn waiting(&self) -> impl ExactSizeIterator<Item = &PresenceKey> {
         self.queued.keys()
     }
 
     /// The queued changes of a user, the oldest first.
-    pub(super) fn queued(&self, id: &str) -> &[Record] {
+    pub(super) fn queued(&self, id: &str) -> &[ChangeRecord] {
         self.queued.get(id).map_or(&[], Vec::as_slice)
     }
 
@@ -57,11 +57,11 @@ impl Ledger {
         self.queued_bytes + change_bytes(id) <= MAX_QUEUE_BYTES && self.queued(id).len() < MAX_CHANGES_PER_USER
     }
 
-    pub(super) fn apply(&mut self, entry: Entry) {
+    pub(super) fn apply(&mut self, entry: LedgerEntry) {
         match entry {
-            Entry::Online(id) => _ = self.online.insert(id.into()),
-            Entry::Queued(change) => {
-                let id = Key::from(&*change.id);
+            LedgerEntry::Online(id) => _ = self.online.insert(id.into()),
+            LedgerEntry::Queued(change) => {
+                let id = PresenceKey::from(&*change.id);
                 if change.is_online {
                     self.online.insert(id.clone());
                 } else {
@@ -70,7 +70,7 @@ impl Ledger {
                 self.queued_bytes += change_bytes(&id);
                 self.queued.entry(id).or_insert_with(|| Vec::with_capacity(1)).push(change);
             }
-            Entry::Reported(id) => {
+            LedgerEntry::Reported(id) => {
                 let Some(changes) = self.queued.get_mut(&*id) else { return };
                 changes.remove(0);
                 self.queued_bytes -= change_bytes(&id);
@@ -85,17 +85,17 @@ impl Ledger {
     }
 
     /// The entries that turn an empty ledger into this one.
-    pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let online = self.online.iter().map(|id| Entry::Online((**id).into()));
-        online.chain(self.queued.values().flatten().cloned().map(Entry::Queued))
+    pub(super) fn entries(&self) -> impl Iterator<Item = LedgerEntry> {
+        let online = self.online.iter().map(|id| LedgerEntry::Online((**id).into()));
+        online.chain(self.queued.values().flatten().cloned().map(LedgerEntry::Queued))
     }
 }
 
-impl Entry {
+impl LedgerEntry {
     /// The user, if the entry says that they are online.
-    pub(super) fn online_id(&self) -> Option<Key> {
+    pub(super) fn online_id(&self) -> Option<PresenceKey> {
         match self {
-            Self::Queued(Record { id, is_online: true, .. }) | Self::Online(id) => Some((**id).into()),
+            Self::Queued(ChangeRecord { id, is_online: true, .. }) | Self::Online(id) => Some((**id).into()),
             _ => None,
         }
     }
@@ -120,14 +120,15 @@ mod tests {
 
     #[test]
     fn the_queue_is_limited_in_bytes_also_in_a_copy() {
-        let (mut ledger, mut copy, id) = (Ledger::default(), Ledger::default(), |user| format!("{user:0896}"));
+        let (mut ledger, mut copy, id) =
+            (ReportLedger::default(), ReportLedger::default(), |user| format!("{user:0896}"));
         for user in 0..20_000 {
             if ledger.has_space_for(&id(user)) {
-                ledger.apply(Entry::Queued(Record::new(&id(user), user % 2 == 0)));
+                ledger.apply(LedgerEntry::Queued(ChangeRecord::new(&id(user), user % 2 == 0)));
             }
         }
         assert_eq!(ledger.waiting().len(), MAX_QUEUE_BYTES / 2_048);
-        ledger.apply(Entry::Reported(id(0).into()));
+        ledger.apply(LedgerEntry::Reported(id(0).into()));
         ledger.entries().for_each(|entry| copy.apply(entry));
         assert!(copy == ledger && copy.has_space_for(&id(0)) && copy.is_online(&id(0)));
     }
@@ -135,7 +136,11 @@ mod tests {
     #[test]
     fn no_entry_is_longer_than_it_says() {
         let id = "\0".repeat(100);
-        for entry in [Entry::Queued(Record::new(&id, false)), Entry::Reported((*id).into()), Entry::Online(id.into())] {
+        for entry in [
+            LedgerEntry::Queued(ChangeRecord::new(&id, false)),
+            LedgerEntry::Reported((*id).into()),
+            LedgerEntry::Online(id.into()),
+        ] {
             assert!(serde_json::to_string(&entry).unwrap().len() < entry.max_json_bytes());
         }
     }

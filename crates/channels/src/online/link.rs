@@ -28,23 +28,23 @@ const MAX_MESSAGE_BYTES: usize = 256 << 10;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// See the [module](self). Without an adapter, it sends nothing.
-pub(super) struct Link {
+pub(super) struct OnlineLink {
     pub(super) cluster: Option<Arc<Cluster>>,
     /// The topic of this node's envelopes. It is random, because an older release would deliver the envelopes to any
     /// client that joins this topic.
     topic: String,
-    inbox: Arc<Mutex<Inbox>>,
+    inbox: Arc<Mutex<ReceivedEnvelopes>>,
 }
 
 #[derive(Default)]
-struct Inbox {
+struct ReceivedEnvelopes {
     envelopes: Vec<Envelope>,
     bytes: usize,
 }
 
-impl Link {
+impl OnlineLink {
     pub(super) fn new(cluster: Option<Arc<Cluster>>) -> Self {
-        let inbox = Arc::<Mutex<Inbox>>::default();
+        let inbox = Arc::<Mutex<ReceivedEnvelopes>>::default();
         if let Some(cluster) = &cluster {
             let inbox = Arc::downgrade(&inbox);
             cluster.register(Subsystem::Online, move |envelope| {
@@ -86,7 +86,7 @@ impl Link {
     }
 }
 
-impl Inbox {
+impl ReceivedEnvelopes {
     fn push(&mut self, envelope: Envelope) {
         let bytes = self.bytes + envelope.payload().borrow().len() + ENVELOPE_BYTES;
         if bytes > MAX_INBOX_BYTES {

@@ -2,8 +2,8 @@
 //!
 //! - **A user is offline only if every running node has sent a message after the user's `offline_after` has passed.**
 //!   The user may have moved to a node whose messages are late.
-//! - **The broker has a change before the reporter gets it.** If another node takes over, it repeats the change with the
-//!   same key.
+//! - **The broker has a change before the reporter gets it.** If another node takes over, it repeats the change with
+//!   the same key.
 //! - **Time is counted in ticks.** If this process is paused, the other nodes do not seem silent.
 
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Payload;
 use wingbeat_transport::Workers;
 
-use super::calls::{AnyReporter, Calls};
-use super::connected::{Connected, Movement};
-use super::copies::{Copies, Effect};
+use super::calls::{AnyReporter, ReporterCalls};
+use super::connected::{ConnectedUsers, UserMovement};
+use super::copies::{LedgerEffect, LedgerReplica};
 use super::differences::Differences;
 use super::election::Election;
-use super::ledger::Entry;
-use super::link::{Link, TICK};
+use super::ledger::LedgerEntry;
+use super::link::{OnlineLink, TICK};
 use super::sockets::Sockets;
 use crate::cluster::LEASE_DURATION;
-use crate::presence::{Key, Replica};
+use crate::presence::{PresenceKey, Replica};
 
 /// How long a new node waits, so that it has received a message from every other node.
 const LISTEN_FOR: Duration = Duration::from_secs(1);
@@ -44,23 +44,23 @@ const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
 const LEAVE_SHARES: u32 = 3;
 
 /// See the [module](self).
-pub(super) struct Node {
+pub(super) struct OnlineLoop {
     reporter: Arc<dyn AnyReporter>,
     sockets: Arc<Sockets>,
     is_ready: Arc<AtomicBool>,
-    link: Arc<Link>,
+    link: Arc<OnlineLink>,
     election: Arc<Election>,
-    connected: Connected,
-    copies: Copies,
+    connected: ConnectedUsers,
+    copies: LedgerReplica,
     differences: Differences,
-    role: Role,
+    role: ReportingRole,
     now: Duration,
     /// Before this time, other nodes may not have reached the broker yet. Until then, this node does not run for
     /// election, and reports nobody offline.
     settled_from: Duration,
 }
 
-enum Role {
+enum ReportingRole {
     Following,
     /// The node won at this time, and waits for the last messages of the node that has reported before.
     Elected(Duration),
@@ -68,30 +68,30 @@ enum Role {
 }
 
 struct Reporting {
-    calls: Calls,
+    calls: ReporterCalls,
     /// The users whose next call waits until the broker has the latest entries of the ledger.
-    unconfirmed: Vec<Key>,
+    unconfirmed: Vec<PresenceKey>,
 }
 
-impl Node {
+impl OnlineLoop {
     pub(super) fn new(
         offline_after: Duration,
         reporter: Arc<dyn AnyReporter>,
         sockets: Arc<Sockets>,
         is_ready: Arc<AtomicBool>,
         replica: Replica,
-        link: Arc<Link>,
+        link: Arc<OnlineLink>,
     ) -> Self {
         Self {
             reporter,
             sockets,
             is_ready,
             election: Arc::new(Election::new(link.clone())),
-            connected: Connected::new(replica, link.clone()),
-            copies: Copies::new(link.clone()),
+            connected: ConnectedUsers::new(replica, link.clone()),
+            copies: LedgerReplica::new(link.clone()),
             differences: Differences::new(offline_after),
             link,
-            role: Role::Following,
+            role: ReportingRole::Following,
             now: Duration::ZERO,
             settled_from: LISTEN_FOR,
         }
@@ -109,7 +109,7 @@ impl Node {
         let patience = LEAVE_PATIENCE.min(workers.time_left() / LEAVE_SHARES);
         self.handle_tick();
         let _ = timeout(patience, self.finish_calls()).await;
-        self.role = Role::Following;
+        self.role = ReportingRole::Following;
         // Another node that shuts down may have sent its ledger meanwhile.
         self.receive();
         let users = self.copies.ledger().waiting().len();
@@ -150,7 +150,7 @@ impl Node {
                 self.start_calls();
             }
             match &self.role {
-                Role::Reporting(reporting) if !reporting.calls.is_idle() => self.end_call().await,
+                ReportingRole::Reporting(reporting) if !reporting.calls.is_idle() => self.end_call().await,
                 _ => return,
             }
         }
@@ -166,11 +166,11 @@ impl Node {
         let is_available = self.watch_broker();
         let complete_until = self.connected.complete_until(self.now).filter(|_| is_available);
         self.update_role(complete_until);
-        if let (Role::Reporting(reporting), Some(complete_until)) = (&mut self.role, complete_until) {
+        if let (ReportingRole::Reporting(reporting), Some(complete_until)) = (&mut self.role, complete_until) {
             let due = if self.now >= self.settled_from { complete_until } else { Duration::ZERO };
             reporting.unconfirmed.extend(self.differences.queue(&mut self.copies, due));
         }
-        self.copies.handle_tick(matches!(self.role, Role::Reporting(_)), self.now);
+        self.copies.handle_tick(matches!(self.role, ReportingRole::Reporting(_)), self.now);
     }
 
     fn receive(&mut self) {
@@ -182,14 +182,14 @@ impl Node {
             }
             let node = envelope.origin();
             match envelope.payload().parse().map(|message| self.copies.handle_message(node, message, self.now)) {
-                Ok(Effect::None) => {}
-                Ok(Effect::Arrived(ids)) => self.note_arrivals(ids),
+                Ok(LedgerEffect::None) => {}
+                Ok(LedgerEffect::Arrived(ids)) => self.note_arrivals(ids),
                 Ok(effect) => {
                     self.differences.handle_effect(&effect);
-                    if let Effect::Replaced { missing, .. } = effect {
+                    if let LedgerEffect::Replaced { missing, .. } = effect {
                         self.note_arrivals(missing);
                     }
-                    self.role = Role::Following;
+                    self.role = ReportingRole::Following;
                 }
                 Err(error) => warn_throttled!(
                     node,
@@ -200,11 +200,11 @@ impl Node {
         }
     }
 
-    fn note_arrivals(&mut self, ids: Vec<Key>) {
-        self.note_movements(ids.into_iter().map(|id| Movement { id, has_come: true }));
+    fn note_arrivals(&mut self, ids: Vec<PresenceKey>) {
+        self.note_movements(ids.into_iter().map(|id| UserMovement { id, has_come: true }));
     }
 
-    fn note_movements(&mut self, movements: impl IntoIterator<Item = Movement>) {
+    fn note_movements(&mut self, movements: impl IntoIterator<Item = UserMovement>) {
         for movement in movements {
             self.differences.handle_movement(movement, &self.connected, self.copies.ledger(), self.now);
         }
@@ -226,18 +226,21 @@ impl Node {
         let wait = if self.copies.has_begun() { Duration::ZERO } else { LISTEN_WITHOUT_LEDGER };
         self.election.set_candidate(self.now >= self.settled_from + wait && !self.copies.is_another_reporting());
         let Some(generation) = self.election.won().filter(|_| !self.copies.is_behind()) else {
-            self.role = Role::Following;
+            self.role = ReportingRole::Following;
             return;
         };
-        if matches!(self.role, Role::Following) {
-            self.role = Role::Elected(self.now);
+        if matches!(self.role, ReportingRole::Following) {
+            self.role = ReportingRole::Elected(self.now);
         }
-        if matches!(self.role, Role::Elected(at) if complete_until >= Some(at)) {
+        if matches!(self.role, ReportingRole::Elected(at) if complete_until >= Some(at)) {
             tracing::info!("this node now reports who is online");
             self.copies.begin(generation);
             self.differences.find_all(&self.connected, self.copies.ledger(), self.now);
             let unconfirmed = self.copies.ledger().waiting().cloned().collect();
-            self.role = Role::Reporting(Box::new(Reporting { calls: Calls::new(self.reporter.clone()), unconfirmed }));
+            self.role = ReportingRole::Reporting(Box::new(Reporting {
+                calls: ReporterCalls::new(self.reporter.clone()),
+                unconfirmed,
+            }));
         }
     }
 
@@ -245,7 +248,7 @@ impl Node {
     /// that. Cancel-safe.
     async fn confirm(&mut self) {
         self.copies.flush();
-        if let Role::Reporting(reporting) = &mut self.role
+        if let ReportingRole::Reporting(reporting) = &mut self.role
             && !reporting.unconfirmed.is_empty()
             && self.link.confirm_sent().await
         {
@@ -254,7 +257,7 @@ impl Node {
     }
 
     fn start_calls(&mut self) {
-        if let Role::Reporting(reporting) = &mut self.role
+        if let ReportingRole::Reporting(reporting) = &mut self.role
             && self.election.won().is_some()
             && self.election.is_broker_available()
         {
@@ -264,9 +267,9 @@ impl Node {
 
     /// Waits until a call ends, and notes a success in the ledger. Cancel-safe.
     async fn end_call(&mut self) {
-        let Role::Reporting(reporting) = &mut self.role else { return std::future::pending().await };
+        let ReportingRole::Reporting(reporting) = &mut self.role else { return std::future::pending().await };
         let Some(id) = reporting.calls.next_end().await else { return };
-        self.copies.write(Entry::Reported((*id).into()));
+        self.copies.write(LedgerEntry::Reported((*id).into()));
         if !self.copies.ledger().queued(&id).is_empty() {
             reporting.unconfirmed.push(id);
         }

@@ -11,29 +11,29 @@ use wingbeat_transport::Workers;
 
 use super::Reporter;
 use super::calls::AnyReporter;
-use super::link::Link;
-use super::node::Node;
+use super::link::OnlineLink;
+use super::node::OnlineLoop;
 use super::sockets::{OnlineSocket, Sockets};
 use crate::cluster::{Background, Cluster};
 use crate::presence::Replica;
 use crate::worker::post;
 
 /// See the [module](self).
-pub(crate) struct Online {
+pub(crate) struct OnlineService {
     offline_after: Duration,
     reporter: Arc<dyn AnyReporter>,
     sockets: Arc<Sockets>,
     is_ready: Arc<AtomicBool>,
 }
 
-/// Keeps the [`Node`] running for as long as the first worker exists. The node has its own thread, so that busy clients
-/// delay neither its lease nor its messages. In the testing kit, it runs as a task.
-struct Started {
+/// Keeps the [`OnlineLoop`] running for as long as the first worker exists. The node has its own thread, so that busy
+/// clients delay neither its lease nor its messages. In the testing kit, it runs as a task.
+struct OnlineLoopGuard {
     _thread: Option<Background>,
     _task: JoinSet<()>,
 }
 
-impl Online {
+impl OnlineService {
     pub(crate) fn new(offline_after: Duration, reporter: impl Reporter) -> Self {
         Self { offline_after, reporter: Arc::new(reporter), sockets: Arc::default(), is_ready: Arc::default() }
     }
@@ -50,10 +50,10 @@ impl Online {
 
     pub(crate) fn start(&self, cluster: Option<&Arc<Cluster>>, replica: Replica, workers: &Workers, has_threads: bool) {
         self.is_ready.store(cluster.is_none(), Ordering::Relaxed);
-        let (link, worker) = (Arc::new(Link::new(cluster.cloned())), post::first(workers));
+        let (link, worker) = (Arc::new(OnlineLink::new(cluster.cloned())), post::first(workers));
         let run = || {
             let (reporter, sockets, is_ready) = (self.reporter.clone(), self.sockets.clone(), self.is_ready.clone());
-            let node = Node::new(self.offline_after, reporter, sockets, is_ready, replica.clone(), link.clone());
+            let node = OnlineLoop::new(self.offline_after, reporter, sockets, is_ready, replica.clone(), link.clone());
             let (guard, workers) = (workers.task_guard(worker), workers.clone());
             async move {
                 node.run(&workers).await;
@@ -64,13 +64,13 @@ impl Online {
         let task = thread.is_none().then(run);
         // An error only means that the worker has ended.
         let _ = post::job(workers, worker, move |turn| {
-            turn.local::<OnceCell<Started>>()
-                .get_or_init(|| Started { _thread: thread, _task: task.into_iter().collect() });
+            turn.local::<OnceCell<OnlineLoopGuard>>()
+                .get_or_init(|| OnlineLoopGuard { _thread: thread, _task: task.into_iter().collect() });
         });
     }
 }
 
-impl fmt::Debug for Online {
+impl fmt::Debug for OnlineService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Online").field("offline_after", &self.offline_after).finish_non_exhaustive()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use wingbeat_base::warn_throttled;
 
-use crate::presence::Key;
+use crate::presence::PresenceKey;
 
 /// The longest user id that is reported, in bytes. An id must fit into a message between nodes.
 const MAX_ID_BYTES: usize = 1_024;
@@ -17,14 +17,14 @@ pub(super) struct Sockets(Mutex<Counts>);
 
 #[derive(Default)]
 struct Counts {
-    open: HashMap<Key, usize>,
+    open: HashMap<PresenceKey, usize>,
     /// The users whose first socket has opened, or whose last one has closed.
-    changed: HashSet<Key>,
+    changed: HashSet<PresenceKey>,
 }
 
 /// A guard that counts one socket of a user until it is dropped. It is boxed, so that its field takes little space in
 /// sockets that are not counted.
-pub(crate) struct OnlineSocket(Box<(Arc<Sockets>, Key)>);
+pub(crate) struct OnlineSocket(Box<(Arc<Sockets>, PresenceKey)>);
 
 impl Sockets {
     /// Counts a socket of the user `id` until the result is dropped. `None` if the id is too long.
@@ -33,14 +33,14 @@ impl Sockets {
             warn_throttled!(bytes = id.len(), max = MAX_ID_BYTES, "a socket's id is too long for online reports");
             return None;
         }
-        let (id, mut counts) = (Key::from(id), self.0.lock());
+        let (id, mut counts) = (PresenceKey::from(id), self.0.lock());
         if *counts.open.entry(id.clone()).and_modify(|count| *count += 1).or_insert(1) == 1 {
             counts.changed.insert(id.clone());
         }
         Some(OnlineSocket(Box::new((self.clone(), id))))
     }
 
-    pub(super) fn take_changed(&self) -> HashSet<Key> {
+    pub(super) fn take_changed(&self) -> HashSet<PresenceKey> {
         std::mem::take(&mut self.0.lock().changed)
     }
 
@@ -48,7 +48,7 @@ impl Sockets {
         self.0.lock().open.contains_key(id)
     }
 
-    pub(super) fn note_changed(&self, id: Key) {
+    pub(super) fn note_changed(&self, id: PresenceKey) {
         self.0.lock().changed.insert(id);
     }
 }

@@ -1,5 +1,5 @@
-//! The shared code of long polling and server-sent events. Each of their clients is a normal connection of a worker, whose
-//! stream is in memory.
+//! The shared code of long polling and server-sent events. Each of their clients is a normal connection of a worker,
+//! whose stream is in memory.
 
 pub(crate) mod cors;
 mod opener;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use http::{Response, StatusCode};
 use wingbeat_transport::{OpenError, Request, WorkerId, refuse, timeout};
 
-pub(crate) use self::opener::{Opened, Opener, Opening, SocketHooks};
+pub(crate) use self::opener::{AcceptedHandler, OpenFuture, Opener, SocketHooks};
 use crate::params::Params;
 
 /// Lets `opener` accept or refuse a client, with the timeout `within`. As for a WebSocket, the connection limits are
@@ -21,7 +21,7 @@ pub(crate) async fn accept(
     request: &Request,
     params: Params,
     within: Duration,
-) -> Result<Opened, Response<Bytes>> {
+) -> Result<AcceptedHandler, Response<Bytes>> {
     request.workers.check_limits(request).map_err(not_opened)?;
     let too_slow = |_| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time");
     timeout(within, opener.open(request, params)).await.map_err(too_slow)?

@@ -22,15 +22,15 @@ pub(crate) trait Opener: Send + Sync + 'static {
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool;
 
     /// Accepts a client, or returns the response with which its WebSocket would be refused.
-    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a>;
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> OpenFuture<'a>;
 }
 
 /// A future that returns the accepted client, or the response that refuses it.
-pub(crate) type Opening<'a> = Pin<Box<dyn Future<Output = Result<Opened, Response<Bytes>>> + Send + 'a>>;
+pub(crate) type OpenFuture<'a> = Pin<Box<dyn Future<Output = Result<AcceptedHandler, Response<Bytes>>> + Send + 'a>>;
 
 /// An accepted client: the handler for its connection, and the options for its transport, long polling or server-sent
 /// events.
-pub(crate) struct Opened {
+pub(crate) struct AcceptedHandler {
     pub(crate) handler: Box<dyn Handler>,
     pub(crate) options: Arc<SocketOptions>,
     /// The functions that a long-poll session calls on the handler. `None` for raw handlers and for server-sent events.

@@ -22,7 +22,7 @@ impl Replica {
     }
 }
 
-/// The index of a replica in a [`State`](super::state::State). The node's own replica has index 0.
+/// The index of a replica in a [`PresenceSet`](super::state::PresenceSet). The node's own replica has index 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct ReplicaIndex(pub(super) u16);
 
@@ -70,14 +70,14 @@ impl Dot {
 /// The dots (clock values) of one replica that a node has seen: all dots up to `context`, and the ranges in `cloud`,
 /// which come after a dot that is still missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct SeenDots {
     context: u64,
     /// Ranges of seen dots. At least one dot is missing between any two ranges, and between `context` and the first
     /// range. The map's key is the dot before a range, and its value is the last dot in the range.
     cloud: BTreeMap<u64, u64>,
 }
 
-impl Seen {
+impl SeenDots {
     /// The clock value up to which the node has seen every dot.
     pub(crate) fn context(&self) -> u64 {
         self.context
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn ch_t30_clouds_are_empty_after_contiguous_dots() {
-        let mut seen = Seen::default();
+        let mut seen = SeenDots::default();
         seen.observe(0, 2);
         seen.observe(5, 6);
         seen.observe(3, 4);
@@ -135,7 +135,7 @@ mod tests {
         fn ch_t30_seen_is_a_set_whatever_the_order(
             ranges in proptest::collection::vec((0..40_u64, 0..6_u64), 0..40),
         ) {
-            let mut seen = Seen::default();
+            let mut seen = SeenDots::default();
             let mut set = std::collections::BTreeSet::new();
             for (from, len) in ranges {
                 seen.observe(from, from + len);

@@ -14,20 +14,20 @@ use parking_lot::{Mutex, MutexGuard};
 use wingbeat_phoenix::{Topic, TopicPattern};
 
 use super::Tracker;
-use super::delta::Key;
+use super::delta::PresenceKey;
 use super::meta::{Meta, PhxRef};
 use super::presences::{Listed, PresenceDiff, Presences};
 use crate::callback::{catch, within};
 
 /// A tracker of the topics of one pattern.
-pub(crate) struct Consumer {
+pub(crate) struct TrackerRunner {
     pattern: TopicPattern,
     tracker: tokio::sync::Mutex<Box<dyn AnyTracker>>,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<DiffQueue>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct DiffQueue {
     /// Sorted by when the first diff of each topic was queued.
     topics: VecDeque<Topic>,
     diffs: HashMap<Topic, QueuedDiff>,
@@ -51,18 +51,18 @@ enum MergedDiff {
 /// Several diffs merged into one, by key.
 #[derive(Default)]
 struct ChangesByKey {
-    joins: HashMap<Key, Listed>,
-    leaves: HashMap<Key, Listed>,
+    joins: HashMap<PresenceKey, Listed>,
+    leaves: HashMap<PresenceKey, Listed>,
 }
 
 /// Calls the tracker until its queue is empty. If the task is dropped before that, the next diff starts a new task,
 /// which continues with the queue.
 struct QueueTask {
-    consumer: Arc<Consumer>,
+    consumer: Arc<TrackerRunner>,
     is_done: bool,
 }
 
-impl Consumer {
+impl TrackerRunner {
     pub(super) fn new(pattern: TopicPattern, tracker: impl Tracker) -> Self {
         let tracker: Box<dyn AnyTracker> = Box::new(tracker);
         Self { pattern, tracker: tokio::sync::Mutex::new(tracker), waiting: Mutex::default() }
@@ -72,7 +72,7 @@ impl Consumer {
         self.pattern.matches(topic)
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+    fn waiting(&self) -> MutexGuard<'_, DiffQueue> {
         self.waiting.lock()
     }
 
@@ -85,7 +85,7 @@ impl Consumer {
         limit: Duration,
     ) -> Option<impl Future<Output = ()> + Send + use<>> {
         let mut waiting = self.waiting();
-        let Waiting { topics, diffs, has_task } = &mut *waiting;
+        let DiffQueue { topics, diffs, has_task } = &mut *waiting;
         match diffs.entry(diff.topic.clone()) {
             Entry::Occupied(mut queued) => {
                 let queued = queued.get_mut();
@@ -128,7 +128,7 @@ impl QueueTask {
         let next = waiting.topics.pop_front().and_then(|topic| waiting.diffs.remove_entry(&topic));
         if next.is_none() {
             // Release the memory that a long queue has taken.
-            *waiting = Waiting::default();
+            *waiting = DiffQueue::default();
             self.is_done = true;
         }
         next
@@ -197,11 +197,11 @@ impl ChangesByKey {
     }
 }
 
-fn find<'a>(side: &'a HashMap<Key, Listed>, key: &str, phx_ref: PhxRef) -> Option<&'a Meta> {
+fn find<'a>(side: &'a HashMap<PresenceKey, Listed>, key: &str, phx_ref: PhxRef) -> Option<&'a Meta> {
     side.get(key)?.metas().iter().find(|meta| meta.phx_ref() == phx_ref)
 }
 
-fn take(side: &mut HashMap<Key, Listed>, key: &str, phx_ref: PhxRef) -> Option<()> {
+fn take(side: &mut HashMap<PresenceKey, Listed>, key: &str, phx_ref: PhxRef) -> Option<()> {
     let listed = side.get_mut(key)?;
     let position = listed.metas().iter().position(|meta| meta.phx_ref() == phx_ref)?;
     if !listed.remove(position) {

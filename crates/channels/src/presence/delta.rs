@@ -1,5 +1,5 @@
-//! Changes of presences: a [`Section`] is sent to other nodes, a [`Diff`] is what clients and trackers get. The clocks
-//! in a section must ascend, because messages store only their differences, and merging relies on the order.
+//! Changes of presences: a [`Section`] is sent to other nodes, a [`ShardDiff`] is what clients and trackers get. The
+//! clocks in a section must ascend, because messages store only their differences, and merging relies on the order.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -10,7 +10,7 @@ use wingbeat_phoenix::Topic;
 use super::clock::Replica;
 
 /// The key of a presence, usually a user's id. Clones share the text.
-pub(crate) type Key = Arc<str>;
+pub(crate) type PresenceKey = Arc<str>;
 
 /// All changes of one replica's presences while its clock advanced from `from` to `to`. The clock counts the replica's
 /// joins and leaves, and the dot of a presence is the clock value of its join.
@@ -26,42 +26,42 @@ pub(crate) struct Section<M> {
     /// given as its dot (the clock value of its join), in ascending order.
     pub(crate) removed: Vec<u64>,
     /// The presences that joined in the section's clock range and still exist, in ascending order of their clocks.
-    pub(crate) values: Vec<Value<M>>,
+    pub(crate) values: Vec<SentPresence<M>>,
 }
 
 /// A presence as it is sent to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Value<M> {
+pub(crate) struct SentPresence<M> {
     pub(crate) clock: u64,
     pub(crate) topic: Topic,
-    pub(crate) key: Key,
+    pub(crate) key: PresenceKey,
     pub(crate) meta: M,
 }
 
 /// Presences that have joined and left, as clients see them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Diff<M> {
-    pub(crate) joins: Vec<Change<M>>,
-    pub(crate) leaves: Vec<Change<M>>,
+pub(crate) struct ShardDiff<M> {
+    pub(crate) joins: Vec<PresenceChange<M>>,
+    pub(crate) leaves: Vec<PresenceChange<M>>,
 }
 
 /// One presence that has joined or left.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change<M> {
+pub(crate) struct PresenceChange<M> {
     pub(crate) topic: Topic,
-    pub(crate) key: Key,
+    pub(crate) key: PresenceKey,
     pub(crate) meta: M,
     /// Whether this join is no new presence, but one that is listed again because its node is back after being down.
     pub(crate) is_back: bool,
 }
 
-impl<M> Default for Diff<M> {
+impl<M> Default for ShardDiff<M> {
     fn default() -> Self {
         Self { joins: Vec::new(), leaves: Vec::new() }
     }
 }
 
-impl<M> Diff<M> {
+impl<M> ShardDiff<M> {
     pub(crate) fn is_empty(&self) -> bool {
         self.joins.is_empty() && self.leaves.is_empty()
     }
@@ -96,12 +96,13 @@ mod tests {
     #[test]
     fn joins_and_leaves_of_a_presence_cancel_out() {
         let changes = |metas: &[u32]| {
-            let change = |meta: &u32| Change { topic: "t".into(), key: "k".into(), meta: *meta, is_back: false };
+            let change =
+                |meta: &u32| PresenceChange { topic: "t".into(), key: "k".into(), meta: *meta, is_back: false };
             metas.iter().map(change).collect()
         };
         // Presence 1 left, joined and left; 2 joined and left; 3 joined, left and joined; 4 only left; 5 only joined.
-        let mut diff = Diff { joins: changes(&[1, 2, 3, 3, 5]), leaves: changes(&[1, 2, 4, 1, 3]) };
+        let mut diff = ShardDiff { joins: changes(&[1, 2, 3, 3, 5]), leaves: changes(&[1, 2, 4, 1, 3]) };
         diff.cancel_out(|meta| *meta);
-        assert_eq!(diff, Diff { joins: changes(&[3, 5]), leaves: changes(&[1, 4]) });
+        assert_eq!(diff, ShardDiff { joins: changes(&[3, 5]), leaves: changes(&[1, 4]) });
     }
 }

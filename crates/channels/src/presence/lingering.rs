@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 
 use tokio::time::Instant;
 
-use super::delta::Key;
+use super::delta::PresenceKey;
 
 /// The lingering presences of one topic. Many connections can be lost at once, so the methods do not search all
 /// presences.
@@ -13,10 +13,10 @@ use super::delta::Key;
 pub(super) struct Lingering {
     /// The lingering presences of each key, the oldest first. Each entry has the time at which the presence ends, and
     /// the id of its owner.
-    by_key: HashMap<Key, Vec<(Instant, u64)>>,
+    by_key: HashMap<PresenceKey, Vec<(Instant, u64)>>,
     /// The end time, key and owner of each lingering presence, the earliest first. An entry stays if its presence is
     /// removed early, and is skipped later.
-    ends: VecDeque<(Instant, Key, u64)>,
+    ends: VecDeque<(Instant, PresenceKey, u64)>,
     len: usize,
 }
 
@@ -35,7 +35,7 @@ impl Lingering {
 
     /// Lets the presence that `owner` tracks as `key` linger up to the time `until`. All presences of a topic linger
     /// equally long, so the newest ends last.
-    pub(super) fn add(&mut self, key: &Key, owner: u64, until: Instant) {
+    pub(super) fn add(&mut self, key: &PresenceKey, owner: u64, until: Instant) {
         let until = self.ends.back().map_or(until, |(last, ..)| until.max(*last));
         self.by_key.entry(key.clone()).or_default().push((until, owner));
         self.ends.push_back((until, key.clone(), owner));
@@ -49,7 +49,7 @@ impl Lingering {
     }
 
     /// Removes one presence of `key`: the first for whose owner `is_wanted` returns `true`, otherwise the oldest.
-    pub(super) fn take(&mut self, key: &str, is_wanted: impl Fn(u64) -> bool) -> Option<(Key, u64)> {
+    pub(super) fn take(&mut self, key: &str, is_wanted: impl Fn(u64) -> bool) -> Option<(PresenceKey, u64)> {
         let (key, kept) = self.by_key.get_key_value(key)?;
         let (key, index) = (key.clone(), kept.iter().position(|(_, owner)| is_wanted(*owner)).unwrap_or(0));
         let owner = self.remove(&key, index);
@@ -64,12 +64,12 @@ impl Lingering {
     }
 
     /// All presences, with their owners.
-    pub(super) fn into_all(self) -> impl Iterator<Item = (Key, u64)> {
+    pub(super) fn into_all(self) -> impl Iterator<Item = (PresenceKey, u64)> {
         self.by_key.into_iter().flat_map(|(key, kept)| kept.into_iter().map(move |(_, owner)| (key.clone(), owner)))
     }
 
     /// Removes one presence whose linger time is over at `now`, and returns its key and owner.
-    pub(super) fn take_due(&mut self, now: Instant) -> Option<(Key, u64)> {
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<(PresenceKey, u64)> {
         self.next().filter(|next| *next <= now)?;
         let (_, key, owner) = self.ends.pop_front()?;
         let index = self.by_key.get(&key)?.iter().position(|(_, other)| *other == owner)?;
@@ -88,7 +88,7 @@ impl Lingering {
         None
     }
 
-    fn remove(&mut self, key: &Key, index: usize) -> u64 {
+    fn remove(&mut self, key: &PresenceKey, index: usize) -> u64 {
         let kept = self.by_key.get_mut(key).expect("it was found");
         let (_, owner) = kept.remove(index);
         if kept.is_empty() {
@@ -99,7 +99,7 @@ impl Lingering {
     }
 }
 
-fn is_kept(by_key: &HashMap<Key, Vec<(Instant, u64)>>, until: Instant, key: &Key, owner: u64) -> bool {
+fn is_kept(by_key: &HashMap<PresenceKey, Vec<(Instant, u64)>>, until: Instant, key: &PresenceKey, owner: u64) -> bool {
     by_key.get(key).is_some_and(|kept| kept.contains(&(until, owner)))
 }
 
@@ -113,7 +113,7 @@ mod tests {
     fn who_lingers_comes_back_or_is_over_in_order() {
         let begun = Instant::now();
         let at = |seconds| begun + Duration::from_secs(seconds);
-        let (a, b) = (Key::from("a"), Key::from("b"));
+        let (a, b) = (PresenceKey::from("a"), PresenceKey::from("b"));
         let mut lingering = Lingering::default();
         lingering.add(&a, 1, at(1));
         lingering.add(&a, 2, at(2));

@@ -102,7 +102,7 @@ impl Refs {
 pub struct Meta(Arc<RawValue>);
 
 impl Meta {
-    pub(crate) fn new(phx_ref: PhxRef, prev: Option<PhxRef>, object: &Object) -> Self {
+    pub(crate) fn new(phx_ref: PhxRef, prev: Option<PhxRef>, object: &MetaObject) -> Self {
         let members = object.members();
         let mut text = String::with_capacity(REF.len() + PREV.len() + 2 * REF_LEN + members.len() + 4);
         text.push_str(REF);
@@ -163,12 +163,12 @@ impl Meta {
     }
 
     /// The object that the application has tracked, without the refs.
-    pub(crate) fn object(&self) -> Object {
+    pub(crate) fn object(&self) -> MetaObject {
         let mut members = self.after_ref();
         if let Some(prev) = members.strip_prefix(PREV) {
             members = &prev[REF_LEN + 1..];
         }
-        Object(format!("{{{}", members.strip_prefix(',').unwrap_or(members)))
+        MetaObject(format!("{{{}", members.strip_prefix(',').unwrap_or(members)))
     }
 
     fn after_ref(&self) -> &str {
@@ -198,9 +198,9 @@ impl Serialize for Meta {
 
 /// The JSON object that the application tracks, without the reserved fields `phx_ref` and `phx_ref_prev`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Object(String);
+pub(crate) struct MetaObject(String);
 
-impl Object {
+impl MetaObject {
     /// # Errors
     /// `from` is not a JSON object, or is longer than `max_bytes`.
     pub(crate) fn new(from: impl IntoPayload, max_bytes: usize) -> Result<Self, TrackError> {
@@ -243,8 +243,8 @@ mod tests {
     use serde_json::{Value, json};
     use std::collections::HashSet;
 
-    fn object(from: Value) -> Object {
-        Object::new(from, 1000).unwrap()
+    fn object(from: Value) -> MetaObject {
+        MetaObject::new(from, 1000).unwrap()
     }
 
     #[test]
@@ -282,7 +282,7 @@ mod tests {
         let phx_ref = Refs::new().next();
         for text in [r#"{"phx_ref":"mine","a":1}"#, r#"{"a":1,"phx\u005fref":"mine","phx_ref_prev":"x"}"#] {
             let raw: Box<RawValue> = serde_json::from_str(text).unwrap();
-            let meta = Meta::new(phx_ref, None, &Object::new(raw, 1000).unwrap());
+            let meta = Meta::new(phx_ref, None, &MetaObject::new(raw, 1000).unwrap());
             assert_eq!(meta.parse::<Value>().unwrap(), json!({ "phx_ref": phx_ref.as_str(), "a": 1 }), "{text}");
         }
     }
@@ -294,7 +294,7 @@ mod tests {
             (json!("x"), "a meta is a JSON object, this is \"x\""),
             (json!({ "a": "x".repeat(20) }), "a meta of 28 bytes is too long, at most 20 are allowed"),
         ] {
-            assert_eq!(Object::new(from, 20).unwrap_err().to_string(), expected);
+            assert_eq!(MetaObject::new(from, 20).unwrap_err().to_string(), expected);
         }
     }
 

@@ -58,15 +58,15 @@ mod tracked;
 mod window;
 
 pub(crate) use clock::Replica;
-pub(crate) use delta::{Diff, Key};
+pub(crate) use delta::{PresenceKey, ShardDiff};
 pub use error::TrackError;
 pub use meta::{Meta, PhxRef};
 pub use options::{PresenceMode, PresenceOptions};
 pub use presences::{Listed, PresenceCount, PresenceDiff, Presences};
-pub(crate) use replication::{Output, Replication, WireMeta};
+pub(crate) use replication::{Replication, ReplicationOutput, WireMeta};
 pub use replication::{ReplicationOptions, ReplicationOptionsError};
-pub(crate) use service::{PublishWhen, Service};
-pub(crate) use state::State;
+pub(crate) use service::{PresenceService, PublishWhen};
+pub(crate) use state::PresenceSet;
 pub use tracked::Tracked;
 use wingbeat_phoenix::Topic;
 

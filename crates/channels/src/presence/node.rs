@@ -18,8 +18,8 @@ use wingbeat_phoenix::{Payload, PayloadRef};
 
 use super::meta::Meta;
 use super::publishing::CallSite;
-use super::replication::{Output, Replication, ReplicationOptions, To, WireMeta};
-use super::service::Service;
+use super::replication::{MessageTarget, Replication, ReplicationOptions, ReplicationOutput, WireMeta};
+use super::service::PresenceService;
 use crate::cluster::{Cluster, Subsystem};
 use crate::pubsub::PubSub;
 
@@ -47,7 +47,7 @@ impl WireMeta for Meta {
     }
 }
 
-impl Service {
+impl PresenceService {
     /// Whether this node has connected to the broker, and has received the presences of the other nodes or given up
     /// waiting for them. Once `true`, the result stays `true`.
     pub(crate) fn has_greeted(&self) -> bool {
@@ -76,7 +76,7 @@ impl Service {
             let (sender, inbox) = mpsc::channel(MAX_WAITING);
             inboxes.push(sender);
             let (begun, random) = (Instant::now(), u64::from_be_bytes(random_bytes()));
-            let node = Node {
+            let node = ReplicationTask {
                 service: Arc::downgrade(self),
                 pubsub: self.pubsub.clone(),
                 index,
@@ -147,8 +147,8 @@ impl Service {
 }
 
 /// The task that replicates one shard; see the [module](self).
-struct Node {
-    service: Weak<Service>,
+struct ReplicationTask {
+    service: Weak<PresenceService>,
     pubsub: Arc<PubSub>,
     index: usize,
     inbox: mpsc::Receiver<Bytes>,
@@ -167,7 +167,7 @@ struct Node {
     goodbye: Bytes,
 }
 
-impl Node {
+impl ReplicationTask {
     /// Runs until the endpoint ends. Cancel-safe: a message is handled completely before the next wait.
     async fn run(mut self) {
         loop {
@@ -192,7 +192,7 @@ impl Node {
         }
     }
 
-    fn greet(&mut self, service: &Service) {
+    fn greet(&mut self, service: &PresenceService) {
         let (is_connected, now) = (self.pubsub.is_connected(), self.begun.elapsed());
         let (is_done, output) = self.replication.greet(&service.lock(self.index).state, is_connected, now);
         output.messages.iter().for_each(|(to, message)| self.send(to, message));
@@ -202,7 +202,7 @@ impl Node {
         }
     }
 
-    fn handle(&mut self, service: &Arc<Service>, message: Option<&[u8]>) {
+    fn handle(&mut self, service: &Arc<PresenceService>, message: Option<&[u8]>) {
         let now = self.begun.elapsed();
         let mut topics = Vec::new();
         let messages = {
@@ -221,7 +221,7 @@ impl Node {
                     }
                 },
             };
-            let Output { messages, mut diff, too_long, is_goodbye } = output;
+            let ReplicationOutput { messages, mut diff, too_long, is_goodbye } = output;
             if too_long > 0 {
                 tracing::error!(too_long, "presences are too long for the adapter: other nodes do not see them");
             }
@@ -245,7 +245,7 @@ impl Node {
         service.ensure_timer(self.index);
     }
 
-    fn send(&self, to: &To, message: &[u8]) {
+    fn send(&self, to: &MessageTarget, message: &[u8]) {
         let (Some(cluster), topic) = (self.pubsub.cluster(), format!("{TOPIC_PREFIX}{}", self.index)) else { return };
         if let Err(error) = cluster.send(Subsystem::Presence, to.node(), &topic, PayloadRef::Binary(message)) {
             // A failed send is like a lost message: the other nodes request the missing changes later.
@@ -256,7 +256,7 @@ impl Node {
 
 /// Sends the goodbye message however the task ends, unless `permdown_on_shutdown` is off. The other nodes then need no
 /// timeout to notice that this node has left.
-impl Drop for Node {
+impl Drop for ReplicationTask {
     fn drop(&mut self) {
         // After the goodbye, the other nodes let this node's presences linger. So they must first get its latest
         // changes.
@@ -265,7 +265,7 @@ impl Drop for Node {
             output.messages.iter().for_each(|(to, message)| self.send(to, message));
         }
         if self.says_goodbye {
-            self.send(&To::All, &self.goodbye.clone());
+            self.send(&MessageTarget::All, &self.goodbye.clone());
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Topic, TopicPattern};
 
-use super::consumer::Consumer;
+use super::consumer::TrackerRunner;
 use super::presences::Presences;
 use super::{Presence, PresenceDiff, Tracker};
 use crate::callback::{catch, within};
@@ -170,7 +170,7 @@ impl PresenceOptions {
     }
 
     /// Limits all times to [`LONGEST`], and the calls of `fetch` to what a semaphore can count.
-    pub(super) fn within_reason(mut self) -> Self {
+    pub(super) fn clamped(mut self) -> Self {
         self.max_fetches = self.max_fetches.clamp(1, Semaphore::MAX_PERMITS);
         for time in [&mut self.window, &mut self.linger, &mut self.callback_timeout] {
             *time = LONGEST.min(*time);
@@ -205,16 +205,16 @@ impl fmt::Debug for PresenceOptions {
 
 /// How presence works in the topics of one pattern.
 #[derive(Default)]
-pub(crate) struct Rule {
+pub(crate) struct PresenceRule {
     pub(crate) options: PresenceOptions,
     /// The application's `fetch`; `None` if the application has set only options, and so adds no data to lists and
     /// diffs.
-    presence: Option<Fetcher>,
+    presence: Option<LimitedFetch>,
 }
 
 /// The application's `fetch`, and the limits for its concurrent calls. Lists and diffs have separate limits, so that a
 /// joining client does not wait behind the diffs of all topics, for example after another node has ended.
-struct Fetcher {
+struct LimitedFetch {
     presence: Box<dyn AnyPresence>,
     lists: Semaphore,
     diffs: Semaphore,
@@ -229,27 +229,27 @@ pub(super) enum FetchFor {
 
 /// The rules and trackers of all patterns.
 #[derive(Default)]
-pub(crate) struct Rules {
-    declared: RwLock<Declared>,
-    default: Arc<Rule>,
+pub(crate) struct PresenceRules {
+    declared: RwLock<DeclaredRules>,
+    default: Arc<PresenceRule>,
 }
 
 #[derive(Default)]
-struct Declared {
-    rules: Vec<(TopicPattern, Arc<Rule>)>,
-    consumers: Vec<Arc<Consumer>>,
+struct DeclaredRules {
+    rules: Vec<(TopicPattern, Arc<PresenceRule>)>,
+    consumers: Vec<Arc<TrackerRunner>>,
 }
 
-impl Rules {
+impl PresenceRules {
     /// # Panics
     /// If the pattern has a star anywhere but at its end.
     #[track_caller]
     pub(crate) fn add<P: Presence>(&self, pattern: &str, presence: P) {
         let adds_nothing = TypeId::of::<P>() == TypeId::of::<PresenceOptions>();
-        let options = presence.options().within_reason();
+        let options = presence.options().clamped();
         let (lists, diffs) = (Semaphore::new(options.max_fetches), Semaphore::new(options.max_fetches));
-        let presence = (!adds_nothing).then(|| Fetcher { presence: Box::new(presence), lists, diffs });
-        let rule = (parse(pattern), Arc::new(Rule { options, presence }));
+        let presence = (!adds_nothing).then(|| LimitedFetch { presence: Box::new(presence), lists, diffs });
+        let rule = (parse(pattern), Arc::new(PresenceRule { options, presence }));
         self.declared.write().rules.push(rule);
     }
 
@@ -257,12 +257,12 @@ impl Rules {
     /// As [`add`](Self::add).
     #[track_caller]
     pub(crate) fn add_tracker(&self, pattern: &str, tracker: impl Tracker) {
-        let consumer = Consumer::new(parse(pattern), tracker);
+        let consumer = TrackerRunner::new(parse(pattern), tracker);
         self.declared.write().consumers.push(Arc::new(consumer));
     }
 
     /// The first rule whose pattern matches, otherwise the default.
-    pub(crate) fn of(&self, topic: &str) -> Arc<Rule> {
+    pub(crate) fn of(&self, topic: &str) -> Arc<PresenceRule> {
         let declared = self.declared.read();
         let found = declared.rules.iter().find(|(pattern, _)| pattern.matches(topic));
         found.map_or(&self.default, |(_, rule)| rule).clone()
@@ -277,7 +277,7 @@ impl Rules {
     }
 
     /// The trackers of `topic`. Does not allocate if there are none.
-    pub(crate) fn consumers(&self, topic: &str) -> Vec<Arc<Consumer>> {
+    pub(crate) fn consumers(&self, topic: &str) -> Vec<Arc<TrackerRunner>> {
         let declared = self.declared.read();
         declared.consumers.iter().filter(|consumer| consumer.wants(topic)).cloned().collect()
     }
@@ -291,7 +291,7 @@ fn parse(pattern: &str) -> TopicPattern {
     }
 }
 
-impl Rule {
+impl PresenceRule {
     /// Whether the application adds no data to lists.
     pub(crate) fn adds_nothing(&self) -> bool {
         self.presence.is_none()

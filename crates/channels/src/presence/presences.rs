@@ -10,7 +10,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 use wingbeat_phoenix::{Payload, Topic, from_json};
 
-use super::delta::Key;
+use super::delta::PresenceKey;
 use super::meta::Meta;
 use crate::delivery::SharedPush;
 
@@ -22,10 +22,10 @@ const METAS: &str = "metas";
 ///
 /// It serializes to the payload of `presence_state`: `{"alice": {"metas": [{"phx_ref": ..}, ..]}, ..}`.
 #[derive(Clone, Default)]
-pub struct Presences(Arc<List>);
+pub struct Presences(Arc<SharedList>);
 
 #[derive(Default)]
-struct List {
+struct SharedList {
     listed: Vec<Listed>,
     /// The encoded payload, created when it is first needed. Many clients can share it.
     encoded: OnceLock<Payload>,
@@ -33,7 +33,7 @@ struct List {
 }
 
 /// A list is cloned only to be changed, so the clone has no encoded payload.
-impl Clone for List {
+impl Clone for SharedList {
     fn clone(&self) -> Self {
         Self { listed: self.listed.clone(), ..Self::default() }
     }
@@ -42,7 +42,7 @@ impl Clone for List {
 /// One key with its presences.
 #[derive(Clone)]
 pub struct Listed {
-    key: Key,
+    key: PresenceKey,
     metas: Metas,
     /// The data that [`Presence::fetch`](super::Presence::fetch) has added.
     added: Option<Box<Map<String, Value>>>,
@@ -123,7 +123,7 @@ impl Presences {
 /// The keys must be distinct.
 impl FromIterator<Listed> for Presences {
     fn from_iter<I: IntoIterator<Item = Listed>>(listed: I) -> Self {
-        Self(Arc::new(List { listed: listed.into_iter().collect(), ..List::default() }))
+        Self(Arc::new(SharedList { listed: listed.into_iter().collect(), ..SharedList::default() }))
     }
 }
 
@@ -152,7 +152,7 @@ impl Serialize for ByKey<'_> {
 
 impl Listed {
     /// `None` if there are no metas.
-    pub(crate) fn new(key: Key, mut metas: impl ExactSizeIterator<Item = Meta>) -> Option<Self> {
+    pub(crate) fn new(key: PresenceKey, mut metas: impl ExactSizeIterator<Item = Meta>) -> Option<Self> {
         let metas = match metas.len() {
             1 => Metas::One(metas.next()?),
             0 => return None,
@@ -163,7 +163,7 @@ impl Listed {
 
     /// Adds `meta` to `side`, the joins or the leaves of a diff. The entry gets the key of `like`, and the data that
     /// `fetch` has added to `like`.
-    pub(crate) fn add_to(side: &mut HashMap<Key, Self>, like: &Self, meta: Meta) {
+    pub(crate) fn add_to(side: &mut HashMap<PresenceKey, Self>, like: &Self, meta: Meta) {
         match side.get_mut(&like.key) {
             Some(listed) => {
                 listed.push(meta);

@@ -1,6 +1,6 @@
 //! Publishes changes of presences: the application's `fetch` adds data, then clients get the diff, then trackers.
 //!
-//! Only one [`Publisher`] runs for a topic at a time, so diffs keep their order however long `fetch` takes. Later
+//! Only one [`DiffPublisher`] runs for a topic at a time, so diffs keep their order however long `fetch` takes. Later
 //! changes are collected for the topic's next diff. Nothing is published while a shard is locked. Code of the
 //! application does not run on the stack of the caller that changes a presence, because the caller may hold locks of
 //! its own.
@@ -14,11 +14,11 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Topic};
 use wingbeat_transport::Workers;
 
-use super::consumer::Consumer;
-use super::options::{FetchFor, PresenceMode, Rule};
+use super::consumer::TrackerRunner;
+use super::options::{FetchFor, PresenceMode, PresenceRule};
 use super::presences::{PresenceCount, PresenceDiff, Presences};
-use super::service::Service;
-use super::shard::ToPublish;
+use super::service::PresenceService;
+use super::shard::DueChanges;
 use super::window::JoinsAndLeaves;
 use super::{PRESENCE_COUNT, PRESENCE_DIFF};
 use crate::callback::poll_once;
@@ -35,19 +35,19 @@ pub(super) enum CallSite {
 
 /// Publishes the changes of one topic until there are none left. If a publisher is dropped before that, the shard's
 /// timer starts a new one for the remaining changes.
-struct Publisher {
-    service: Arc<Service>,
+struct DiffPublisher {
+    service: Arc<PresenceService>,
     index: usize,
     topic: Topic,
     is_done: bool,
 }
 
-impl Service {
+impl PresenceService {
     /// Publishes all changes of `topic`, including those that happen meanwhile. Call
     /// [`begin_publishing`](super::shard::Shard::begin_publishing) first. If `fetch` has to wait, publishing continues
     /// in a task.
     pub(super) fn publish(self: &Arc<Self>, index: usize, topic: Topic, call_site: CallSite) {
-        Publisher { service: self.clone(), index, topic, is_done: false }.run(call_site);
+        DiffPublisher { service: self.clone(), index, topic, is_done: false }.run(call_site);
     }
 
     /// Makes a shutdown wait until the trackers have got the last diffs. Once the last connection has closed, these
@@ -81,7 +81,7 @@ impl Service {
     }
 }
 
-impl Publisher {
+impl DiffPublisher {
     fn run(mut self, call_site: CallSite) {
         loop {
             let to_publish = self.service.lock(self.index).take_changes(&self.topic, self.service.moment());
@@ -122,7 +122,7 @@ impl Publisher {
 }
 
 /// Starts the shard's timer, which publishes the changes that this publisher has left behind.
-impl Drop for Publisher {
+impl Drop for DiffPublisher {
     fn drop(&mut self) {
         if !self.is_done {
             self.service.lock(self.index).abandon_publishing(&self.topic, Instant::now());
@@ -132,8 +132,8 @@ impl Drop for Publisher {
 }
 
 /// Publishes one diff.
-async fn publish_one(service: Arc<Service>, index: usize, topic: Topic, to_publish: ToPublish) {
-    let ToPublish { rule, consumers, changes, presences, count } = to_publish;
+async fn publish_one(service: Arc<PresenceService>, index: usize, topic: Topic, to_publish: DueChanges) {
+    let DueChanges { rule, consumers, changes, presences, count } = to_publish;
     let joins = rule.fetch(FetchFor::Diff, &topic, changes.joins).await;
     let leaves = rule.fetch(FetchFor::Diff, &topic, changes.leaves).await;
     let diff = PresenceDiff { topic, joins, leaves };
@@ -143,10 +143,10 @@ async fn publish_one(service: Arc<Service>, index: usize, topic: Topic, to_publi
 
 /// Each tracker gets the diffs in order, in a task of its own.
 fn notify_trackers(
-    service: &Service,
+    service: &PresenceService,
     index: usize,
-    rule: &Rule,
-    consumers: &[Arc<Consumer>],
+    rule: &PresenceRule,
+    consumers: &[Arc<TrackerRunner>],
     diff: &PresenceDiff,
     presences: &Presences,
 ) {
@@ -157,7 +157,7 @@ fn notify_trackers(
     }
 }
 
-fn send_to_clients(service: &Service, rule: &Rule, count: Option<PresenceCount>, diff: &PresenceDiff) {
+fn send_to_clients(service: &PresenceService, rule: &PresenceRule, count: Option<PresenceCount>, diff: &PresenceDiff) {
     match rule.options.mode {
         PresenceMode::Full if diff.is_empty() => {}
         PresenceMode::Full => match &rule.options.dispatcher {

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::slice;
 
 use super::clock::Dot;
-use super::delta::Key;
+use super::delta::PresenceKey;
 
 /// The number of keys from which a roster has a hash table. With fewer keys, a linear search is as fast.
 const INDEXED: usize = 9;
@@ -17,7 +17,7 @@ const EMPTY: u32 = u32::MAX;
 
 /// A stored presence.
 #[derive(Clone, Debug)]
-pub(crate) struct Member<M> {
+pub(crate) struct StoredPresence<M> {
     pub(super) dot: Dot,
     /// Identifies the channel or the `Tracked` value that owns the presence on this node. 0 for the presences of other
     /// nodes.
@@ -27,21 +27,21 @@ pub(crate) struct Member<M> {
 }
 
 #[derive(Debug)]
-struct Slot<M> {
-    key: Key,
-    members: Members<M>,
+struct KeySlot<M> {
+    key: PresenceKey,
+    members: KeyPresences<M>,
 }
 
 /// The presences of a key. Most keys have only one.
 #[derive(Debug)]
-enum Members<M> {
-    One(Member<M>),
-    Many(Vec<Member<M>>),
+enum KeyPresences<M> {
+    One(StoredPresence<M>),
+    Many(Vec<StoredPresence<M>>),
 }
 
 #[derive(Debug)]
-pub(super) struct Roster<M> {
-    slots: Vec<Slot<M>>,
+pub(super) struct TopicRoster<M> {
+    slots: Vec<KeySlot<M>>,
     /// The hash table: the indexes of the slots, by the hash of their keys. Its length is a power of two, or 0.
     table: Box<[u32]>,
     members: u32,
@@ -52,8 +52,8 @@ pub(super) fn hash(hasher: &RandomState, key: &str) -> u32 {
     hasher.hash_one(key) as u32
 }
 
-impl<M> Members<M> {
-    fn as_slice(&self) -> &[Member<M>] {
+impl<M> KeyPresences<M> {
+    fn as_slice(&self) -> &[StoredPresence<M>] {
         match self {
             Self::One(member) => slice::from_ref(member),
             Self::Many(members) => members,
@@ -61,7 +61,7 @@ impl<M> Members<M> {
     }
 }
 
-impl<M> Roster<M> {
+impl<M> TopicRoster<M> {
     pub(super) fn new() -> Self {
         Self { slots: Vec::new(), table: Box::default(), members: 0 }
     }
@@ -79,33 +79,33 @@ impl<M> Roster<M> {
     }
 
     /// Every key with its presences, the oldest presence first.
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&Key, &[Member<M>])> {
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&PresenceKey, &[StoredPresence<M>])> {
         self.slots.iter().map(|slot| (&slot.key, slot.members.as_slice()))
     }
 
     /// The presences of a key, the oldest first.
-    pub(super) fn members(&self, hash: u32, key: &str) -> &[Member<M>] {
+    pub(super) fn members(&self, hash: u32, key: &str) -> &[StoredPresence<M>] {
         self.find(hash, |slot| *slot.key == *key).map_or(&[], |(slot, _)| self.slots[slot].members.as_slice())
     }
 
     /// Finds the presence that `dot` identifies. `hash` is the hash of its key.
-    pub(super) fn by_dot(&self, hash: u32, dot: Dot) -> Option<(&Key, &Member<M>)> {
-        let has_dot = |slot: &Slot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
+    pub(super) fn by_dot(&self, hash: u32, dot: Dot) -> Option<(&PresenceKey, &StoredPresence<M>)> {
+        let has_dot = |slot: &KeySlot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
         let (slot, _) = self.find(hash, has_dot)?;
         let slot = &self.slots[slot];
         slot.members.as_slice().iter().find(|member| member.dot == dot).map(|member| (&slot.key, member))
     }
 
-    pub(super) fn insert(&mut self, hasher: &RandomState, hash: u32, key: &Key, member: Member<M>) {
+    pub(super) fn insert(&mut self, hasher: &RandomState, hash: u32, key: &PresenceKey, member: StoredPresence<M>) {
         self.members += 1;
         if let Some((slot, _)) = self.find(hash, |slot| slot.key == *key) {
             let members = &mut self.slots[slot].members;
             match members {
-                Members::Many(members) => members.push(member),
-                Members::One(_) => {
-                    let many = Members::Many(Vec::with_capacity(2));
-                    let Members::One(first) = std::mem::replace(members, many) else { unreachable!("it is one") };
-                    let Members::Many(members) = members else { unreachable!("it is many now") };
+                KeyPresences::Many(members) => members.push(member),
+                KeyPresences::One(_) => {
+                    let many = KeyPresences::Many(Vec::with_capacity(2));
+                    let KeyPresences::One(first) = std::mem::replace(members, many) else { unreachable!("it is one") };
+                    let KeyPresences::Many(members) = members else { unreachable!("it is many now") };
                     members.extend([first, member]);
                 }
             }
@@ -115,7 +115,7 @@ impl<M> Roster<M> {
             // Grow by a quarter instead of doubling, to save memory: there are many presences, and they stay long.
             self.slots.reserve_exact(self.slots.len() / 4 + 1);
         }
-        self.slots.push(Slot { key: key.clone(), members: Members::One(member) });
+        self.slots.push(KeySlot { key: key.clone(), members: KeyPresences::One(member) });
         let slot = self.slots.len() - 1;
         if self.slots.len() < INDEXED {
             return;
@@ -128,23 +128,28 @@ impl<M> Roster<M> {
     }
 
     /// Removes the presence that `dot` identifies. `hash` is the hash of its key.
-    pub(super) fn remove(&mut self, hasher: &RandomState, hash: u32, dot: Dot) -> Option<(Key, Member<M>)> {
-        let has_dot = |slot: &Slot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
+    pub(super) fn remove(
+        &mut self,
+        hasher: &RandomState,
+        hash: u32,
+        dot: Dot,
+    ) -> Option<(PresenceKey, StoredPresence<M>)> {
+        let has_dot = |slot: &KeySlot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
         let (slot, place) = self.find(hash, has_dot)?;
         self.members -= 1;
-        if let Members::Many(members) = &mut self.slots[slot].members {
+        if let KeyPresences::Many(members) = &mut self.slots[slot].members {
             let position = members.iter().position(|member| member.dot == dot).expect("it was found");
             let removed = members.remove(position);
             let key = self.slots[slot].key.clone();
-            if let Members::Many(members) = &mut self.slots[slot].members
+            if let KeyPresences::Many(members) = &mut self.slots[slot].members
                 && members.len() == 1
             {
                 let last = members.pop().expect("there is one");
-                self.slots[slot].members = Members::One(last);
+                self.slots[slot].members = KeyPresences::One(last);
             }
             return Some((key, removed));
         }
-        let Slot { key, members: Members::One(removed) } = self.take_slot(hasher, slot, place) else {
+        let KeySlot { key, members: KeyPresences::One(removed) } = self.take_slot(hasher, slot, place) else {
             unreachable!("a key of many has returned above")
         };
         Some((key, removed))
@@ -152,12 +157,12 @@ impl<M> Roster<M> {
 
     /// Replaces the presence that `dot` identifies, and returns the old one; `None` if there is none. `hash` is the
     /// hash of its key.
-    pub(super) fn replace(&mut self, hash: u32, dot: Dot, member: Member<M>) -> Option<Member<M>> {
-        let has_dot = |slot: &Slot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
+    pub(super) fn replace(&mut self, hash: u32, dot: Dot, member: StoredPresence<M>) -> Option<StoredPresence<M>> {
+        let has_dot = |slot: &KeySlot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
         let (slot, _) = self.find(hash, has_dot)?;
         let members = match &mut self.slots[slot].members {
-            Members::One(member) => slice::from_mut(member),
-            Members::Many(members) => members,
+            KeyPresences::One(member) => slice::from_mut(member),
+            KeyPresences::Many(members) => members,
         };
         let place = members.iter_mut().find(|member| member.dot == dot)?;
         Some(std::mem::replace(place, member))
@@ -165,7 +170,7 @@ impl<M> Roster<M> {
 
     /// Removes a slot, whose entry in the hash table is at `place`. The last slot of the vector moves to the freed
     /// index.
-    fn take_slot(&mut self, hasher: &RandomState, slot: usize, place: usize) -> Slot<M> {
+    fn take_slot(&mut self, hasher: &RandomState, slot: usize, place: usize) -> KeySlot<M> {
         if !self.table.is_empty() {
             self.vacate(hasher, place);
             let last = self.slots.len() - 1;
@@ -188,7 +193,7 @@ impl<M> Roster<M> {
 
     /// Finds the slot with this hash for which `is_wanted` returns `true`. Returns its index, and the position of its
     /// entry in the hash table.
-    fn find(&self, hash: u32, is_wanted: impl Fn(&Slot<M>) -> bool) -> Option<(usize, usize)> {
+    fn find(&self, hash: u32, is_wanted: impl Fn(&KeySlot<M>) -> bool) -> Option<(usize, usize)> {
         if self.table.is_empty() {
             return self.slots.iter().position(is_wanted).map(|slot| (slot, 0));
         }
@@ -262,9 +267,9 @@ mod tests {
 
     #[test]
     fn a_member_costs_few_bytes() {
-        assert!(size_of::<Member<Box<u8>>>() <= 24, "{}", size_of::<Member<Box<u8>>>());
-        assert!(size_of::<Slot<Box<u8>>>() <= 48, "{}", size_of::<Slot<Box<u8>>>());
-        assert!(size_of::<Slot<std::sync::Arc<[u8]>>>() <= 48, "{}", size_of::<Slot<std::sync::Arc<[u8]>>>());
+        assert!(size_of::<StoredPresence<Box<u8>>>() <= 24, "{}", size_of::<StoredPresence<Box<u8>>>());
+        assert!(size_of::<KeySlot<Box<u8>>>() <= 48, "{}", size_of::<KeySlot<Box<u8>>>());
+        assert!(size_of::<KeySlot<std::sync::Arc<[u8]>>>() <= 48, "{}", size_of::<KeySlot<std::sync::Arc<[u8]>>>());
     }
 
     proptest! {
@@ -277,13 +282,13 @@ mod tests {
         ) {
             let hasher = RandomState::new();
             let hash_of = |key: &str| hash(&hasher, key);
-            let mut roster = Roster::new();
-            let mut model: Vec<(Key, u64)> = Vec::new();
+            let mut roster = TopicRoster::new();
+            let mut model: Vec<(PresenceKey, u64)> = Vec::new();
             for (clock, (joins, index)) in steps.into_iter().enumerate() {
                 let dot = |clock| Dot::new(ReplicaIndex::OWN, clock);
                 if joins || model.is_empty() {
-                    let key: Key = format!("k{}", index.index(keys)).into();
-                    let member = Member { dot: dot(clock as u64), owner: 0, meta: clock as u64 };
+                    let key: PresenceKey = format!("k{}", index.index(keys)).into();
+                    let member = StoredPresence { dot: dot(clock as u64), owner: 0, meta: clock as u64 };
                     roster.insert(&hasher, hash_of(&key), &key, member);
                     model.push((key, clock as u64));
                 } else {

@@ -8,16 +8,16 @@ use std::hash::RandomState;
 use wingbeat_phoenix::Topic;
 
 use super::clock::Dot;
-use super::delta::Key;
-use super::roster::{Member, Roster, hash};
+use super::delta::PresenceKey;
+use super::roster::{StoredPresence, TopicRoster, hash};
 
-/// The listed presences of one shard. A presence can be found by its topic and key, or by its [`Place`] and its
-/// [`Dot`].
+/// The listed presences of one shard. A presence can be found by its topic and key, or by its [`RosterLocation`] and
+/// its [`Dot`].
 #[derive(Debug)]
 pub(super) struct Rosters<M> {
     hasher: RandomState,
     topics: HashMap<Topic, u32>,
-    rosters: Vec<Option<(Topic, Roster<M>)>>,
+    rosters: Vec<Option<(Topic, TopicRoster<M>)>>,
     /// Free indexes in `rosters`. The lowest is used first, so that the vector can shrink at its end.
     vacant: BTreeSet<u32>,
 }
@@ -25,7 +25,7 @@ pub(super) struct Rosters<M> {
 /// Where a presence is stored: the index of its topic's roster, and the hash of its key. A place is valid until the
 /// presence is removed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct RosterLocation {
     roster: u32,
     hash: u32,
 }
@@ -35,41 +35,41 @@ impl<M> Rosters<M> {
         Self { hasher: RandomState::new(), topics: HashMap::new(), rosters: Vec::new(), vacant: BTreeSet::new() }
     }
 
-    pub(super) fn get(&self, topic: &str) -> Option<&Roster<M>> {
+    pub(super) fn get(&self, topic: &str) -> Option<&TopicRoster<M>> {
         self.topics.get(topic).map(|index| &self.rosters[*index as usize].as_ref().expect("a topic has a roster").1)
     }
 
     /// The presences of a key, the oldest first. Empty if the topic does not have the key.
-    pub(super) fn members(&self, topic: &str, key: &str) -> &[Member<M>] {
+    pub(super) fn members(&self, topic: &str, key: &str) -> &[StoredPresence<M>] {
         self.get(topic).map_or(&[], |roster| roster.members(hash(&self.hasher, key), key))
     }
 
     /// Where the presences of a key are; `None` if the topic has no presence.
-    pub(super) fn place(&self, topic: &str, key: &str) -> Option<Place> {
-        Some(Place { roster: *self.topics.get(topic)?, hash: hash(&self.hasher, key) })
+    pub(super) fn place(&self, topic: &str, key: &str) -> Option<RosterLocation> {
+        Some(RosterLocation { roster: *self.topics.get(topic)?, hash: hash(&self.hasher, key) })
     }
 
     /// For every presence, the dot that identifies it and the place where it is stored.
-    pub(super) fn places(&self) -> impl Iterator<Item = (Dot, Place)> {
+    pub(super) fn places(&self) -> impl Iterator<Item = (Dot, RosterLocation)> {
         self.rosters.iter().enumerate().flat_map(move |(index, roster)| {
             roster.iter().flat_map(|(_, roster)| roster.iter()).flat_map(move |(key, members)| {
-                let place = Place { roster: index as u32, hash: hash(&self.hasher, key) };
+                let place = RosterLocation { roster: index as u32, hash: hash(&self.hasher, key) };
                 members.iter().map(move |member| (member.dot, place))
             })
         })
     }
 
-    pub(super) fn by_dot(&self, place: Place, dot: Dot) -> Option<(&Topic, &Key, &Member<M>)> {
+    pub(super) fn by_dot(&self, place: RosterLocation, dot: Dot) -> Option<(&Topic, &PresenceKey, &StoredPresence<M>)> {
         let (topic, roster) = self.rosters[place.roster as usize].as_ref()?;
         let (key, member) = roster.by_dot(place.hash, dot)?;
         Some((topic, key, member))
     }
 
-    pub(super) fn insert(&mut self, topic: &Topic, key: &Key, member: Member<M>) -> Place {
+    pub(super) fn insert(&mut self, topic: &Topic, key: &PresenceKey, member: StoredPresence<M>) -> RosterLocation {
         let index = match self.topics.entry(topic.clone()) {
             Entry::Occupied(entry) => *entry.get(),
             Entry::Vacant(entry) => {
-                let roster = Some((topic.clone(), Roster::new()));
+                let roster = Some((topic.clone(), TopicRoster::new()));
                 let index = self.vacant.pop_first().unwrap_or(self.rosters.len() as u32);
                 match self.rosters.get_mut(index as usize) {
                     Some(vacant) => *vacant = roster,
@@ -81,16 +81,25 @@ impl<M> Rosters<M> {
         let (_, roster) = self.rosters[index as usize].as_mut().expect("a topic has a roster");
         let hash = hash(&self.hasher, key);
         roster.insert(&self.hasher, hash, key, member);
-        Place { roster: index, hash }
+        RosterLocation { roster: index, hash }
     }
 
     /// Replaces the presence that `dot` identifies with `member`, at the same position, and returns the old presence.
-    pub(super) fn replace(&mut self, place: Place, dot: Dot, member: Member<M>) -> Option<Member<M>> {
+    pub(super) fn replace(
+        &mut self,
+        place: RosterLocation,
+        dot: Dot,
+        member: StoredPresence<M>,
+    ) -> Option<StoredPresence<M>> {
         let (_, roster) = self.rosters[place.roster as usize].as_mut()?;
         roster.replace(place.hash, dot, member)
     }
 
-    pub(super) fn remove(&mut self, place: Place, dot: Dot) -> Option<(Topic, Key, Member<M>)> {
+    pub(super) fn remove(
+        &mut self,
+        place: RosterLocation,
+        dot: Dot,
+    ) -> Option<(Topic, PresenceKey, StoredPresence<M>)> {
         let (topic, roster) = self.rosters[place.roster as usize].as_mut()?;
         let (key, member) = roster.remove(&self.hasher, place.hash, dot)?;
         let topic = topic.clone();
@@ -134,7 +143,7 @@ mod tests {
     fn what_a_peak_has_taken_is_given_back() {
         let (mut all, dot) = (Rosters::new(), Dot::new(ReplicaIndex::OWN, 1));
         let insert = |all: &mut Rosters<()>, topic: &str| {
-            all.insert(&Topic::from(topic), &"k".into(), Member { dot, owner: 1, meta: () })
+            all.insert(&Topic::from(topic), &"k".into(), StoredPresence { dot, owner: 1, meta: () })
         };
         let places: Vec<_> = (0..1_000).map(|topic| insert(&mut all, &format!("t{topic}"))).collect();
         for place in &places[..999] {

@@ -15,15 +15,15 @@ use wingbeat_phoenix::{IntoPayload, Payload, Topic};
 use wingbeat_transport::{TaskGuard, Turn, WorkerId};
 
 use super::clock::Replica;
-use super::delta::Key;
+use super::delta::PresenceKey;
 use super::error::TrackError;
-use super::meta::{Meta, Object, PhxRef, Refs};
-use super::options::{FetchFor, Rule, Rules};
+use super::meta::{Meta, MetaObject, PhxRef, Refs};
+use super::options::{FetchFor, PresenceRule, PresenceRules};
 use super::presences::{Listed, PresenceCount, Presences};
 use super::publishing::CallSite;
 use super::replication::ReplicationOptions;
-use super::shard::{Moment, Shard, Tracking};
-use super::state::State;
+use super::shard::{NewPresence, PresenceShard, ShardContext};
+use super::state::PresenceSet;
 use super::tracked::Tracked;
 use crate::delivery::MemberId;
 use crate::pubsub::PubSub;
@@ -44,10 +44,10 @@ pub(crate) enum PublishWhen {
 }
 
 /// The presences of one endpoint.
-pub(crate) struct Service {
+pub(crate) struct PresenceService {
     pub(super) pubsub: Arc<PubSub>,
-    pub(crate) rules: Rules,
-    shards: OnceLock<Box<[Mutex<Shard>]>>,
+    pub(crate) rules: PresenceRules,
+    shards: OnceLock<Box<[Mutex<PresenceShard>]>>,
     /// The number of shards. It is set once, before the shards are created.
     shard_count: OnceLock<usize>,
     refs: Refs,
@@ -67,11 +67,11 @@ pub(crate) struct Service {
     pub(super) is_ending: AtomicBool,
 }
 
-impl Service {
+impl PresenceService {
     pub(crate) fn new(pubsub: Arc<PubSub>) -> Self {
         Self {
             pubsub,
-            rules: Rules::default(),
+            rules: PresenceRules::default(),
             shards: OnceLock::new(),
             shard_count: OnceLock::new(),
             refs: Refs::new(),
@@ -100,12 +100,14 @@ impl Service {
         Replica::new(self.pubsub.node_name(), vsn)
     }
 
-    fn shards(&self) -> &[Mutex<Shard>] {
+    fn shards(&self) -> &[Mutex<PresenceShard>] {
         self.shards.get_or_init(|| {
             let replica = self.replica();
             let shard = |_| {
                 let local = self.pubsub.local().clone();
-                Mutex::new(Shard::new(State::new(replica.clone()), move |topic| local.has_subscribers(topic)))
+                Mutex::new(PresenceShard::new(PresenceSet::new(replica.clone()), move |topic| {
+                    local.has_subscribers(topic)
+                }))
             };
             (0..self.shard_count()).map(shard).collect()
         })
@@ -119,13 +121,13 @@ impl Service {
         ((hash ^ hash >> 32) % self.shards().len() as u64) as usize
     }
 
-    pub(super) fn lock(&self, index: usize) -> MutexGuard<'_, Shard> {
+    pub(super) fn lock(&self, index: usize) -> MutexGuard<'_, PresenceShard> {
         self.shards()[index].lock()
     }
 
-    pub(super) fn moment(&self) -> Moment<'_> {
+    pub(super) fn moment(&self) -> ShardContext<'_> {
         let can_wait = self.pubsub.workers().is_some() && !self.is_ending.load(Ordering::Relaxed);
-        Moment { now: Instant::now(), rules: &self.rules, can_wait }
+        ShardContext { now: Instant::now(), rules: &self.rules, can_wait }
     }
 
     /// Changes presences of one topic, and publishes the change now or later.
@@ -133,7 +135,7 @@ impl Service {
         self: &Arc<Self>,
         topic: &Topic,
         when: PublishWhen,
-        change: impl FnOnce(&mut Shard, Moment<'_>) -> R,
+        change: impl FnOnce(&mut PresenceShard, ShardContext<'_>) -> R,
     ) -> R {
         let (index, moment) = (self.shard_of(topic), self.moment());
         let (changed, must_publish) = {
@@ -202,14 +204,14 @@ impl Service {
         channel: Option<MemberId>,
     ) -> Result<(Tracked, PhxRef), TrackError> {
         let rule = self.rules.of(&topic);
-        let key = Key::from(key.to_string());
+        let key = PresenceKey::from(key.to_string());
         let object = checked_meta(&key, meta, &rule)?;
         let (owner, when) = match channel {
             Some(channel) => (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker())),
             None => (self.owners.fetch_add(1, Ordering::Relaxed) + 1, PublishWhen::Now),
         };
         let (key, phx_ref) = self.change(&topic, when, |shard, moment| {
-            let tracking = Tracking { topic: &topic, key, object, owner };
+            let tracking = NewPresence { topic: &topic, key, object, owner };
             shard.track(tracking, &rule, &self.refs, moment)
         })?;
         Ok((Tracked::new(self.clone(), topic, key, owner), phx_ref))
@@ -226,18 +228,25 @@ impl Service {
     pub(super) fn update(
         self: &Arc<Self>,
         topic: &Topic,
-        key: &Key,
+        key: &PresenceKey,
         owner: u64,
         meta: impl IntoPayload,
         when: PublishWhen,
     ) -> Result<PhxRef, TrackError> {
-        let object = Object::new(meta, self.rules.of(topic).options.max_meta_bytes)?;
+        let object = MetaObject::new(meta, self.rules.of(topic).options.max_meta_bytes)?;
         let updated =
             self.change(topic, when, |shard, moment| shard.update(topic, owner, key, &object, &self.refs, moment));
         updated.ok_or_else(|| TrackError::NotTracked { topic: topic.clone(), key: key.to_string() })
     }
 
-    pub(super) fn untrack(self: &Arc<Self>, topic: &Topic, key: &Key, owner: u64, lingers: bool, when: PublishWhen) {
+    pub(super) fn untrack(
+        self: &Arc<Self>,
+        topic: &Topic,
+        key: &PresenceKey,
+        owner: u64,
+        lingers: bool,
+        when: PublishWhen,
+    ) {
         self.change(topic, when, |shard, moment| shard.untrack(topic, owner, key, lingers, moment));
     }
 
@@ -248,7 +257,7 @@ impl Service {
         self.change(topic, when, |shard, moment| shard.untrack_all(topic, owner, moment));
     }
 
-    pub(super) fn meta(&self, topic: &Topic, key: &Key, owner: u64) -> Option<Meta> {
+    pub(super) fn meta(&self, topic: &Topic, key: &PresenceKey, owner: u64) -> Option<Meta> {
         self.lock(self.shard_of(topic)).state.meta(topic, owner, key).cloned()
     }
 
@@ -342,15 +351,15 @@ impl Service {
 }
 
 /// Checks the key and the meta of a new presence against the limits of its topic.
-fn checked_meta(key: &str, meta: impl IntoPayload, rule: &Rule) -> Result<Object, TrackError> {
+fn checked_meta(key: &str, meta: impl IntoPayload, rule: &PresenceRule) -> Result<MetaObject, TrackError> {
     let max = rule.options.max_key_bytes;
     if key.len() > max {
         return Err(TrackError::KeyTooLong { bytes: key.len(), max });
     }
-    Object::new(meta, rule.options.max_meta_bytes)
+    MetaObject::new(meta, rule.options.max_meta_bytes)
 }
 
-impl fmt::Debug for Service {
+impl fmt::Debug for PresenceService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Presence")
             .field("shards", &self.shards.get().map(|shards| shards.len()))
@@ -361,7 +370,7 @@ impl fmt::Debug for Service {
 /// The task that publishes the changes of a shard when they are due. If the task is dropped early, `ensure_timer` can
 /// start a new one.
 struct DueTimer {
-    service: Weak<Service>,
+    service: Weak<PresenceService>,
     index: usize,
     is_done: bool,
 }

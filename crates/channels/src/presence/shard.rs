@@ -15,20 +15,20 @@ use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
 use super::agenda::Agenda;
-use super::consumer::Consumer;
-use super::delta::{Diff, Key};
+use super::consumer::TrackerRunner;
+use super::delta::{PresenceKey, ShardDiff};
 use super::error::TrackError;
 use super::lingering::Lingering;
 use super::list_pace::{ListPace, PlannedList};
-use super::meta::{Meta, Object, PhxRef, Refs};
-use super::options::{PresenceMode, Rule, Rules};
+use super::meta::{Meta, MetaObject, PhxRef, Refs};
+use super::options::{PresenceMode, PresenceRule, PresenceRules};
 use super::presences::{Listed, PresenceCount, Presences};
-use super::state::State;
-use super::window::{JoinsAndLeaves, Window};
+use super::state::PresenceSet;
+use super::window::{DiffWindow, JoinsAndLeaves};
 
 /// See the [module](self).
-pub(super) struct Shard {
-    pub(super) state: State<Meta>,
+pub(super) struct PresenceShard {
+    pub(super) state: PresenceSet<Meta>,
     /// The topics with a recent change, a recently built list, or lingering presences.
     active_topics: HashMap<Topic, ActiveTopic>,
     pub(super) agenda: Agenda,
@@ -44,16 +44,16 @@ type HasSubscribers = dyn Fn(&str) -> bool + Send;
 /// The state of a topic with a recent change, a recently built list, or lingering presences. The shard drops this state
 /// when nothing is left to do and the topic's `PresenceOptions::window` has passed.
 struct ActiveTopic {
-    rule: Arc<Rule>,
-    consumers: Arc<[Arc<Consumer>]>,
-    window: Window,
+    rule: Arc<PresenceRule>,
+    consumers: Arc<[Arc<TrackerRunner>]>,
+    window: DiffWindow,
     /// Whether the number of presences may have changed. Only topics in the mode `CountOnly` use this flag.
     is_dirty: bool,
     /// The earliest time for the next diff. Until then, changes are only collected.
     quiet_until: Instant,
     /// The shard keeps this `ActiveTopic` at least until this time.
     keep_until: Instant,
-    /// A [`Publisher`](super::publishing) runs for this topic. It also publishes changes that happen meanwhile.
+    /// A [`DiffPublisher`](super::publishing) runs for this topic. It also publishes changes that happen meanwhile.
     is_publishing: bool,
     /// The index of the worker that will publish the changes, in a job after its current callback. The timer and the
     /// jobs of other workers do not publish these changes: a diff from another thread could reach the client after the
@@ -73,9 +73,9 @@ struct ActiveTopic {
 }
 
 /// Changes of a topic that are to be published now.
-pub(super) struct ToPublish {
-    pub(super) rule: Arc<Rule>,
-    pub(super) consumers: Arc<[Arc<Consumer>]>,
+pub(super) struct DueChanges {
+    pub(super) rule: Arc<PresenceRule>,
+    pub(super) consumers: Arc<[Arc<TrackerRunner>]>,
     pub(super) changes: JoinsAndLeaves,
     /// All presences of the topic, for its trackers. Empty if the topic has no tracker.
     pub(super) presences: Presences,
@@ -85,24 +85,24 @@ pub(super) struct ToPublish {
 
 /// The time and the settings that a change of a shard needs.
 #[derive(Clone, Copy)]
-pub(super) struct Moment<'a> {
+pub(super) struct ShardContext<'a> {
     pub(super) now: Instant,
-    pub(super) rules: &'a Rules,
+    pub(super) rules: &'a PresenceRules,
     /// Whether changes may be delayed until a timer fires. This is `false` before the endpoint has started, when no
     /// timer can run, and at the end of a shutdown.
     pub(super) can_wait: bool,
 }
 
 /// A presence that is to be tracked.
-pub(super) struct Tracking<'a> {
+pub(super) struct NewPresence<'a> {
     pub(super) topic: &'a Topic,
-    pub(super) key: Key,
-    pub(super) object: Object,
+    pub(super) key: PresenceKey,
+    pub(super) object: MetaObject,
     pub(super) owner: u64,
 }
 
-impl Shard {
-    pub(super) fn new(state: State<Meta>, has_subscribers: impl Fn(&str) -> bool + Send + 'static) -> Self {
+impl PresenceShard {
+    pub(super) fn new(state: PresenceSet<Meta>, has_subscribers: impl Fn(&str) -> bool + Send + 'static) -> Self {
         Self {
             state,
             active_topics: HashMap::new(),
@@ -115,12 +115,12 @@ impl Shard {
     /// Tracks a presence, or takes over a lingering one. Returns the key as it is stored.
     pub(super) fn track(
         &mut self,
-        tracking: Tracking<'_>,
-        rule: &Rule,
+        tracking: NewPresence<'_>,
+        rule: &PresenceRule,
         refs: &Refs,
-        moment: Moment<'_>,
-    ) -> Result<(Key, PhxRef), TrackError> {
-        let Tracking { topic, key, object, owner } = tracking;
+        moment: ShardContext<'_>,
+    ) -> Result<(PresenceKey, PhxRef), TrackError> {
+        let NewPresence { topic, key, object, owner } = tracking;
         self.check_space(topic, &key, rule)?;
         if let Some((key, old_owner)) = self.take_lingering(topic, &key, &object) {
             self.state.hand_over(topic, &key, old_owner, owner);
@@ -139,7 +139,7 @@ impl Shard {
 
     /// Checks that the limits of `topic` allow another presence of `key`. The limits do not apply if the new presence
     /// replaces a lingering one.
-    pub(super) fn check_space(&self, topic: &Topic, key: &str, rule: &Rule) -> Result<(), TrackError> {
+    pub(super) fn check_space(&self, topic: &Topic, key: &str, rule: &PresenceRule) -> Result<(), TrackError> {
         if self.active_topics.get(topic).is_some_and(|active| active.lingering.has(key) || active.inherited.has(key)) {
             return Ok(());
         }
@@ -159,11 +159,11 @@ impl Shard {
     fn take_over(
         &mut self,
         topic: &Topic,
-        key: &Key,
+        key: &PresenceKey,
         owner: u64,
-        object: &Object,
+        object: &MetaObject,
         refs: &Refs,
-        moment: Moment<'_>,
+        moment: ShardContext<'_>,
     ) -> PhxRef {
         match self.state.meta(topic, owner, key) {
             Some(meta) if meta.object() == *object => meta.phx_ref(),
@@ -173,7 +173,7 @@ impl Shard {
 
     /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,
     /// because a key stands for one user: a new presence with the key means that the user has reconnected.
-    fn take_lingering(&mut self, topic: &Topic, key: &str, object: &Object) -> Option<(Key, u64)> {
+    fn take_lingering(&mut self, topic: &Topic, key: &str, object: &MetaObject) -> Option<(PresenceKey, u64)> {
         let (active_topics, state) = (&mut self.active_topics, &self.state);
         let has_same_data = |owner| state.meta(topic, owner, key).is_some_and(|meta| meta.object() == *object);
         active_topics.get_mut(topic)?.lingering.take(key, has_same_data)
@@ -184,10 +184,10 @@ impl Shard {
         &mut self,
         topic: &Topic,
         owner: u64,
-        key: &Key,
-        object: &Object,
+        key: &PresenceKey,
+        object: &MetaObject,
         refs: &Refs,
-        moment: Moment<'_>,
+        moment: ShardContext<'_>,
     ) -> Option<PhxRef> {
         let before = self.state.meta(topic, owner, key)?;
         let after = Meta::new(refs.next(), Some(before.phx_ref()), object);
@@ -197,7 +197,14 @@ impl Shard {
     }
 
     /// Untracks a presence. If `lingers` is set, it stays in the list for a while.
-    pub(super) fn untrack(&mut self, topic: &Topic, owner: u64, key: &Key, lingers: bool, moment: Moment<'_>) {
+    pub(super) fn untrack(
+        &mut self,
+        topic: &Topic,
+        owner: u64,
+        key: &PresenceKey,
+        lingers: bool,
+        moment: ShardContext<'_>,
+    ) {
         let linger = moment.rules.of(topic).options.linger;
         if lingers && !linger.is_zero() && moment.can_wait && self.state.meta(topic, owner, key).is_some() {
             self.active_topic(topic, moment).lingering.add(key, owner, moment.now + linger);
@@ -209,7 +216,7 @@ impl Shard {
     }
 
     /// Untracks all presences of `owner` in `topic`, with a linear search of the topic's presences.
-    pub(super) fn untrack_all(&mut self, topic: &Topic, owner: u64, moment: Moment<'_>) {
+    pub(super) fn untrack_all(&mut self, topic: &Topic, owner: u64, moment: ShardContext<'_>) {
         let owned = self.state.list(topic).filter(|(_, members)| members.iter().any(|member| member.owner == owner));
         for key in owned.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.untrack(topic, owner, &key, false, moment);
@@ -217,9 +224,9 @@ impl Shard {
     }
 
     /// Applies changes from other nodes. Returns the topics that may have something to publish.
-    pub(super) fn handle_diff(&mut self, mut diff: Diff<Meta>, moment: Moment<'_>) -> Vec<Topic> {
+    pub(super) fn handle_diff(&mut self, mut diff: ShardDiff<Meta>, moment: ShardContext<'_>) -> Vec<Topic> {
         diff.cancel_out(Meta::phx_ref);
-        let Diff { joins, leaves } = diff;
+        let ShardDiff { joins, leaves } = diff;
         let mut topics: Vec<Topic> = Vec::new();
         let mut touch = |topic: &Topic| {
             if topics.last() != Some(topic) {
@@ -247,7 +254,7 @@ impl Shard {
     }
 
     /// Removes the lingering presences of `key`, because the user has come back on another node.
-    fn end_lingering(&mut self, topic: &Topic, key: &Key, moment: Moment<'_>) {
+    fn end_lingering(&mut self, topic: &Topic, key: &PresenceKey, moment: ShardContext<'_>) {
         let Some(active) = self.active_topics.get_mut(topic) else { return };
         for owner in active.lingering.take_all(key) {
             self.untrack(topic, owner, key, false, moment);
@@ -256,7 +263,7 @@ impl Shard {
 
     /// For a shutdown: in all topics with trackers, ends the lingering presences and makes the collected changes due
     /// now. Returns these topics.
-    pub(super) fn stop_waiting(&mut self, moment: Moment<'_>) -> Vec<Topic> {
+    pub(super) fn stop_waiting(&mut self, moment: ShardContext<'_>) -> Vec<Topic> {
         let tracked = self.active_topics.iter().filter(|(_, active)| !active.consumers.is_empty());
         let topics: Vec<_> = tracked.map(|(topic, _)| topic.clone()).collect();
         for topic in &topics {
@@ -273,8 +280,8 @@ impl Shard {
     }
 
     /// All presences of a topic.
-    pub(super) fn list(&mut self, topic: &Topic, moment: Moment<'_>) -> Presences {
-        // An empty topic is not made active only for a list. But if the topic is already active, its `Window` must
+    pub(super) fn list(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Presences {
+        // An empty topic is not made active only for a list. But if the topic is already active, its `DiffWindow` must
         // record that a list was built.
         if self.state.member_count(topic) == 0 && !self.active_topics.contains_key(topic) {
             return Presences::default();
@@ -297,7 +304,7 @@ impl Shard {
     }
 
     /// The shared list that a new client has to wait for; `None` if the client may get a list at once.
-    pub(super) fn plan_list(&mut self, topic: &Topic, moment: Moment<'_>) -> Option<Arc<PlannedList>> {
+    pub(super) fn plan_list(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Option<Arc<PlannedList>> {
         let active = self.active_topics.get_mut(topic)?;
         if active.listing.is_some() && active.rule.adds_nothing() {
             return None;
@@ -307,13 +314,13 @@ impl Shard {
     }
 
     pub(super) fn listed(&self, topic: &str) -> Presences {
-        let listed = |(key, members): (&Key, &[_])| listed(key, members);
+        let listed = |(key, members): (&PresenceKey, &[_])| listed(key, members);
         self.state.list(topic).filter_map(listed).collect()
     }
 
     /// The presences of one key.
     pub(super) fn find(&self, topic: &Topic, key: &str) -> Presences {
-        listed(&Key::from(key), self.state.members(topic, key)).into_iter().collect()
+        listed(&PresenceKey::from(key), self.state.members(topic, key)).into_iter().collect()
     }
 
     /// The number of presences. The caller may send it to a client. So if it differs from the last published count, the
@@ -361,7 +368,7 @@ impl Shard {
     }
 
     /// The next changes to publish. `None` if there are none for now; publishing has then ended.
-    pub(super) fn take_changes(&mut self, topic: &Topic, moment: Moment<'_>) -> Option<ToPublish> {
+    pub(super) fn take_changes(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Option<DueChanges> {
         if !self.has_listeners(topic, moment.rules) {
             self.active_topics.get_mut(topic)?.discard_changes();
         }
@@ -380,7 +387,7 @@ impl Shard {
         active.is_dirty = false;
         let has_new_count =
             active.rule.options.mode == PresenceMode::CountOnly && active.last_count.replace(count) != Some(count);
-        Some(ToPublish {
+        Some(DueChanges {
             rule: active.rule.clone(),
             consumers: active.consumers.clone(),
             changes: active.window.take(),
@@ -406,7 +413,7 @@ impl Shard {
 
     /// Handles a topic whose time on the agenda has come. Ends the presences whose linger time is over, and drops the
     /// topic's `ActiveTopic` if nothing is left to do. Returns whether the caller has to publish changes.
-    pub(super) fn handle_due(&mut self, topic: &Topic, moment: Moment<'_>) -> bool {
+    pub(super) fn handle_due(&mut self, topic: &Topic, moment: ShardContext<'_>) -> bool {
         if let Some(active) = self.active_topics.get_mut(topic) {
             active.due_at = active.due_at.filter(|at| *at > moment.now);
         }
@@ -451,7 +458,7 @@ impl Shard {
     }
 
     /// Whether anybody on this node would get a diff or a count of `topic`.
-    fn has_listeners(&self, topic: &str, rules: &Rules) -> bool {
+    fn has_listeners(&self, topic: &str, rules: &PresenceRules) -> bool {
         let rule = rules.of(topic);
         let is_heard = match rule.options.mode {
             PresenceMode::Full if rule.options.dispatcher.is_some() => true,
@@ -464,7 +471,7 @@ impl Shard {
     /// Records a change in `topic` for the next diff. An active topic records the change even if nobody on this node
     /// would get the diff now: the change may undo a join that is already recorded, and a client may subscribe before
     /// the diff is published.
-    fn record_change(&mut self, topic: &Topic, moment: Moment<'_>, change: impl FnOnce(&mut Window)) {
+    fn record_change(&mut self, topic: &Topic, moment: ShardContext<'_>, change: impl FnOnce(&mut DiffWindow)) {
         if !self.active_topics.contains_key(topic) && !self.has_listeners(topic, moment.rules) {
             return;
         }
@@ -479,11 +486,11 @@ impl Shard {
     }
 
     /// Returns the `ActiveTopic` of `topic`, and creates it if there is none.
-    fn active_topic(&mut self, topic: &Topic, moment: Moment<'_>) -> &mut ActiveTopic {
+    fn active_topic(&mut self, topic: &Topic, moment: ShardContext<'_>) -> &mut ActiveTopic {
         let new = || ActiveTopic {
             rule: moment.rules.of(topic),
             consumers: moment.rules.consumers(topic).into(),
-            window: Window::default(),
+            window: DiffWindow::default(),
             is_dirty: false,
             quiet_until: moment.now,
             keep_until: moment.now,
@@ -514,15 +521,15 @@ impl ActiveTopic {
     }
 
     fn discard_changes(&mut self) {
-        (self.window, self.is_dirty, self.last_count) = (Window::default(), false, None);
+        (self.window, self.is_dirty, self.last_count) = (DiffWindow::default(), false, None);
     }
 
-    fn window_of(&self, moment: Moment<'_>) -> Duration {
+    fn window_of(&self, moment: ShardContext<'_>) -> Duration {
         if moment.can_wait { self.rule.options.window } else { Duration::ZERO }
     }
 }
 
-fn listed(key: &Key, members: &[super::roster::Member<Meta>]) -> Option<Listed> {
+fn listed(key: &PresenceKey, members: &[super::roster::StoredPresence<Meta>]) -> Option<Listed> {
     Listed::new(key.clone(), members.iter().map(|member| member.meta.clone()))
 }
 

@@ -11,41 +11,41 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::{PayloadError, Topic};
 
 use super::clock::{Dot, ReplicaIndex};
-use super::delta::{Change, Diff, Key, Section, Value};
+use super::delta::{PresenceChange, PresenceKey, Section, SentPresence, ShardDiff};
 use super::error::TrackError;
-use super::meta::{Meta, Object, PhxRef};
+use super::meta::{Meta, MetaObject, PhxRef};
 use super::options::PresenceMode;
 use super::publishing::CallSite;
-use super::service::Service;
+use super::service::PresenceService;
 use crate::cluster::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 
 /// Records which presences of this node the adapter's bridge to another system has read, and which foreign presences it
 /// has added.
 struct Sharing {
-    service: Weak<Service>,
+    service: Weak<PresenceService>,
     /// For each shard: which of this node's changes the adapter has read so far.
-    cursors: Vec<Cursor>,
-    foreign: HashMap<u64, (Topic, Key)>,
+    cursors: Vec<SharingCursor>,
+    foreign: HashMap<u64, (Topic, PresenceKey)>,
     hasher: RandomState,
     /// Whether the bridge still waits for the first presences of the other system. Until then it counts as one more
-    /// shard in `Service::greeting_shards`, so the node is not ready.
+    /// shard in `PresenceService::greeting_shards`, so the node is not ready.
     is_greeting: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Cursor {
+struct SharingCursor {
     clock: u64,
     /// The clock values of the presences that the adapter has got.
     shared: BTreeSet<u64>,
 }
 
-impl Service {
-    /// Starts to share presences through `bridge`. Call this after `State::replicate` was called for every shard, and
-    /// before the replication tasks start.
+impl PresenceService {
+    /// Starts to share presences through `bridge`. Call this after `PresenceSet::replicate` was called for every shard,
+    /// and before the replication tasks start.
     pub(super) fn start_sharing(self: &Arc<Self>, bridge: &dyn Bridge) {
         let sharing = Sharing {
             service: Arc::downgrade(self),
-            cursors: vec![Cursor::default(); self.shard_count()],
+            cursors: vec![SharingCursor::default(); self.shard_count()],
             foreign: HashMap::new(),
             hasher: RandomState::new(),
             is_greeting: true,
@@ -75,7 +75,7 @@ impl SharedPresences for Sharing {
             let Some(section) = section else { continue };
             let id = |clock: u64| clock * shards + index as u64;
             changes.leaves.extend(cursor.take_removed(&section).into_iter().map(id));
-            for Value { clock, topic, key, meta } in section.values {
+            for SentPresence { clock, topic, key, meta } in section.values {
                 if clock > cursor.clock && service.rules.of(&topic).options.mode == PresenceMode::Full {
                     cursor.shared.insert(clock);
                     let (phx_ref, phx_ref_prev) = (meta.phx_ref().to_string(), meta.phx_ref_prev());
@@ -128,20 +128,20 @@ impl Drop for Sharing {
 }
 
 impl Sharing {
-    fn meta(&self, service: &Service, presence: &SharedPresence) -> Result<Meta, TrackError> {
+    fn meta(&self, service: &PresenceService, presence: &SharedPresence) -> Result<Meta, TrackError> {
         let rule = service.rules.of(&presence.topic);
         let (bytes, max) = (presence.key.len(), rule.options.max_key_bytes);
         if bytes > max {
             return Err(TrackError::KeyTooLong { bytes, max });
         }
         let json: Box<RawValue> = serde_json::from_str(&presence.json).map_err(PayloadError::Json)?;
-        let object = Object::new(json, rule.options.max_meta_bytes)?;
+        let object = MetaObject::new(json, rule.options.max_meta_bytes)?;
         let phx_ref = |text: &str| PhxRef::of_foreign(text, &self.hasher);
         Ok(Meta::new(phx_ref(&presence.phx_ref), presence.phx_ref_prev.as_deref().map(phx_ref), &object))
     }
 }
 
-impl Cursor {
+impl SharingCursor {
     /// Forgets the shared presences that `section` shows as removed, and returns them.
     fn take_removed(&mut self, section: &Section<Meta>) -> Vec<u64> {
         // A shard remembers only its latest removals. If the adapter is further behind, the section lists no removals,
@@ -155,12 +155,12 @@ impl Cursor {
     }
 }
 
-impl Service {
+impl PresenceService {
     /// Applies changes of another system's presences to the shard `index`, and publishes them. An entry with a meta is
     /// a join, and an entry without one is a leave.
-    fn change_foreign(self: &Arc<Self>, index: usize, changes: Vec<(u64, Topic, Key, Option<Meta>)>) {
+    fn change_foreign(self: &Arc<Self>, index: usize, changes: Vec<(u64, Topic, PresenceKey, Option<Meta>)>) {
         let mut shard = self.lock(index);
-        let mut diff = Diff::default();
+        let mut diff = ShardDiff::default();
         for (id, topic, key, meta) in changes {
             let dot = Dot::new(ReplicaIndex::FOREIGN, id);
             let (side, meta) = match meta {
@@ -170,7 +170,7 @@ impl Service {
                 }
                 None => (&mut diff.leaves, shard.state.leave_unreplicated(&topic, &key, dot)),
             };
-            side.extend(meta.map(|meta| Change { topic, key, meta, is_back: false }));
+            side.extend(meta.map(|meta| PresenceChange { topic, key, meta, is_back: false }));
         }
         // During a shutdown, changes from the other system are not published. The shutdown waits until the trackers are
         // idle, and further diffs would keep them busy.

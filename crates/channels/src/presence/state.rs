@@ -8,21 +8,21 @@
 //! - **A node that has seen a clock value has also applied all earlier removals.** All [sections](Section) keep this
 //!   rule, so they may arrive in any order, and twice.
 //! - **Presences of an unknown replica are ignored**, whichever node sends them. So the presences of a
-//!   [forgotten](State::replica_permdown) replica do not come back.
+//!   [forgotten](PresenceSet::replica_permdown) replica do not come back.
 //! - **The presences of a replica that is down are kept, but not listed.** They are stored separately, so that lists
 //!   and counts need not check which replicas are up.
 //!
-//! This is pure data, without IO, clock or tasks. Changes by other replicas are returned as a [`Diff`].
+//! This is pure data, without IO, clock or tasks. Changes by other replicas are returned as a [`ShardDiff`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use wingbeat_phoenix::Topic;
 
-use super::clock::{Dot, Replica, ReplicaIndex, Seen};
-use super::delta::{Change, Diff, Key, Section, Value};
-use super::roster::{Member, Roster};
-use super::rosters::{Place, Rosters};
+use super::clock::{Dot, Replica, ReplicaIndex, SeenDots};
+use super::delta::{PresenceChange, PresenceKey, Section, SentPresence, ShardDiff};
+use super::roster::{StoredPresence, TopicRoster};
+use super::rosters::{RosterLocation, Rosters};
 
 /// The most ranges of clock values that are stored for one replica while earlier changes of it are missing. Further
 /// sections are refused until the missing changes have arrived.
@@ -34,14 +34,14 @@ pub(crate) struct AlreadyTracked;
 
 /// The presences of one shard, from all nodes; see the [module](self).
 #[derive(Debug)]
-pub(crate) struct State<M> {
+pub(crate) struct PresenceSet<M> {
     rosters: Rosters<M>,
     /// The known replicas by their `ReplicaIndex`, with this node's own replica first. `None` is the free index of a
     /// forgotten replica.
     replicas: Vec<Option<KnownReplica<M>>>,
     /// The latest removals of this node's own presences, for nodes that have missed them. `None` if the state is not
     /// replicated.
-    removals: Option<Removals>,
+    removals: Option<RemovedDots>,
 }
 
 /// A known replica.
@@ -49,10 +49,10 @@ pub(crate) struct State<M> {
 struct KnownReplica<M> {
     replica: Replica,
     is_up: bool,
-    seen: Seen,
+    seen: SeenDots,
     /// Where each listed presence of the replica is stored, by the clock value of its join. For this node's own
     /// replica, the map is filled only if the state is replicated.
-    dots: BTreeMap<u64, Place>,
+    dots: BTreeMap<u64, RosterLocation>,
     /// The presences of the replica while it is down, by the clock value of their joins. They are not listed.
     hidden: BTreeMap<u64, HiddenPresence<M>>,
 }
@@ -61,13 +61,13 @@ struct KnownReplica<M> {
 #[derive(Debug)]
 struct HiddenPresence<M> {
     topic: Topic,
-    key: Key,
+    key: PresenceKey,
     meta: M,
 }
 
 /// The latest removals of this replica.
 #[derive(Debug)]
-struct Removals {
+struct RemovedDots {
     /// For each removal, the oldest first: the clock value of the removal, and the clock value at which the removed
     /// presence had joined.
     latest: VecDeque<(u64, u64)>,
@@ -76,7 +76,7 @@ struct Removals {
     forgotten: u64,
 }
 
-impl<M: Clone> State<M> {
+impl<M: Clone> PresenceSet<M> {
     /// An empty state that is not replicated. It keeps no data for other nodes until `replicate` is called.
     pub(crate) fn new(replica: Replica) -> Self {
         let own = KnownReplica::new(replica);
@@ -90,16 +90,16 @@ impl<M: Clone> State<M> {
         own.replica = replica;
         let forgotten = own.seen.context();
         own.dots.extend(self.rosters.places().map(|(dot, place)| (dot.clock(), place)));
-        self.removals = Some(Removals { latest: VecDeque::new(), max: max_removals, forgotten });
+        self.removals = Some(RemovedDots { latest: VecDeque::new(), max: max_removals, forgotten });
     }
 
     /// Tracks `key` for `owner`. The owner has to remove each of its presences itself.
-    pub(crate) fn join(&mut self, topic: &Topic, owner: u64, key: &Key, meta: M) -> Result<(), AlreadyTracked> {
+    pub(crate) fn join(&mut self, topic: &Topic, owner: u64, key: &PresenceKey, meta: M) -> Result<(), AlreadyTracked> {
         if self.meta(topic, owner, key).is_some() {
             return Err(AlreadyTracked);
         }
         let dot = self.tick();
-        self.insert(topic, key, Member { dot, owner, meta });
+        self.insert(topic, key, StoredPresence { dot, owner, meta });
         Ok(())
     }
 
@@ -118,12 +118,12 @@ impl<M: Clone> State<M> {
     /// Replaces the meta that `owner` tracks as `key`, and returns the old one. Returns `None` and does nothing if
     /// `owner` does not track `key`. This is a leave and a join in one step, and takes two clock values. The presence
     /// keeps its position in the list of the key, as in Phoenix (the transcript `presence_v2`).
-    pub(crate) fn update(&mut self, topic: &Topic, owner: u64, key: &Key, meta: M) -> Option<M> {
+    pub(crate) fn update(&mut self, topic: &Topic, owner: u64, key: &PresenceKey, meta: M) -> Option<M> {
         let before = self.own(topic, owner, key)?.dot;
         let place = self.rosters.place(topic, key)?;
         let left = self.tick();
         let dot = self.tick();
-        let replaced = self.rosters.replace(place, before, Member { dot, owner, meta })?;
+        let replaced = self.rosters.replace(place, before, StoredPresence { dot, owner, meta })?;
         if let Some(removals) = &mut self.removals {
             removals.push(left.clock(), before.clock());
             let own = self.replicas[0].as_mut().expect("a state knows itself");
@@ -138,13 +138,13 @@ impl<M: Clone> State<M> {
     pub(crate) fn hand_over(&mut self, topic: &str, key: &str, owner: u64, new_owner: u64) {
         let Some(member) = self.own(topic, owner, key).cloned() else { return };
         let place = self.rosters.place(topic, key).expect("a topic has a roster");
-        self.rosters.replace(place, member.dot, Member { owner: new_owner, ..member });
+        self.rosters.replace(place, member.dot, StoredPresence { owner: new_owner, ..member });
     }
 
     /// Adds a presence that is not replicated: one from another system, or one that lingers after its node has shut
     /// down. `dot` identifies the presence, and must be unique.
-    pub(super) fn join_unreplicated(&mut self, topic: &Topic, key: &Key, dot: Dot, meta: M) {
-        self.insert(topic, key, Member { dot, owner: 0, meta });
+    pub(super) fn join_unreplicated(&mut self, topic: &Topic, key: &PresenceKey, dot: Dot, meta: M) {
+        self.insert(topic, key, StoredPresence { dot, owner: 0, meta });
     }
 
     /// Removes a presence that `join_unreplicated` has added, and returns its meta.
@@ -154,12 +154,12 @@ impl<M: Clone> State<M> {
     }
 
     /// Every key of a topic with its presences, the oldest presence first.
-    pub(crate) fn list(&self, topic: &str) -> impl Iterator<Item = (&Key, &[Member<M>])> {
-        self.rosters.get(topic).into_iter().flat_map(Roster::iter)
+    pub(crate) fn list(&self, topic: &str) -> impl Iterator<Item = (&PresenceKey, &[StoredPresence<M>])> {
+        self.rosters.get(topic).into_iter().flat_map(TopicRoster::iter)
     }
 
     /// The presences of a key, the oldest first. Empty if the topic does not have the key.
-    pub(crate) fn members(&self, topic: &str, key: &str) -> &[Member<M>] {
+    pub(crate) fn members(&self, topic: &str, key: &str) -> &[StoredPresence<M>] {
         self.rosters.members(topic, key)
     }
 
@@ -170,12 +170,12 @@ impl<M: Clone> State<M> {
 
     /// How many presences a topic has, on all nodes that are up.
     pub(crate) fn member_count(&self, topic: &str) -> usize {
-        self.rosters.get(topic).map_or(0, Roster::member_count)
+        self.rosters.get(topic).map_or(0, TopicRoster::member_count)
     }
 
     /// How many keys a topic has, on all nodes that are up.
     pub(crate) fn key_count(&self, topic: &str) -> usize {
-        self.rosters.get(topic).map_or(0, Roster::key_count)
+        self.rosters.get(topic).map_or(0, TopicRoster::key_count)
     }
 
     /// Topics that have a presence.
@@ -184,8 +184,8 @@ impl<M: Clone> State<M> {
         self.rosters.topics()
     }
 
-    fn own(&self, topic: &str, owner: u64, key: &str) -> Option<&Member<M>> {
-        let is_own = |member: &&Member<M>| member.owner == owner && member.dot.replica() == ReplicaIndex::OWN;
+    fn own(&self, topic: &str, owner: u64, key: &str) -> Option<&StoredPresence<M>> {
+        let is_own = |member: &&StoredPresence<M>| member.owner == owner && member.dot.replica() == ReplicaIndex::OWN;
         self.members(topic, key).iter().find(is_own)
     }
 
@@ -196,7 +196,7 @@ impl<M: Clone> State<M> {
         Dot::new(ReplicaIndex::OWN, clock)
     }
 
-    fn insert(&mut self, topic: &Topic, key: &Key, member: Member<M>) {
+    fn insert(&mut self, topic: &Topic, key: &PresenceKey, member: StoredPresence<M>) {
         let dot = member.dot;
         let place = self.rosters.insert(topic, key, member);
         if (dot.replica() != ReplicaIndex::OWN || self.removals.is_some())
@@ -206,7 +206,7 @@ impl<M: Clone> State<M> {
         }
     }
 
-    fn take(&mut self, place: Place, dot: Dot) -> Option<(Topic, Key, Member<M>)> {
+    fn take(&mut self, place: RosterLocation, dot: Dot) -> Option<(Topic, PresenceKey, StoredPresence<M>)> {
         let taken = self.rosters.remove(place, dot)?;
         if let Some(Some(known)) = self.replicas.get_mut(dot.replica().slot()) {
             known.dots.remove(&dot.clock());
@@ -222,11 +222,11 @@ fn dots(from: u64, to: u64) -> (Bound<u64>, Bound<u64>) {
 
 impl<M> KnownReplica<M> {
     fn new(replica: Replica) -> Self {
-        Self { replica, is_up: true, seen: Seen::default(), dots: BTreeMap::new(), hidden: BTreeMap::new() }
+        Self { replica, is_up: true, seen: SeenDots::default(), dots: BTreeMap::new(), hidden: BTreeMap::new() }
     }
 }
 
-impl Removals {
+impl RemovedDots {
     fn push(&mut self, tick: u64, dot: u64) {
         self.latest.push_back((tick, dot));
         if self.latest.len() > self.max {
@@ -236,7 +236,7 @@ impl Removals {
 }
 
 /// The exchange with other replicas.
-impl<M: Clone> State<M> {
+impl<M: Clone> PresenceSet<M> {
     /// This node's own replica.
     pub(crate) fn replica(&self) -> &Replica {
         &self.known(ReplicaIndex::OWN).replica
@@ -282,8 +282,8 @@ impl<M: Clone> State<M> {
 
     /// Marks the replica as up. If it was down, its stored presences join again. An unknown replica is added, unless
     /// all values of `ReplicaIndex` are in use.
-    pub(crate) fn replica_up(&mut self, replica: &Replica) -> Diff<M> {
-        let mut diff = Diff::default();
+    pub(crate) fn replica_up(&mut self, replica: &Replica) -> ShardDiff<M> {
+        let mut diff = ShardDiff::default();
         let Some(index) = self.index_of(replica) else {
             let known = Some(KnownReplica::new(replica.clone()));
             match self.replicas.iter().position(Option::is_none) {
@@ -296,28 +296,38 @@ impl<M: Clone> State<M> {
         let known = self.known_mut(index);
         known.is_up = true;
         for (clock, HiddenPresence { topic, key, meta }) in std::mem::take(&mut known.hidden) {
-            diff.joins.push(Change { topic: topic.clone(), key: key.clone(), meta: meta.clone(), is_back: true });
-            self.insert(&topic, &key, Member { dot: Dot::new(index, clock), owner: 0, meta });
+            diff.joins.push(PresenceChange {
+                topic: topic.clone(),
+                key: key.clone(),
+                meta: meta.clone(),
+                is_back: true,
+            });
+            self.insert(&topic, &key, StoredPresence { dot: Dot::new(index, clock), owner: 0, meta });
         }
         diff
     }
 
     /// Marks the replica as down. Its presences are kept, but no longer listed.
-    pub(crate) fn replica_down(&mut self, replica: &Replica) -> Diff<M> {
-        let mut diff = Diff::default();
+    pub(crate) fn replica_down(&mut self, replica: &Replica) -> ShardDiff<M> {
+        let mut diff = ShardDiff::default();
         let Some(index) = self.index_of(replica).filter(|index| *index != ReplicaIndex::OWN) else { return diff };
         self.known_mut(index).is_up = false;
         for (clock, place) in std::mem::take(&mut self.known_mut(index).dots) {
             let Some((topic, key, member)) = self.take(place, Dot::new(index, clock)) else { continue };
             let meta = member.meta;
-            diff.leaves.push(Change { topic: topic.clone(), key: key.clone(), meta: meta.clone(), is_back: false });
+            diff.leaves.push(PresenceChange {
+                topic: topic.clone(),
+                key: key.clone(),
+                meta: meta.clone(),
+                is_back: false,
+            });
             self.known_mut(index).hidden.insert(clock, HiddenPresence { topic, key, meta });
         }
         diff
     }
 
     /// Forgets the replica and all its presences.
-    pub(crate) fn replica_permdown(&mut self, replica: &Replica) -> Diff<M> {
+    pub(crate) fn replica_permdown(&mut self, replica: &Replica) -> ShardDiff<M> {
         let diff = self.replica_down(replica);
         if let Some(index) = self.index_of(replica).filter(|index| *index != ReplicaIndex::OWN) {
             self.replicas[index.slot()] = None;
@@ -338,8 +348,8 @@ impl<M: Clone> State<M> {
     }
 
     /// Merges the changes from another node. Changes of unknown replicas, and of this replica itself, are ignored.
-    pub(crate) fn merge(&mut self, section: Section<M>) -> Diff<M> {
-        let mut diff = Diff::default();
+    pub(crate) fn merge(&mut self, section: Section<M>) -> ShardDiff<M> {
+        let mut diff = ShardDiff::default();
         let Some(index) = self.index_of(&section.replica).filter(|index| *index != ReplicaIndex::OWN) else {
             return diff;
         };
@@ -367,7 +377,7 @@ impl<M: Clone> State<M> {
 
     /// Finds the presences that a section shows as removed by leaving them out: they joined after `from` up to `to`,
     /// and this state has them, but `values` does not. Returns the clock values of their joins.
-    fn gone(&self, index: ReplicaIndex, from: u64, to: u64, values: &[Value<M>]) -> Vec<u64> {
+    fn gone(&self, index: ReplicaIndex, from: u64, to: u64, values: &[SentPresence<M>]) -> Vec<u64> {
         let known = self.known(index);
         let is_gone = |clock: &u64| values.binary_search_by_key(clock, |value| value.clock).is_err();
         let held = known.dots.range(dots(from, to)).map(|(clock, _)| *clock);
@@ -375,23 +385,23 @@ impl<M: Clone> State<M> {
         held.chain(hidden).filter(is_gone).collect()
     }
 
-    fn remove(&mut self, index: ReplicaIndex, clock: u64) -> Option<Change<M>> {
+    fn remove(&mut self, index: ReplicaIndex, clock: u64) -> Option<PresenceChange<M>> {
         let known = self.known_mut(index);
         known.hidden.remove(&clock);
         let place = known.dots.get(&clock).copied()?;
         let (topic, key, member) = self.take(place, Dot::new(index, clock))?;
-        Some(Change { topic, key, meta: member.meta, is_back: false })
+        Some(PresenceChange { topic, key, meta: member.meta, is_back: false })
     }
 
-    fn add(&mut self, index: ReplicaIndex, value: Value<M>) -> Option<Change<M>> {
-        let Value { clock, topic, key, meta } = value;
+    fn add(&mut self, index: ReplicaIndex, value: SentPresence<M>) -> Option<PresenceChange<M>> {
+        let SentPresence { clock, topic, key, meta } = value;
         let known = self.known_mut(index);
         if !known.is_up {
             known.hidden.insert(clock, HiddenPresence { topic, key, meta });
             return None;
         }
-        let change = Change { topic, key, meta: meta.clone(), is_back: false };
-        self.insert(&change.topic, &change.key, Member { dot: Dot::new(index, clock), owner: 0, meta });
+        let change = PresenceChange { topic, key, meta: meta.clone(), is_back: false };
+        self.insert(&change.topic, &change.key, StoredPresence { dot: Dot::new(index, clock), owner: 0, meta });
         Some(change)
     }
 
@@ -420,11 +430,11 @@ impl<M: Clone> State<M> {
         }
         let values = known.dots.range(dots(from, to)).filter_map(|(clock, place)| {
             let (topic, key, member) = self.rosters.by_dot(*place, Dot::new(index, *clock))?;
-            Some(Value { clock: *clock, topic: topic.clone(), key: key.clone(), meta: member.meta.clone() })
+            Some(SentPresence { clock: *clock, topic: topic.clone(), key: key.clone(), meta: member.meta.clone() })
         });
         let mut values: Vec<_> = values.collect();
         let hidden = known.hidden.range(dots(from, to));
-        values.extend(hidden.map(|(clock, HiddenPresence { topic, key, meta })| Value {
+        values.extend(hidden.map(|(clock, HiddenPresence { topic, key, meta })| SentPresence {
             clock: *clock,
             topic: topic.clone(),
             key: key.clone(),

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{IntoPayload, Topic};
 
-use super::delta::Key;
+use super::delta::PresenceKey;
 use super::error::TrackError;
 use super::meta::{Meta, PhxRef};
-use super::service::{PublishWhen, Service};
+use super::service::{PresenceService, PublishWhen};
 
 /// A presence that does not belong to a channel ([`EndpointHandle::track`](crate::EndpointHandle::track)), for example
 /// of a job, a bot or a bridge. Dropping this ends the presence. Like an endpoint handle, it keeps the adapter running.
 #[must_use = "dropping what is tracked untracks it"]
 pub struct Tracked {
-    service: Arc<Service>,
+    service: Arc<PresenceService>,
     topic: Topic,
-    key: Key,
+    key: PresenceKey,
     owner: u64,
 }
 
@@ -24,7 +24,7 @@ pub struct Tracked {
 const _: () = assert!(size_of::<Tracked>() <= 48);
 
 impl Tracked {
-    pub(super) fn new(service: Arc<Service>, topic: Topic, key: Key, owner: u64) -> Self {
+    pub(super) fn new(service: Arc<PresenceService>, topic: Topic, key: PresenceKey, owner: u64) -> Self {
         Self { service, topic, key, owner }
     }
 

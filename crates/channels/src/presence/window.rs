@@ -7,32 +7,32 @@
 
 use std::collections::HashMap;
 
-use super::delta::Key;
+use super::delta::PresenceKey;
 use super::meta::{Meta, PhxRef};
 use super::presences::{Listed, Presences};
 
 /// The changes for the next diff.
 #[derive(Debug, Default)]
-pub(crate) struct Window {
-    joins: Changes,
-    leaves: Changes,
+pub(crate) struct DiffWindow {
+    joins: WindowChanges,
+    leaves: WindowChanges,
     /// How many lists were made since the last diff.
     lists: u32,
 }
 
 /// Changed presences by ref, in the order of the changes.
 #[derive(Debug, Default)]
-struct Changes {
-    changes: Vec<Option<Change>>,
+struct WindowChanges {
+    changes: Vec<Option<WindowChange>>,
     places: HashMap<PhxRef, usize>,
 }
 
 #[derive(Debug)]
-struct Change {
-    key: Key,
+struct WindowChange {
+    key: PresenceKey,
     meta: Meta,
-    /// The value of `Window::lists` at the time of the change, which shows whether a list was built since. `None` for
-    /// the join of a presence that had left after the last diff, and that some clients may therefore still know.
+    /// The value of `DiffWindow::lists` at the time of the change, which shows whether a list was built since. `None`
+    /// for the join of a presence that had left after the last diff, and that some clients may therefore still know.
     lists: Option<u32>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct JoinsAndLeaves {
     pub(crate) leaves: Presences,
 }
 
-impl Window {
+impl DiffWindow {
     pub(crate) fn is_empty(&self) -> bool {
         self.joins.places.is_empty() && self.leaves.places.is_empty()
     }
@@ -56,7 +56,7 @@ impl Window {
 
     /// Records that a presence has joined. It may be an earlier presence with its old ref, whose node was down for a
     /// while.
-    pub(crate) fn join(&mut self, key: &Key, meta: &Meta) {
+    pub(crate) fn join(&mut self, key: &PresenceKey, meta: &Meta) {
         let left = self.leaves.remove(meta.phx_ref());
         // If the presence's leave is not published yet, all clients still know the presence and need no join. The
         // exception is a list that was built after the leave.
@@ -65,21 +65,21 @@ impl Window {
             return;
         }
         let lists = left.is_none().then_some(self.lists);
-        self.joins.insert(Change { key: key.clone(), meta: meta.clone(), lists });
+        self.joins.insert(WindowChange { key: key.clone(), meta: meta.clone(), lists });
     }
 
     /// A presence has left.
-    pub(crate) fn leave(&mut self, key: &Key, meta: &Meta) {
+    pub(crate) fn leave(&mut self, key: &PresenceKey, meta: &Meta) {
         if self.is_unknown_to_clients(meta) {
             self.joins.remove(meta.phx_ref());
             return;
         }
-        self.leaves.insert(Change { key: key.clone(), meta: meta.clone(), lists: Some(self.lists) });
+        self.leaves.insert(WindowChange { key: key.clone(), meta: meta.clone(), lists: Some(self.lists) });
     }
 
     /// Records that a presence's meta has changed from `before` to `after`. If no client knows `before`, it is never
     /// published, and `after` takes over its `phx_ref_prev`.
-    pub(crate) fn update(&mut self, key: &Key, before: &Meta, after: &Meta) {
+    pub(crate) fn update(&mut self, key: &PresenceKey, before: &Meta, after: &Meta) {
         if !self.is_unknown_to_clients(before) {
             self.leave(key, before);
             return self.join(key, after);
@@ -89,7 +89,7 @@ impl Window {
         self.join(key, &after.with_prev(prev));
     }
 
-    /// Takes the changes to publish, and leaves this `Window` empty.
+    /// Takes the changes to publish, and leaves this `DiffWindow` empty.
     pub(crate) fn take(&mut self) -> JoinsAndLeaves {
         let Self { joins, leaves, .. } = std::mem::take(self);
         JoinsAndLeaves { joins: joins.into_presences(), leaves: leaves.into_presences() }
@@ -101,17 +101,17 @@ impl Window {
     }
 }
 
-impl Changes {
-    fn find(&self, phx_ref: PhxRef) -> Option<&Change> {
+impl WindowChanges {
+    fn find(&self, phx_ref: PhxRef) -> Option<&WindowChange> {
         self.changes[*self.places.get(&phx_ref)?].as_ref()
     }
 
-    fn insert(&mut self, change: Change) {
+    fn insert(&mut self, change: WindowChange) {
         self.places.insert(change.meta.phx_ref(), self.changes.len());
         self.changes.push(Some(change));
     }
 
-    fn remove(&mut self, phx_ref: PhxRef) -> Option<Change> {
+    fn remove(&mut self, phx_ref: PhxRef) -> Option<WindowChange> {
         let removed = self.changes[self.places.remove(&phx_ref)?].take();
         // Each update of an unpublished presence leaves a `None` in `changes`, so compact the vector from time to time.
         if self.changes.len() > 2 * self.places.len() + 16 {
@@ -126,7 +126,7 @@ impl Changes {
     fn into_presences(self) -> Presences {
         let mut listed: Vec<Listed> = Vec::with_capacity(self.places.len());
         let mut keys = HashMap::new();
-        for Change { key, meta, .. } in self.changes.into_iter().flatten() {
+        for WindowChange { key, meta, .. } in self.changes.into_iter().flatten() {
             match keys.get(&key) {
                 Some(place) => Listed::push(&mut listed[*place], meta),
                 None => {
@@ -142,28 +142,28 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::presence::client::{Client, View, view};
-    use crate::presence::meta::{Object, Refs};
+    use crate::presence::client::{ClientView, PresenceClient, view};
+    use crate::presence::meta::{MetaObject, Refs};
     use proptest::prelude::*;
     use proptest::sample::Index;
     use serde_json::json;
 
     /// A topic: its actual presences, the changes to publish, and its clients.
-    struct Topic {
+    struct TopicModel {
         refs: Refs,
-        window: Window,
-        present: Vec<(Key, Meta)>,
-        gone: Vec<(Key, Meta)>,
-        clients: Vec<Client>,
+        window: DiffWindow,
+        present: Vec<(PresenceKey, Meta)>,
+        gone: Vec<(PresenceKey, Meta)>,
+        clients: Vec<PresenceClient>,
     }
 
-    impl Topic {
+    impl TopicModel {
         fn meta(&self, prev: Option<PhxRef>) -> Meta {
-            Meta::new(self.refs.next(), prev, &Object::new(json!({}), 10).expect("an object"))
+            Meta::new(self.refs.next(), prev, &MetaObject::new(json!({}), 10).expect("an object"))
         }
 
-        fn truth(&self) -> View {
-            let mut truth = View::new();
+        fn truth(&self) -> ClientView {
+            let mut truth = ClientView::new();
             for (key, meta) in &self.present {
                 truth.entry(key.clone()).or_default().insert(meta.phx_ref());
             }
@@ -174,7 +174,7 @@ mod tests {
             match deed {
                 // A presence joins. There are only three keys, so that keys have several presences.
                 0..=2 => {
-                    let (key, meta) = (Key::from(["a", "b", "__proto__"][whom.index(3)]), self.meta(None));
+                    let (key, meta) = (PresenceKey::from(["a", "b", "__proto__"][whom.index(3)]), self.meta(None));
                     self.window.join(&key, &meta);
                     self.present.push((key, meta));
                 }
@@ -196,7 +196,7 @@ mod tests {
                     self.window.join(&key, &meta);
                     self.present.push((key, meta));
                 }
-                8 => self.clients.push(Client::default()),
+                8 => self.clients.push(PresenceClient::default()),
                 9 if !self.clients.is_empty() => {
                     self.window.note_list();
                     let (truth, index) = (self.truth(), whom.index(self.clients.len()));
@@ -222,8 +222,8 @@ mod tests {
         fn whoever_has_a_state_ends_with_exactly_who_is_there(
             steps in prop::collection::vec((0..12_u8, any::<Index>()), 0..80),
         ) {
-            let (refs, window) = (Refs::new(), Window::default());
-            let mut topic = Topic { refs, window, present: Vec::new(), gone: Vec::new(), clients: Vec::new() };
+            let (refs, window) = (Refs::new(), DiffWindow::default());
+            let mut topic = TopicModel { refs, window, present: Vec::new(), gone: Vec::new(), clients: Vec::new() };
             for (deed, whom) in steps {
                 topic.step(deed, whom);
             }
@@ -240,8 +240,8 @@ mod tests {
     #[test]
     fn updates_without_end_keep_a_window_small() {
         let refs = Refs::new();
-        let object = Object::new(json!({}), 10).expect("an object");
-        let (mut window, key) = (Window::default(), Key::from("a"));
+        let object = MetaObject::new(json!({}), 10).expect("an object");
+        let (mut window, key) = (DiffWindow::default(), PresenceKey::from("a"));
         let told = Meta::new(refs.next(), None, &object);
         let mut last = told.clone();
         for _ in 0..1000 {

@@ -1,5 +1,5 @@
-//! Sends several broadcasts in order, all or none. Everything that can fail comes before the first delivery, and nothing
-//! waits in between, so a caller that is cancelled cannot leave half a batch.
+//! Sends several broadcasts in order, all or none. Everything that can fail comes before the first delivery, and
+//! nothing waits in between, so a caller that is cancelled cannot leave half a batch.
 //!
 //! | the node has | the one step that decides whether the batch is sent |
 //! |---|---|
@@ -14,8 +14,8 @@ use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use wingbeat_transport::SendError;
 
 use super::{Histories, PubSub};
-use crate::cluster::{AdapterError, BatchMessage, Cluster, Confirmed, Driver, TooLarge, bundle};
-use crate::history::{Kept, Message};
+use crate::cluster::{AdapterError, BatchMessage, Cluster, ConfirmReceiver, SharedLogDriver, TooLarge, bundle};
+use crate::history::{KeptBroadcast, LogMessage};
 use crate::worker::post;
 
 /// A batch was not sent, or the node does not know whether it was.
@@ -43,7 +43,7 @@ pub(crate) enum BatchError {
 
 /// Identifies the retries of a batch, so that the shared log stores the batch only once.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Attempt {
+pub(crate) struct BatchAttempt {
     /// The id of the batch's entry in the shared log. Set if all attempts, on any node, must use the same id.
     pub(crate) id: Option<u64>,
     /// Whether this node has queued the batch for the shared log before.
@@ -56,8 +56,8 @@ impl PubSub {
     pub(crate) fn begin_batch(
         &self,
         messages: Vec<BatchMessage>,
-        attempt: Attempt,
-    ) -> Result<Option<Confirmed>, BatchError> {
+        attempt: BatchAttempt,
+    ) -> Result<Option<ConfirmReceiver>, BatchError> {
         let keeping = messages.iter().find_map(|message| self.history_keeping(&message.topic, &message.event));
         let histories = keeping.map(|(histories, _)| histories);
         if let Some((cluster, driver)) = self.cluster().zip(histories.and_then(|histories| histories.driver())) {
@@ -101,7 +101,7 @@ impl PubSub {
         self.telemetry().note_broadcast(&topic, &event, &payload);
         let _ = match history {
             Some((histories, history)) => {
-                histories.append_always(Kept { history, topic: &topic, event: &event, payload })
+                histories.append_always(KeptBroadcast { history, topic: &topic, event: &event, payload })
             }
             None => self.local.deliver_batch_part(&self.local.broadcast(topic, &event, payload, None)),
         };
@@ -112,15 +112,15 @@ impl PubSub {
     fn push_entry(
         &self,
         messages: Vec<BatchMessage>,
-        attempt: Attempt,
+        attempt: BatchAttempt,
         cluster: &Cluster,
-        driver: &Driver,
-    ) -> Result<Confirmed, BatchError> {
+        driver: &SharedLogDriver,
+    ) -> Result<ConfirmReceiver, BatchError> {
         let (adapter, sent_at) = (cluster.adapter(), SystemTime::now());
         let to_message =
-            |message: &BatchMessage| Ok(Message { author: None, sent_at, envelope: message.envelope(cluster)? });
+            |message: &BatchMessage| Ok(LogMessage { author: None, sent_at, envelope: message.envelope(cluster)? });
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;
-        TooLarge::check("a batch", entry.iter().map(Message::len).sum(), adapter.max_envelope_bytes())?;
+        TooLarge::check("a batch", entry.iter().map(LogMessage::len).sum(), adapter.max_envelope_bytes())?;
         // Fail at once if the broker is unavailable. A queued batch would wait for 45 s, and its outcome would then be
         // unknown.
         if !adapter.is_connected() {

@@ -1,7 +1,7 @@
 //! Puts the broadcasts of topics with history into the [`Feed`], and makes the workers deliver them.
 //!
 //! With an adapter, the shared log determines the order: this node delivers its messages when it reads them from there,
-//! see [`Driver`].
+//! see [`SharedLogDriver`].
 
 use std::sync::Arc;
 
@@ -11,16 +11,16 @@ use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 use wingbeat_transport::SendError;
 
-use crate::cluster::{Cluster, Destination, Driver};
+use crate::cluster::{Cluster, Destination, SharedLogDriver};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{Feed, History, Kept, MIN_WINDOW, Message, Patterns, Source, now};
-use crate::worker::{Local, Removal};
+use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogMessage, MIN_WINDOW, Patterns, now};
+use crate::worker::{LocalDelivery, Removal};
 
 /// The recent messages of all topics with history.
 pub(crate) struct Histories {
     feed: Arc<Feed>,
-    local: Arc<Local>,
-    driver: Option<Arc<Driver>>,
+    local: Arc<LocalDelivery>,
+    driver: Option<Arc<SharedLogDriver>>,
 }
 
 /// The adapter has no shared log, which topics with history need: otherwise each node would keep different messages.
@@ -32,19 +32,19 @@ impl Histories {
     pub(crate) fn new(
         histories: Vec<(TopicPattern, History)>,
         cluster: Option<&Cluster>,
-        local: Arc<Local>,
+        local: Arc<LocalDelivery>,
     ) -> Result<Self, NoSharedLog> {
         let has_logouts = histories.iter().any(|(_, history)| history.has_logouts);
         let has_unkept = cluster.is_some_and(|cluster| has_logouts || cluster.adapter().has_messages_in_log());
         let source = match cluster {
-            Some(_) => Source::Shared { min_window: MIN_WINDOW },
+            Some(_) => FeedSource::Shared { min_window: MIN_WINDOW },
             // The mark, which identifies the log in each position, is random. Positions from before a restart are
             // therefore invalid.
-            None => Source::Own { mark: u32::from_be_bytes(random_bytes()) },
+            None => FeedSource::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
         let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
         let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
-        let open = |cluster: &Cluster| Driver::open(feed.clone(), cluster, local.context.telemetry.clone());
+        let open = |cluster: &Cluster| SharedLogDriver::open(feed.clone(), cluster, local.context.telemetry.clone());
         let driver = cluster.map(|cluster| open(cluster).map(Arc::new).ok_or(NoSharedLog)).transpose()?;
         Ok(Self { feed, local, driver })
     }
@@ -61,24 +61,24 @@ impl Histories {
     }
 
     /// The driver that appends to the shared log and reads it, if this node is in a cluster.
-    pub(crate) fn driver(&self) -> Option<&Driver> {
+    pub(crate) fn driver(&self) -> Option<&SharedLogDriver> {
         self.driver.as_deref()
     }
 
     /// Makes a message for the [driver](Self::driver), and remembers that `except` must not get it.
-    pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>) -> Message {
+    pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>) -> LogMessage {
         self.feed.prepare(envelope, except, now())
     }
 
     /// Keeps a message on a node without a cluster, and sends it to all members of its topic except `except`.
-    pub(crate) fn append(&self, message: Kept<'_>, except: Option<SubscriberId>) -> Result<(), SendError> {
+    pub(crate) fn append(&self, message: KeptBroadcast<'_>, except: Option<SubscriberId>) -> Result<(), SendError> {
         let publish = |broadcast: &Broadcast| self.local.subscribers.deliver(broadcast);
         self.feed.append(message, except, now(), publish).map_err(|_| SendError::Busy)?;
         self.local.deliver_history(&self.feed)
     }
 
     /// As [`append`](Self::append), but also if a queue is full.
-    pub(crate) fn append_always(&self, message: Kept<'_>) -> Result<(), SendError> {
+    pub(crate) fn append_always(&self, message: KeptBroadcast<'_>) -> Result<(), SendError> {
         self.feed.append_always(message, now(), |broadcast| self.local.subscribers.deliver(broadcast));
         self.local.deliver_history(&self.feed)
     }

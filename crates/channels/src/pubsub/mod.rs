@@ -1,7 +1,8 @@
 //! PubSub: broadcasts to the members of a topic, on this node and on others.
 //!
-//! Broadcasts that are made one after the other arrive in this order everywhere, whichever threads make them. On a topic
-//! with [history](crate::Endpoint::with_history), even concurrent ones have the same order on all workers and nodes.
+//! Broadcasts that are made one after the other arrive in this order everywhere, whichever threads make them. On a
+//! topic with [history](crate::Endpoint::with_history), even concurrent ones have the same order on all workers and
+//! nodes.
 //!
 //! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. A node never waits for its adapter, and does no
 //! work for other nodes if it has no adapter. Other nodes get a broadcast even if a worker of the sending node has
@@ -24,7 +25,7 @@ use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{Topic, TopicPattern};
 use wingbeat_transport::{WorkerId, Workers};
 
-pub(crate) use self::batch::{Attempt, BatchError};
+pub(crate) use self::batch::{BatchAttempt, BatchError};
 pub use self::error::BroadcastError;
 pub(crate) use self::histories::{Histories, NoSharedLog};
 pub(crate) use self::sending::sendable;
@@ -34,16 +35,16 @@ pub use crate::cluster::{
 };
 use crate::cluster::{Cluster, Extension, Subsystem, Surveys};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
-use crate::delivery::{BroadcastContext, Broker, Interest, MemberId, Metadata};
+use crate::delivery::{BroadcastContext, Interest, MemberId, Metadata, TopicBroker};
 use crate::history::History;
 use crate::serializers::Serializers;
 use crate::telemetry::Telemetry;
-use crate::worker::{ChannelSubscriptions, Local, count_topics, post};
+use crate::worker::{ChannelSubscriptions, LocalDelivery, count_topics, post};
 pub use crate::worker::{SubscribeError, TopicCount};
 
 /// The broadcasts of one endpoint.
 pub(crate) struct PubSub {
-    local: Arc<Local>,
+    local: Arc<LocalDelivery>,
     /// `cluster` and `surveys` are set if there is an adapter.
     cluster: OnceLock<Arc<Cluster>>,
     surveys: OnceLock<Arc<Surveys>>,
@@ -60,7 +61,8 @@ pub(crate) struct PubSub {
 
 impl PubSub {
     pub(crate) fn new(telemetry: Arc<Telemetry>) -> Self {
-        let local = Local::new(BroadcastContext { serializers: Arc::default(), interests: Arc::default(), telemetry });
+        let local =
+            LocalDelivery::new(BroadcastContext { serializers: Arc::default(), interests: Arc::default(), telemetry });
         Self {
             local: Arc::new(local),
             cluster: OnceLock::new(),
@@ -78,7 +80,7 @@ impl PubSub {
         let cluster = Arc::new(Cluster::new(adapter.into(), self.local.clone()));
         assert!(self.cluster.set(cluster.clone()).is_ok(), "an endpoint has one adapter, and this one has it already");
         self.surveys.get_or_init(|| Surveys::new(cluster.clone(), self.local.clone()));
-        self.local.subscribers.set_broker(&(cluster as Arc<dyn Broker>));
+        self.local.subscribers.set_broker(&(cluster as Arc<dyn TopicBroker>));
     }
 
     /// Sets up a history for each of these topic patterns. Called once, before the adapter starts.
@@ -104,8 +106,8 @@ impl PubSub {
         extension.connect(cluster.adapter())
     }
 
-    /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint of
-    /// a configured secret.
+    /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint
+    /// of a configured secret.
     pub(crate) fn with_adapter_started<R, E>(
         &self,
         secret: Option<String>,
@@ -139,7 +141,7 @@ impl PubSub {
         }
     }
 
-    pub(crate) fn local(&self) -> &Arc<Local> {
+    pub(crate) fn local(&self) -> &Arc<LocalDelivery> {
         &self.local
     }
 
@@ -149,7 +151,7 @@ impl PubSub {
     }
 
     /// The cluster, for subscriptions to topics.
-    pub(crate) fn broker(&self) -> Option<Arc<dyn Broker>> {
+    pub(crate) fn broker(&self) -> Option<Arc<dyn TopicBroker>> {
         Some(self.cluster()?.clone())
     }
 

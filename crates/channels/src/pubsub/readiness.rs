@@ -2,13 +2,13 @@
 //! broker has received all broadcasts of the node.
 
 use super::PubSub;
-use crate::cluster::Driver;
+use crate::cluster::SharedLogDriver;
 
 impl PubSub {
     /// Whether the node has read the shared log once, has had a lease for its rooms, and is not draining.
     pub(crate) fn is_ready(&self) -> bool {
         !self.telemetry().is_draining()
-            && self.driver().is_none_or(Driver::has_been_live)
+            && self.driver().is_none_or(SharedLogDriver::has_been_live)
             && self.extension().is_none_or(|rooms| rooms.has_been_live())
     }
 
@@ -27,7 +27,7 @@ impl PubSub {
     /// Whether the adapter is connected, and the broker refuses neither the shared log nor a lease.
     pub(crate) fn is_broker_available(&self) -> bool {
         self.is_connected()
-            && !self.driver().is_some_and(Driver::is_refused)
+            && !self.driver().is_some_and(SharedLogDriver::is_refused)
             && !self.extension().is_some_and(|rooms| rooms.is_refused())
     }
 
@@ -49,7 +49,7 @@ impl PubSub {
         }
     }
 
-    fn driver(&self) -> Option<&Driver> {
+    fn driver(&self) -> Option<&SharedLogDriver> {
         self.histories()?.driver()
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | | without an adapter | with an adapter |
 //! |---|---|---|
-//! | no history keeps it | [`Local`](crate::worker::Local) | `Local`, and an envelope to the other nodes |
+//! | no history keeps it | [`LocalDelivery`](crate::worker::LocalDelivery) | `LocalDelivery`, and an envelope to the other nodes |
 //! | a history keeps it | [`Histories::append`] | the shared log, from which every node reads it, also this one |
 
 use std::any::Any;
@@ -13,9 +13,9 @@ use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, eve
 
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
-use crate::cluster::{AdapterError, Confirmed, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, Unconfirmed};
+use crate::cluster::{AdapterError, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, Unconfirmed};
 use crate::delivery::SubscriberId;
-use crate::history::{HistoryId, Kept};
+use crate::history::{HistoryId, KeptBroadcast};
 use crate::worker::Removal;
 
 /// Events that have a meaning for clients, so applications must not broadcast them. The events that nodes use among
@@ -131,11 +131,11 @@ impl PubSub {
         event: &str,
         payload: impl IntoPayload,
         except: Option<SubscriberId>,
-    ) -> Result<Option<Confirmed>, BroadcastError> {
+    ) -> Result<Option<ConfirmReceiver>, BroadcastError> {
         let payload = sendable(event, payload)?;
         self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
         if let Some((histories, history)) = self.history_keeping(topic, event) {
-            return self.keep(histories, Kept { history, topic, event, payload }, except);
+            return self.keep(histories, KeptBroadcast { history, topic, event, payload }, except);
         }
         self.send(topic, event, payload, except).map(|()| None)
     }
@@ -144,10 +144,10 @@ impl PubSub {
     fn keep(
         &self,
         histories: &Arc<Histories>,
-        message: Kept<'_>,
+        message: KeptBroadcast<'_>,
         except: Option<SubscriberId>,
-    ) -> Result<Option<Confirmed>, BroadcastError> {
-        let Kept { topic, event, payload, .. } = &message;
+    ) -> Result<Option<ConfirmReceiver>, BroadcastError> {
+        let KeptBroadcast { topic, event, payload, .. } = &message;
         self.telemetry().note_broadcast(topic, event, payload);
         let Some((driver, cluster)) = histories.driver().zip(self.cluster()) else {
             histories.append(message, except)?;

@@ -1,4 +1,4 @@
-//! The socket and the channel, whose callbacks let the [`World`] act inside a turn of the worker.
+//! The socket and the channel, whose callbacks let the [`OrderWorld`] act inside a turn of the worker.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::{Payload, RawEvent, Topic};
 
-use super::world::{Kind, World};
+use super::world::{OrderWorld, SimulatedTopic};
 use crate::channel::{Channel, Context, Joined, Outcome};
 use crate::hooks;
 use crate::params::Params;
@@ -15,13 +15,13 @@ use crate::refusal::Refusal;
 use crate::socket::{ConnectInfo, Routes, Socket};
 
 /// The socket of the simulation. It holds the index of its client.
-pub(super) struct Visitor(usize);
+pub(super) struct IndexedSocket(usize);
 
-impl Socket for Visitor {
-    type State = Arc<Mutex<World>>;
+impl Socket for IndexedSocket {
+    type State = Arc<Mutex<OrderWorld>>;
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Sender>("topic:*");
+        routes.channel::<SendingChannel>("topic:*");
     }
 
     async fn connect(params: &Params, _: &ConnectInfo<Self::State>) -> Result<Self, Refusal> {
@@ -33,10 +33,10 @@ impl Socket for Visitor {
     }
 }
 
-struct Sender;
+struct SendingChannel;
 
-impl Channel for Sender {
-    type Socket = Visitor;
+impl Channel for SendingChannel {
+    type Socket = IndexedSocket;
     type In = RawEvent;
 
     /// For the room's topic, the join waits for its snapshot. The room makes it at once, or later and perhaps on
@@ -44,10 +44,10 @@ impl Channel for Sender {
     async fn join(topic: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let (client, (admit, admitted)) = (cx.socket().0, oneshot::channel());
         cx.state().lock().act_anywhere(cx.endpoint());
-        if Kind::of(topic) == Kind::Room {
+        if SimulatedTopic::of(topic) == SimulatedTopic::Room {
             {
                 let world = &mut *cx.state().lock();
-                let join = world.joins.get_mut(&(client, Kind::Room)).expect("the client has noted its join");
+                let join = world.joins.get_mut(&(client, SimulatedTopic::Room)).expect("the client has noted its join");
                 (join.recipient, join.waiting) = (hooks::recipient(cx), Some(admit));
                 if world.random.chance(50) {
                     world.admit(client);
@@ -64,7 +64,7 @@ impl Channel for Sender {
     async fn handle_in(&mut self, _: RawEvent, cx: &mut Context<Self>) -> Outcome {
         let world = &mut *cx.state().lock();
         world.act_anywhere(cx.endpoint());
-        let number = world.broadcast(Kind::of(cx.topic()), cx.endpoint());
+        let number = world.broadcast(SimulatedTopic::of(cx.topic()), cx.endpoint());
         Outcome::ok(json!({ "after": number }))
     }
 }

@@ -6,16 +6,16 @@ use serde_json::{Value, json};
 use wingbeat_phoenix::events;
 use wingbeat_transport::OwnedMessage;
 
-use super::world::{EVENT, Join, Kind, World};
+use super::world::{EVENT, JoinRecord, OrderWorld, SimulatedTopic};
 use crate::testing::TestSocket;
 
-pub(super) struct Client {
+pub(super) struct OrderClient {
     index: usize,
     socket: TestSocket,
     refs: u64,
     /// By topic: the ref of the current join, and the numbers of the messages that the client has received in that
     /// join.
-    channels: BTreeMap<Kind, (String, Vec<usize>)>,
+    channels: BTreeMap<SimulatedTopic, (String, Vec<usize>)>,
     /// The highest number of a message that the client has received, or that a reply has named as sent before it.
     newest: Option<usize>,
     /// The last position that the history has sent, and the number of the first message that the next join must
@@ -24,27 +24,28 @@ pub(super) struct Client {
     resumes_with: Option<usize>,
 }
 
-impl Client {
+impl OrderClient {
     pub(super) fn new(index: usize, socket: TestSocket) -> Self {
         Self { index, socket, refs: 0, channels: BTreeMap::new(), newest: None, position: None, resumes_with: None }
     }
 
     /// Chooses a topic and joins it, or pushes to it if the client has joined it already.
-    pub(super) fn send(&mut self, world: &mut World) {
+    pub(super) fn send(&mut self, world: &mut OrderWorld) {
         self.refs += 1;
         let (kind, message_ref) = (world.choose_kind(), self.refs.to_string());
         if let Some((join_ref, _)) = self.channels.get(&kind) {
             return self.socket.send_text(&json!([join_ref, message_ref, kind.topic(), "act", {}]).to_string());
         }
-        let payload = if kind == Kind::History { json!({ "phx_history": { "at": self.position } }) } else { json!({}) };
+        let payload =
+            if kind == SimulatedTopic::History { json!({ "phx_history": { "at": self.position } }) } else { json!({}) };
         self.socket.send_text(&json!([message_ref, message_ref, kind.topic(), events::JOIN, payload]).to_string());
-        let first = self.resumes_with.filter(|_| kind == Kind::History);
-        world.joins.insert((self.index, kind), Join { first, ..Join::default() });
+        let first = self.resumes_with.filter(|_| kind == SimulatedTopic::History);
+        world.joins.insert((self.index, kind), JoinRecord { first, ..JoinRecord::default() });
         self.channels.insert(kind, (message_ref, Vec::new()));
     }
 
     /// Reads all that has arrived.
-    pub(super) fn receive(&mut self, world: &mut World) -> Result<(), String> {
+    pub(super) fn receive(&mut self, world: &mut OrderWorld) -> Result<(), String> {
         while let Some(OwnedMessage::Text(text)) = self.socket.__memory_client().try_recv() {
             let frame = serde_json::from_str(&text).expect("the server sends JSON");
             self.handle_frame(frame, world).map_err(|broken| format!("client {}, at {text}: {broken}", self.index))?;
@@ -52,9 +53,10 @@ impl Client {
         Ok(())
     }
 
-    fn handle_frame(&mut self, frame: [Value; 5], world: &mut World) -> Result<(), String> {
+    fn handle_frame(&mut self, frame: [Value; 5], world: &mut OrderWorld) -> Result<(), String> {
         let [_, message_ref, topic, event, payload] = frame;
-        let (kind, event) = (Kind::of(topic.as_str().unwrap_or_default()), event.as_str().unwrap_or_default());
+        let (kind, event) =
+            (SimulatedTopic::of(topic.as_str().unwrap_or_default()), event.as_str().unwrap_or_default());
         let number = |value: &Value| value.as_u64().map(|number| number as usize);
         if event == events::REPLY && self.channels.get(&kind).is_none_or(|(join_ref, _)| message_ref != *join_ref) {
             self.newest = self.newest.max(number(&payload["response"]["after"]));
@@ -75,11 +77,13 @@ impl Client {
                         return Err(format!("it came after {:?}", self.newest));
                     }
                     (false, _) => {}
-                    (true, Kind::Room) => drop(world.reached.insert("a change waits for the reply to a join")),
+                    (true, SimulatedTopic::Room) => {
+                        _ = world.reached.insert("a change waits for the reply to a join");
+                    }
                     (true, _) => drop(world.reached.insert("a history is replayed")),
                 }
                 self.newest = self.newest.max(Some(number));
-                self.position = (kind == Kind::History).then_some(message_ref).or(self.position.take());
+                self.position = (kind == SimulatedTopic::History).then_some(message_ref).or(self.position.take());
                 self.channels.entry(kind).or_default().1.push(number);
             }
             _ => return Err("nothing explains this message".into()),
@@ -87,26 +91,28 @@ impl Client {
         Ok(())
     }
 
-    fn handle_close(&mut self, kind: Kind, world: &mut World) -> Result<(), String> {
+    fn handle_close(&mut self, kind: SimulatedTopic, world: &mut OrderWorld) -> Result<(), String> {
         self.check_join(kind, world)?;
         let ended_at = world.joins.remove(&(self.index, kind)).and_then(|join| join.ended_at);
-        self.resumes_with = ended_at.filter(|_| kind == Kind::History).or(self.resumes_with);
+        self.resumes_with = ended_at.filter(|_| kind == SimulatedTopic::History).or(self.resumes_with);
         self.channels.remove(&kind);
         Ok(())
     }
 
     /// Checks each join that has not ended. Call this when the worker is idle and the client has read all messages.
-    pub(super) fn check_open_joins(&self, world: &World) -> Result<(), String> {
+    pub(super) fn check_open_joins(&self, world: &OrderWorld) -> Result<(), String> {
         self.channels.keys().try_for_each(|kind| match &world.joins[&(self.index, *kind)] {
-            Join { ended_at: Some(_), .. } => Err(format!("client {} is still in {kind:?} after its end", self.index)),
-            Join { waiting: Some(_), .. } => Ok(()),
+            JoinRecord { ended_at: Some(_), .. } => {
+                Err(format!("client {} is still in {kind:?} after its end", self.index))
+            }
+            JoinRecord { waiting: Some(_), .. } => Ok(()),
             _ => self.check_join(*kind, world),
         })
     }
 
     /// Checks that a join has received exactly the messages that are due to it. If the server has promised no first
     /// message, the join may also receive messages that were sent before its reply.
-    fn check_join(&self, kind: Kind, world: &World) -> Result<(), String> {
+    fn check_join(&self, kind: SimulatedTopic, world: &OrderWorld) -> Result<(), String> {
         let (join, (_, heard)) = (&world.joins[&(self.index, kind)], &self.channels[&kind]);
         let answered_at = join.answered_at.ok_or_else(|| format!("the join of {kind:?} has no reply"))?;
         let first = join.first.unwrap_or_else(|| heard.first().map_or(answered_at, |first| answered_at.min(*first)));

@@ -1,11 +1,13 @@
-//! Runs plain broadcasts, a history, a room and kicks together on one real worker, and checks their order. Messages come
-//! from the worker's callbacks, from its thread outside a turn, and from another thread, also while a callback runs.
+//! Runs plain broadcasts, a history, a room and kicks together on one real worker, and checks their order. Messages
+//! come from the worker's callbacks, from its thread outside a turn, and from another thread, also while a callback
+//! runs.
 //!
 //! Messages are numbered in the order in which they are sent, so each client must get rising numbers across all its
 //! topics. Within a topic, a client must get exactly the messages between the start and the end of its join.
 //!
 //! A seed determines the whole schedule: `DELIVERY_SEED=n` runs only the schedule with this seed, and
-//! `DELIVERY_SCHEDULES=n` runs n schedules. Each [`Fault`] breaks the order on purpose, and the simulation must notice it.
+//! `DELIVERY_SCHEDULES=n` runs n schedules. Each [`OrderFault`] breaks the order on purpose, and the simulation must
+//! notice it.
 
 mod application;
 mod client;
@@ -23,10 +25,10 @@ use crate::config::Config;
 use crate::endpoint::Endpoint;
 use crate::history::History;
 use crate::testing::TestEndpoint;
-use crate::worker::post::planted::{Fault, PLANTED};
-use application::Visitor;
-use client::Client;
-use world::{CLIENTS, Kind, World};
+use crate::worker::post::planted::{OrderFault, PLANTED};
+use application::IndexedSocket;
+use client::OrderClient;
+use world::{CLIENTS, OrderWorld, SimulatedTopic};
 
 const SCHEDULES: u64 = 300;
 const STEPS: usize = 120;
@@ -44,14 +46,14 @@ const CASES: [&str; 6] = [
 /// Runs one schedule, and returns the cases that it has reached. `Err` says which rule was broken.
 async fn run(seed: u64) -> Result<BTreeSet<&'static str>, String> {
     let endpoint = Endpoint::new(Config::new()).with_presence_shards(1);
-    let endpoint = endpoint.with_history(Kind::History.topic(), History::new().with_max_messages(10_000));
-    let shared = Arc::new(Mutex::new(World::new(seed)));
-    let endpoint = TestEndpoint::start(endpoint.with_state(shared.clone()).socket::<Visitor>("/socket"));
+    let endpoint = endpoint.with_history(SimulatedTopic::History.topic(), History::new().with_max_messages(10_000));
+    let shared = Arc::new(Mutex::new(OrderWorld::new(seed)));
+    let endpoint = TestEndpoint::start(endpoint.with_state(shared.clone()).socket::<IndexedSocket>("/socket"));
     let (world, handle) = (|| shared.lock(), endpoint.handle());
     let mut clients = Vec::new();
     for index in 0..CLIENTS {
-        let socket = endpoint.connect::<Visitor>(json!({ "client": index })).await.expect("all may connect");
-        clients.push(Client::new(index, socket));
+        let socket = endpoint.connect::<IndexedSocket>(json!({ "client": index })).await.expect("all may connect");
+        clients.push(OrderClient::new(index, socket));
     }
     // This sleep waits until the worker and all tasks are idle, because only then does a paused clock advance.
     let run_until_idle = || endpoint.run(sleep(Duration::from_millis(1)));
@@ -96,13 +98,13 @@ fn each_client_gets_its_messages_in_the_order_in_which_they_were_made() {
 #[test]
 fn each_mistake_in_the_order_is_noticed() {
     for fault in [
-        Fault::BroadcastOvertakesInbox,
-        Fault::HistoryOvertakesInbox,
-        Fault::SnapshotOvertakesInbox,
-        Fault::ChangeOvertakesInbox,
-        Fault::PushOvertakesInbox,
-        Fault::EndOvertakesInbox,
-        Fault::HistoryMergesPastOthers,
+        OrderFault::BroadcastOvertakesInbox,
+        OrderFault::HistoryOvertakesInbox,
+        OrderFault::SnapshotOvertakesInbox,
+        OrderFault::ChangeOvertakesInbox,
+        OrderFault::PushOvertakesInbox,
+        OrderFault::EndOvertakesInbox,
+        OrderFault::HistoryMergesPastOthers,
     ] {
         PLANTED.set(Some(fault));
         let found = (0..SCHEDULES).find_map(|seed| Some((seed, run_on_own_runtime(seed).err()?)));

@@ -21,13 +21,13 @@ pub(super) const EVENT: &str = "numbered";
 
 /// There is one topic of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(super) enum SimulatedTopic {
     Plain,
     History,
     Room,
 }
 
-impl Kind {
+impl SimulatedTopic {
     pub(super) const ALL: [Self; 3] = [Self::Plain, Self::History, Self::Room];
 
     pub(super) fn topic(self) -> &'static str {
@@ -41,7 +41,7 @@ impl Kind {
 
 /// One join of a client. Times are message numbers: the number that the next message had at that moment.
 #[derive(Default)]
-pub(super) struct Join {
+pub(super) struct JoinRecord {
     /// The first message that the client must get, if the server has promised one before its reply.
     pub(super) first: Option<usize>,
     /// When the client has read the reply.
@@ -53,16 +53,16 @@ pub(super) struct Join {
     pub(super) waiting: Option<oneshot::Sender<()>>,
 }
 
-pub(super) struct World {
+pub(super) struct OrderWorld {
     pub(super) random: SeededRandom,
     /// By number: the topic of each message, and its only receiver if it is a push.
-    pub(super) sent: Vec<(Kind, Option<usize>)>,
+    pub(super) sent: Vec<(SimulatedTopic, Option<usize>)>,
     /// By client and topic.
-    pub(super) joins: BTreeMap<(usize, Kind), Join>,
+    pub(super) joins: BTreeMap<(usize, SimulatedTopic), JoinRecord>,
     pub(super) reached: BTreeSet<&'static str>,
 }
 
-impl World {
+impl OrderWorld {
     pub(super) fn new(seed: u64) -> Self {
         Self { random: SeededRandom::new(seed), sent: Vec::new(), joins: BTreeMap::new(), reached: BTreeSet::new() }
     }
@@ -72,8 +72,8 @@ impl World {
         (self.random.within(0..100), self.random.index(CLIENTS))
     }
 
-    pub(super) fn choose_kind(&mut self) -> Kind {
-        Kind::ALL[self.random.index(Kind::ALL.len())]
+    pub(super) fn choose_kind(&mut self) -> SimulatedTopic {
+        SimulatedTopic::ALL[self.random.index(SimulatedTopic::ALL.len())]
     }
 
     /// Takes up to three actions, each on this thread or on another one.
@@ -99,16 +99,18 @@ impl World {
             65..77 => self.push(client),
             77..82 => self.end_member(client),
             82..90 => self.kick(client, kind, endpoint),
-            _ if self.joins.get(&(client, Kind::Room)).is_some_and(|join| join.waiting.is_some()) => self.admit(client),
+            _ if self.joins.get(&(client, SimulatedTopic::Room)).is_some_and(|join| join.waiting.is_some()) => {
+                self.admit(client);
+            }
             _ => {}
         }
     }
 
     /// Broadcasts the next message to the topic of this kind. Returns the number of the message.
-    pub(super) fn broadcast(&mut self, kind: Kind, endpoint: &EndpointHandle) -> usize {
+    pub(super) fn broadcast(&mut self, kind: SimulatedTopic, endpoint: &EndpointHandle) -> usize {
         let payload = self.next_message(kind, None);
         match kind {
-            Kind::Room => assert!(hooks::deliver(endpoint, &Topic::from(kind.topic()), EVENT, payload, None)),
+            SimulatedTopic::Room => assert!(hooks::deliver(endpoint, &Topic::from(kind.topic()), EVENT, payload, None)),
             _ => endpoint.broadcast(kind.topic(), EVENT, payload).expect("the inbox has space"),
         }
         self.sent.len() - 1
@@ -116,7 +118,7 @@ impl World {
 
     /// The room makes the snapshot for a joining client.
     pub(super) fn admit(&mut self, client: usize) {
-        let join = self.joins.get_mut(&(client, Kind::Room)).expect("the client joins");
+        let join = self.joins.get_mut(&(client, SimulatedTopic::Room)).expect("the client joins");
         assert!(join.recipient.as_ref().is_some_and(Recipient::begin));
         join.first = Some(self.sent.len());
         join.waiting.take().map(|waiting| waiting.send(()));
@@ -124,7 +126,7 @@ impl World {
 
     fn push(&mut self, client: usize) {
         if let Some(recipient) = self.room_member(client).and_then(|join| join.recipient.clone()) {
-            recipient.push(EVENT, self.next_message(Kind::Room, Some(client)));
+            recipient.push(EVENT, self.next_message(SimulatedTopic::Room, Some(client)));
             self.reached.insert("a room pushes");
         }
     }
@@ -140,8 +142,8 @@ impl World {
 
     /// Kicks the client only if its join is answered, because a kick may miss a join that the server has not handled
     /// yet.
-    fn kick(&mut self, client: usize, kind: Kind, endpoint: &EndpointHandle) {
-        let is_member = |join: &&mut Join| join.answered_at.is_some() && join.ended_at.is_none();
+    fn kick(&mut self, client: usize, kind: SimulatedTopic, endpoint: &EndpointHandle) {
+        let is_member = |join: &&mut JoinRecord| join.answered_at.is_some() && join.ended_at.is_none();
         if let Some(join) = self.joins.get_mut(&(client, kind)).filter(is_member) {
             endpoint.kick(&client.to_string(), kind.topic()).expect("the inbox has space");
             join.ended_at = Some(self.sent.len());
@@ -149,11 +151,13 @@ impl World {
         }
     }
 
-    fn room_member(&mut self, client: usize) -> Option<&mut Join> {
-        self.joins.get_mut(&(client, Kind::Room)).filter(|join| join.first.is_some() && join.ended_at.is_none())
+    fn room_member(&mut self, client: usize) -> Option<&mut JoinRecord> {
+        self.joins
+            .get_mut(&(client, SimulatedTopic::Room))
+            .filter(|join| join.first.is_some() && join.ended_at.is_none())
     }
 
-    fn next_message(&mut self, kind: Kind, only: Option<usize>) -> Payload {
+    fn next_message(&mut self, kind: SimulatedTopic, only: Option<usize>) -> Payload {
         self.sent.push((kind, only));
         Payload::json(&json!({ "number": self.sent.len() - 1 })).expect("a number is JSON")
     }

@@ -1,5 +1,5 @@
 //! A connected client, and the data that all clients of its mount share. There may be millions of clients, so what is
-//! the same for all of them belongs in [`Mounted`].
+//! the same for all of them belongs in [`MountState`].
 
 use std::any::Any;
 use std::ops::Deref;
@@ -17,11 +17,11 @@ use super::options::MountOptions;
 use super::routes::RouteTable;
 use super::{Socket, Transport};
 use crate::handle::{EndpointHandle, EndpointState};
-use crate::limits::Limits;
+use crate::limits::MountLimits;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
 use crate::sse::OneLineJson;
-use crate::telemetry::{Histogram, Peer, Tally, Telemetry, client_span};
+use crate::telemetry::{Histogram, PeerIp, Tally, Telemetry, client_span};
 use crate::worker::{CheckedUpTo, Removals};
 
 const STATE_OF_SOCKET: &str = "a socket is mounted only on an endpoint with its type of state";
@@ -58,7 +58,7 @@ impl<S> Deref for TypedClient<S> {
 /// The part of a connected client that is the same for all types of sockets.
 pub(crate) struct Client {
     pub(crate) id: Option<Box<str>>,
-    pub(crate) peer: Peer,
+    pub(crate) peer: PeerIp,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
     /// The application has disconnected the client by its id, or the socket has expired.
@@ -66,10 +66,10 @@ pub(crate) struct Client {
     /// The time up to which all logouts and kicks have been applied to this client.
     pub(crate) checked: CheckedUpTo,
     /// When the client last sent a heartbeat, or when it connected if it has sent none, as a value of
-    /// [`Mounted::now_ms`].
+    /// [`MountState::now_ms`].
     pub(crate) heartbeat_ms: AtomicU32,
     pub(crate) connection: ConnectionHandle,
-    pub(crate) mounted: Arc<Mounted>,
+    pub(crate) mounted: Arc<MountState>,
 }
 
 impl Client {
@@ -129,13 +129,13 @@ impl Client {
 }
 
 /// What all connections of one mount share.
-pub(crate) struct Mounted {
+pub(crate) struct MountState {
     pub(crate) routes: RouteTable,
     /// Whether messages other than joins have a rate limit.
     pub(crate) limits_messages: bool,
     /// How many token buckets one client may have for the rate limits of topics and events.
     pub(crate) max_buckets: usize,
-    pub(crate) limits: Limits,
+    pub(crate) limits: MountLimits,
     pub(crate) options: MountOptions,
     pub(crate) endpoint: EndpointHandle,
     /// The [`EndpointState`], whose type depends on the application.
@@ -157,7 +157,7 @@ pub(crate) struct Mounted {
     pub(crate) unmatched_log: LogThrottle,
 }
 
-impl Mounted {
+impl MountState {
     /// The endpoint with the application's state, which has the type `A`.
     pub(crate) fn state<A: Send + Sync + 'static>(&self) -> Arc<EndpointState<A>> {
         self.state.clone().downcast().expect(STATE_OF_SOCKET)

@@ -12,7 +12,7 @@ use http::uri::{Authority, Scheme};
 use wingbeat_transport::PathParams;
 
 use super::login_time::LoginTime;
-use super::session::Session;
+use super::session::CookieSession;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::sse::IsSse;
 use crate::token::Tokens;
@@ -39,8 +39,8 @@ pub struct ConnectInfo<A> {
     pub(crate) scheme: Scheme,
     pub(crate) path_params: PathParams,
     pub(crate) auth_token: Option<String>,
-    pub(crate) session: Option<Session>,
-    pub(crate) values: Values,
+    pub(crate) session: Option<CookieSession>,
+    pub(crate) values: MountValues,
     pub(crate) login_time: LoginTime,
 }
 
@@ -77,8 +77,8 @@ impl<A> ConnectInfo<A> {
         http::Uri::from_parts(parts).unwrap_or_else(|_| self.head.uri.clone())
     }
 
-    /// Whether the client asks for [server-sent events](crate::MountOptions::with_sse). Such a client cannot push, answer
-    /// a question or renew its login.
+    /// Whether the client asks for [server-sent events](crate::MountOptions::with_sse). Such a client cannot push,
+    /// answer a question or renew its login.
     pub fn is_sse(&self) -> bool {
         self.head.extensions.get::<IsSse>().is_some()
     }
@@ -162,9 +162,9 @@ impl<A> fmt::Debug for ConnectInfo<A> {
 
 /// A map that holds at most one value of each type. Cloning is cheap.
 #[derive(Clone, Default)]
-pub(crate) struct Values(Arc<Vec<(TypeId, Arc<dyn Any + Send + Sync>)>>);
+pub(crate) struct MountValues(Arc<Vec<(TypeId, Arc<dyn Any + Send + Sync>)>>);
 
-impl Values {
+impl MountValues {
     pub(crate) fn insert<T: Send + Sync + 'static>(&mut self, value: T) {
         let values = Arc::make_mut(&mut self.0);
         values.retain(|(of, _)| *of != TypeId::of::<T>());
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn ch_c31_one_value_of_each_type() {
-        let mut values = Values::default();
+        let mut values = MountValues::default();
         assert_eq!(values.find::<u8>(), None);
         values.insert(1_u8);
         let before = values.clone();

@@ -13,14 +13,14 @@ mod session;
 
 use std::time::SystemTime;
 
-pub(crate) use client::{Client, Mounted, TypedClient};
+pub(crate) use client::{Client, MountState, TypedClient};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
 pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::{ErrorHandler, MountOptions};
 pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};
-pub(crate) use routes::{Entry, JoinChannel, JoinRaw, RouteTable};
+pub(crate) use routes::{JoinChannel, JoinFunction, JoinRaw, RouteTable};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
 pub use session::SessionRequest;

@@ -10,7 +10,7 @@ use wingbeat_phoenix::{Serializer, V1Json, V2Json};
 use wingbeat_transport::{self as transport, CheckOrigin, DeflateConfig};
 use wingbeat_websocket::{CloseCode, Limits};
 
-use super::connect_info::Values;
+use super::connect_info::MountValues;
 use super::drainer::Drainer;
 use super::session::{SessionHook, SessionRequest};
 use crate::limits::RateLimits;
@@ -152,7 +152,7 @@ pub struct MountOptions {
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
     pub(crate) session: Option<SessionHook>,
     /// Values for all connections of this mount, by type.
-    pub(crate) values: Values,
+    pub(crate) values: MountValues,
 }
 
 impl Default for MountOptions {
@@ -188,7 +188,7 @@ impl Default for MountOptions {
             drainer: Drainer::default(),
             sse: false,
             session: None,
-            values: Values::default(),
+            values: MountValues::default(),
         }
     }
 }
@@ -282,9 +282,9 @@ impl MountOptions {
     }
 
     /// Enables server-sent events at the mount's path + `/sse`, so that an `EventSource` or curl can follow up to 16
-    /// topics: `GET /socket/sse?topic=orders:7&topic=news`. The server calls [`connect`](crate::Socket::connect) with the
-    /// query, and [`join`](crate::Channel::join) for each topic. A client that comes back gets the messages that it has
-    /// missed, if the topic has a [history](crate::Endpoint::with_history). See `docs/guide/sse.md`.
+    /// topics: `GET /socket/sse?topic=orders:7&topic=news`. The server calls [`connect`](crate::Socket::connect) with
+    /// the query, and [`join`](crate::Channel::join) for each topic. A client that comes back gets the messages that it
+    /// has missed, if the topic has a [history](crate::Endpoint::with_history). See `docs/guide/sse.md`.
     ///
     /// The mount's origin check and limits apply. Its serializers, timeout, compression and error handler do not.
     #[must_use]

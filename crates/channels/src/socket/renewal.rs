@@ -15,7 +15,7 @@ use serde::Deserialize;
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::{PathParams, timeout};
 
-use super::{ConnectInfo, LoginTime, Mounted, Socket, TypedClient};
+use super::{ConnectInfo, LoginTime, MountState, Socket, TypedClient};
 use crate::callback::catch;
 use crate::params::Params;
 use crate::refusal::Refusal;
@@ -29,13 +29,13 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// The parts of a socket's request that `connect` gets again at each renewal.
 pub(crate) struct KeptRequest {
-    target: Arc<Target>,
+    target: Arc<ConnectTarget>,
     peer_addr: Option<SocketAddr>,
 }
 
 /// The URI that a client has connected to, and the variables of its path.
 #[derive(Default, PartialEq)]
-struct Target {
+struct ConnectTarget {
     /// The URI without its query. It is a copy of the text, because a `Uri` would keep the buffer of the whole request
     /// alive.
     uri: Box<str>,
@@ -45,12 +45,12 @@ struct Target {
 thread_local! {
     /// The target of the last client that connected on this thread. Most clients have the same target, so they can
     /// share its memory.
-    static LAST_TARGET: RefCell<Arc<Target>> = RefCell::default();
+    static LAST_TARGET: RefCell<Arc<ConnectTarget>> = RefCell::default();
 }
 
-/// The payload of a `reauth` (protocol-extensions.md). Logs and the inspector mask values with these names.
+/// The payload of a `reauth` (protocol.md). Logs and the inspector mask values with these names.
 #[derive(Deserialize)]
-struct Credentials {
+struct ReauthCredentials {
     #[serde(default)]
     auth_query: String,
     auth_token: Option<String>,
@@ -62,7 +62,7 @@ pub(crate) struct Renewal<S: Socket> {
     info: ConnectInfo<S::State>,
 }
 
-impl Credentials {
+impl ReauthCredentials {
     fn read(payload: PayloadRef<'_>) -> Result<Self, Refusal> {
         if payload.len() > MAX_PAYLOAD_BYTES {
             let bytes = payload.len();
@@ -80,7 +80,7 @@ impl KeptRequest {
 
     fn new(uri: &Uri, peer_addr: Option<SocketAddr>, path_params: &PathParams) -> Self {
         let uri = uri.to_string().split('?').next().unwrap_or_default().into();
-        let target = Target { uri, path_params: path_params.clone() };
+        let target = ConnectTarget { uri, path_params: path_params.clone() };
         LAST_TARGET.with_borrow_mut(|last| {
             if **last != target {
                 *last = Arc::new(target);
@@ -92,8 +92,8 @@ impl KeptRequest {
 
 impl<S: Socket> Renewal<S> {
     /// Reads the payload of a `reauth`. A refusal never quotes the payload, which holds credentials.
-    pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted) -> Result<Self, Refusal> {
-        let Credentials { auth_query, auth_token } = Credentials::read(payload)?;
+    pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &MountState) -> Result<Self, Refusal> {
+        let ReauthCredentials { auth_query, auth_token } = ReauthCredentials::read(payload)?;
         let params = Params::with_path(&auth_query, &kept.target.path_params).map_err(Refusal::reason)?;
         let (mut head, ()) = http::Request::new(()).into_parts();
         head.uri = Uri::try_from(&*kept.target.uri).unwrap_or_default();

@@ -13,7 +13,7 @@ use super::Socket;
 use super::declared_types::ChannelTypes;
 use crate::channel::actor::Activation;
 use crate::channel::joined::{JoinRequest, join};
-use crate::channel::raw::{Panicked, Raw, RawJoin, SendFrame, join_raw};
+use crate::channel::raw::{AnyRawChannel, RawChannelPanic, RawJoin, SendFrame, join_raw};
 use crate::channel::{Channel, RawChannel};
 use crate::delivery::{SlowPolicy, WhenSlow};
 use crate::limits::Rate;
@@ -43,7 +43,7 @@ pub(crate) struct RouteTable {
 /// A topic pattern, and how to join its channel.
 pub(crate) struct Route {
     pattern: TopicPattern,
-    pub(crate) entry: Entry,
+    pub(crate) entry: JoinFunction,
     /// Whether the route's channel intercepts broadcasts.
     intercepts: bool,
     pub(crate) assigns: Option<Box<dyn Any + Send + Sync>>,
@@ -149,7 +149,7 @@ impl RouteOptions {
 
 /// The function that joins a topic of a route, for a channel or for a raw channel.
 #[derive(Clone, Copy)]
-pub(crate) enum Entry {
+pub(crate) enum JoinFunction {
     Channel(JoinChannel),
     Raw(JoinRaw),
 }
@@ -158,7 +158,8 @@ pub(crate) enum Entry {
 pub(crate) type JoinChannel = fn(JoinRequest<'_>) -> Activation;
 
 /// Joins a raw channel. The first argument is the client, for [`TypedClient::of`](super::TypedClient::of).
-pub(crate) type JoinRaw = fn(&dyn Any, RawJoin, &Message<'_>, SendFrame<'_>) -> Result<Option<Box<dyn Raw>>, Panicked>;
+pub(crate) type JoinRaw =
+    fn(&dyn Any, RawJoin, &Message<'_>, SendFrame<'_>) -> Result<Option<Box<dyn AnyRawChannel>>, RawChannelPanic>;
 
 impl<S: Socket> Routes<S> {
     pub(crate) fn declared() -> RouteTable {
@@ -182,7 +183,7 @@ impl<S: Socket> Routes<S> {
     /// If `pattern` has a `*` anywhere but at its end. This happens while the endpoint is built.
     #[track_caller]
     pub fn channel<C: Channel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.table.add(pattern, Entry::Channel(join::<C>), !C::INTERCEPT.is_empty(), None)
+        self.table.add(pattern, JoinFunction::Channel(join::<C>), !C::INTERCEPT.is_empty(), None)
     }
 
     /// As [`channel`](Self::channel), with a value that [`Context::assigns`](crate::Context::assigns) returns in all
@@ -209,7 +210,7 @@ impl<S: Socket> Routes<S> {
         pattern: &str,
         assigns: impl Any + Send + Sync,
     ) -> &mut RouteOptions {
-        self.table.add(pattern, Entry::Channel(join::<C>), !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
+        self.table.add(pattern, JoinFunction::Channel(join::<C>), !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
     }
 
     /// Serves the topics that match `pattern` with a raw channel, which sends all replies itself.
@@ -218,7 +219,7 @@ impl<S: Socket> Routes<S> {
     /// As [`channel`](Self::channel).
     #[track_caller]
     pub fn raw<R: RawChannel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.table.add(pattern, Entry::Raw(join_raw::<R>), false, None)
+        self.table.add(pattern, JoinFunction::Raw(join_raw::<R>), false, None)
     }
 }
 
@@ -235,7 +236,7 @@ impl RouteTable {
     fn add(
         &mut self,
         pattern: &str,
-        entry: Entry,
+        entry: JoinFunction,
         intercepts: bool,
         assigns: Option<Box<dyn Any + Send + Sync>>,
     ) -> &mut RouteOptions {

@@ -12,7 +12,7 @@ use http::header::COOKIE;
 use crate::header_parts::header_parts;
 
 /// What [`ConnectInfo::session`](crate::ConnectInfo::session) returns. The application chooses its type.
-pub(crate) type Session = Box<dyn Any + Send + Sync>;
+pub(crate) type CookieSession = Box<dyn Any + Send + Sync>;
 
 /// The parts of a request that a session hook gets: its cookies and its CSRF token.
 #[derive(Clone, Copy)]
@@ -51,11 +51,11 @@ impl fmt::Debug for SessionRequest<'_> {
     }
 }
 
-type Find = dyn Fn(&SessionRequest<'_>) -> Option<Session> + Send + Sync;
+type SessionFinder = dyn Fn(&SessionRequest<'_>) -> Option<CookieSession> + Send + Sync;
 
 /// The application's function that finds the session of a request.
 #[derive(Clone)]
-pub(crate) struct SessionHook(Arc<Find>);
+pub(crate) struct SessionHook(Arc<SessionFinder>);
 
 impl SessionHook {
     pub(crate) fn new<T: Send + Sync + 'static>(
@@ -65,7 +65,12 @@ impl SessionHook {
     }
 
     /// Calls the hook, unless a CSRF token is required and missing.
-    pub(crate) fn find(&self, headers: &HeaderMap, csrf_token: Option<&str>, check_csrf: bool) -> Option<Session> {
+    pub(crate) fn find(
+        &self,
+        headers: &HeaderMap,
+        csrf_token: Option<&str>,
+        check_csrf: bool,
+    ) -> Option<CookieSession> {
         if check_csrf && csrf_token.is_none() {
             return None;
         }

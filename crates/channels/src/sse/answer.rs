@@ -38,7 +38,7 @@ const TEMPORARY: &[&str] = &[
 ];
 
 /// Why a stream does not begin.
-pub(super) struct Refused {
+pub(super) struct StreamRefusal {
     /// The status with which a WebSocket would be refused.
     status: StatusCode,
     /// The body of the response, in JSON. For a temporary refusal it may be any text, and becomes a comment in the
@@ -49,7 +49,7 @@ pub(super) struct Refused {
 
 /// The fields of a refusal's payload that show whether and when the client should try again.
 #[derive(Default, Deserialize)]
-struct Details {
+struct RetryDetails {
     reason: Option<String>,
     retry_after_ms: Option<u64>,
 }
@@ -57,21 +57,21 @@ struct Details {
 /// The event with the reply to a join.
 #[derive(Deserialize)]
 struct ReplyEvent {
-    payload: Reply,
+    payload: RefusalReply,
 }
 
 #[derive(Deserialize)]
-struct Reply {
+struct RefusalReply {
     response: Box<RawValue>,
 }
 
-impl Refused {
+impl StreamRefusal {
     /// Converts the reply that refuses a join. `topic` is a JSON string, and `fields` is the JSON text that follows the
     /// topic in the reply's event. `status` is `error`, or an HTTP status such as `503`.
     pub(super) fn of_join(topic: &str, status: &str, fields: &[u8]) -> Self {
         let event = format!(r#"{{"topic":{topic}{}"#, String::from_utf8_lossy(fields));
-        let Ok(ReplyEvent { payload: Reply { response } }) = from_json(&event) else { return Self::closed() };
-        let Details { reason, retry_after_ms } = from_json(response.get()).unwrap_or_default();
+        let Ok(ReplyEvent { payload: RefusalReply { response } }) = from_json(&event) else { return Self::closed() };
+        let RetryDetails { reason, retry_after_ms } = from_json(response.get()).unwrap_or_default();
         let is_temporary = retry_after_ms.is_some() || reason.is_some_and(|reason| TEMPORARY.contains(&&*reason));
         let status = if is_temporary {
             StatusCode::SERVICE_UNAVAILABLE
@@ -105,9 +105,9 @@ impl Refused {
     }
 }
 
-impl From<http::Response<Bytes>> for Refused {
+impl From<http::Response<Bytes>> for StreamRefusal {
     fn from(refusal: http::Response<Bytes>) -> Self {
-        let Details { retry_after_ms, .. } = serde_json::from_slice(refusal.body()).unwrap_or_default();
+        let RetryDetails { retry_after_ms, .. } = serde_json::from_slice(refusal.body()).unwrap_or_default();
         Self { status: refusal.status(), body: refusal.into_body(), retry_after_ms: retry_after_ms.unwrap_or_default() }
     }
 }

@@ -10,7 +10,7 @@ use std::hash::Hasher as _;
 use fnv::FnvHasher;
 
 /// The position of a client that may have missed messages, and cannot recover them. A join with this position gets a
-/// gap. Topics without a history have this position, too (protocol-extensions.md, "Read the answer").
+/// gap. Topics without a history have this position, too (protocol.md, "Read the answer").
 pub(super) const UNKNOWN: &str = "none";
 
 const KEY_BYTES: usize = 8;
@@ -18,10 +18,10 @@ const MAX_POSITION_BYTES: usize = 64;
 
 /// The positions of a stream's topics, in the order of its topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct EventId(Box<[Entry]>);
+pub(super) struct EventId(Box<[IdEntry]>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
+struct IdEntry {
     key: [u8; KEY_BYTES],
     /// The client's position in the topic's history. Empty if the client has not been in the topic yet.
     position: String,
@@ -31,7 +31,7 @@ impl EventId {
     /// Reads the id that a client has sent, which is empty if it has none. If the id is malformed, the position of each
     /// topic is [`UNKNOWN`].
     pub(super) fn read(text: &[u8], topics: &[Box<str>]) -> Self {
-        let mut id = Self(topics.iter().map(|topic| Entry { key: key_of(topic), position: String::new() }).collect());
+        let mut id = Self(topics.iter().map(|topic| IdEntry { key: key_of(topic), position: String::new() }).collect());
         if !text.is_empty() && id.fill(text).is_none() {
             id.0.iter_mut().for_each(|entry| entry.position = UNKNOWN.into());
         }
@@ -71,7 +71,7 @@ impl EventId {
     /// Writes the line with the field `id`, unless no topic has a position.
     pub(super) fn write(&self, output: &mut Vec<u8>) {
         let start = output.len();
-        for Entry { key, position } in self.0.iter().filter(|entry| !entry.position.is_empty()) {
+        for IdEntry { key, position } in self.0.iter().filter(|entry| !entry.position.is_empty()) {
             output.extend_from_slice(if output.len() == start { b"id: " } else { b"," });
             output.extend_from_slice(key);
             output.push(b'@');

@@ -9,7 +9,7 @@ pub(super) const END_OF_HEAD: u8 = b'\t';
 
 /// The meaning of a message for its stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum LineKind {
     /// A push or a broadcast. The head's `detail` is its position in the history, if it has one.
     Event,
     /// The reply that accepts a join.
@@ -34,21 +34,21 @@ pub(super) enum Kind {
     Hidden,
 }
 
-const KINDS: [Kind; 9] = {
-    use Kind::{Accepted, Event, Heartbeat, Hidden, History, Last, Question, Refused, Start};
+const KINDS: [LineKind; 9] = {
+    use LineKind::{Accepted, Event, Heartbeat, Hidden, History, Last, Question, Refused, Start};
     [Event, Accepted, Refused, Start, History, Last, Heartbeat, Question, Hidden]
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head<'a> {
-    pub(super) kind: Kind,
+pub(super) struct LineHead<'a> {
+    pub(super) kind: LineKind,
     /// A position, a status or an id, depending on `kind`. It is printable ASCII without spaces, and may be empty.
     pub(super) detail: &'a str,
     /// The topic as a JSON string, with its quotes.
     pub(super) topic: &'a str,
 }
 
-impl<'a> Head<'a> {
+impl<'a> LineHead<'a> {
     /// Parses a head. `bytes` must not include [`END_OF_HEAD`].
     pub(super) fn read(bytes: &'a [u8]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
@@ -58,7 +58,7 @@ impl<'a> Head<'a> {
 
     /// Writes a head, and encodes `topic` as a JSON string. Leaves out a `detail` that is not printable ASCII without
     /// spaces. Such a detail can occur, because an application can push any event, even `phx_history`.
-    pub(super) fn write(kind: Kind, detail: &str, topic: &str, output: &mut Vec<u8>) {
+    pub(super) fn write(kind: LineKind, detail: &str, topic: &str, output: &mut Vec<u8>) {
         output.push(b'a' + kind as u8);
         if detail.bytes().all(|byte| byte.is_ascii_graphic()) {
             output.extend_from_slice(detail.as_bytes());
@@ -69,7 +69,7 @@ impl<'a> Head<'a> {
     }
 }
 
-impl Kind {
+impl LineKind {
     pub(super) const fn is_shown(self) -> bool {
         !matches!(self, Self::Heartbeat | Self::Question | Self::Hidden)
     }

@@ -4,7 +4,7 @@
 //! joins and the heartbeats, and turns the messages that it gets into events. So authorization, limits, histories,
 //! presence and draining work as with WebSockets.
 //!
-//! `worker → OneLineJson → MemoryClient → Translator → Stream → ResponseBody`
+//! `worker → OneLineJson → MemoryClient → Translator → SseStream → ResponseBody`
 
 mod answer;
 mod event_id;
@@ -22,17 +22,17 @@ use http::{Method, StatusCode};
 use tracing::Instrument as _;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, SocketOptions};
 
-use self::answer::Refused;
+use self::answer::StreamRefusal;
 #[cfg(feature = "testing")]
 pub use self::event_id::rewrite_event_id;
-use self::query::Query;
+use self::query::SseQuery;
 pub(crate) use self::serializer::OneLineJson;
-use self::stream::{HEARTBEAT_INTERVAL, Stream};
+use self::stream::{HEARTBEAT_INTERVAL, SseStream};
 use self::translator::{Translator, Unscope};
 use crate::over_http::cors::{Response, preflight};
 use crate::over_http::{Opener, WorkerRotation, accept, not_opened};
 use crate::params::Params;
-use crate::telemetry::{Peer, client_span};
+use crate::telemetry::{PeerIp, client_span};
 
 /// The name of the transport in logs and for observers.
 pub(crate) const NAME: &str = "sse";
@@ -46,9 +46,9 @@ pub(crate) struct IsSse;
 
 /// A socket that is mounted for server-sent events.
 #[derive(Clone)]
-pub(crate) struct SseMount(Arc<Streams>);
+pub(crate) struct SseMount(Arc<SseMountState>);
 
-struct Streams {
+struct SseMountState {
     opener: Box<dyn Opener>,
     unscope: Unscope,
     workers: WorkerRotation,
@@ -56,7 +56,7 @@ struct Streams {
 
 impl SseMount {
     pub(crate) fn new(opener: Box<dyn Opener>, unscope: Unscope) -> Self {
-        Self(Arc::new(Streams { opener, unscope, workers: WorkerRotation::default() }))
+        Self(Arc::new(SseMountState { opener, unscope, workers: WorkerRotation::default() }))
     }
 }
 
@@ -69,19 +69,19 @@ pub(crate) fn socket_options(options: &SocketOptions) -> SocketOptions {
 impl HttpMount for SseMount {
     fn handle_request(&self, request: Request, _: RequestBody) -> HttpAnswer {
         let streams = self.0.clone();
-        let span = client_span(Peer::new(request.peer_addr), None);
+        let span = client_span(PeerIp::new(request.peer_addr), None);
         Box::pin(async move { streams.answer(&request).await }.instrument(span))
     }
 
     fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> Response {
         match self.0.check(request) {
-            Ok((_, query)) => Refused::from(refusal).respond(&query.id),
+            Ok((_, query)) => StreamRefusal::from(refusal).respond(&query.id),
             Err(response) => *response,
         }
     }
 }
 
-impl Streams {
+impl SseMountState {
     async fn answer(&self, request: &Request) -> Response {
         self.opener.note(request);
         let (params, query) = match self.check(request) {
@@ -94,7 +94,7 @@ impl Streams {
 
     /// Checks the origin and the method of a request, and reads its query. If the request opens no stream, the error is
     /// the response: a refusal, or the answer to a CORS preflight.
-    fn check(&self, request: &Request) -> Result<(Params, Query), Box<Response>> {
+    fn check(&self, request: &Request) -> Result<(Params, SseQuery), Box<Response>> {
         // A browser sends no `Origin` when a page loads the URL in an `<img>` or the like. If such a request comes from
         // another origin, it is checked as `Origin: null`, like a page that hides its origin (RFC 6454 §7.3).
         let headers = &request.head.headers;
@@ -112,17 +112,17 @@ impl Streams {
             &Method::OPTIONS => return Err(preflight(&request.head.headers).into()),
             other => return Err(answer::wrong_method(other).into()),
         }
-        Query::of(request).map_err(|error| answer::failed(StatusCode::BAD_REQUEST, &error.to_string()).into())
+        SseQuery::of(request).map_err(|error| answer::failed(StatusCode::BAD_REQUEST, &error.to_string()).into())
     }
 
-    async fn open(&self, request: &Request, params: Params, query: Query) -> Result<Response, Refused> {
+    async fn open(&self, request: &Request, params: Params, query: SseQuery) -> Result<Response, StreamRefusal> {
         let opened = accept(&*self.opener, request, params, CONNECT_TIMEOUT).await?;
         // Prefer the worker that writes the HTTP response, so that a message for the client need not wake another
         // thread.
         let worker = request.worker().unwrap_or_else(|| self.workers.next(request));
         let joins = query.joins();
         let translator = Translator::new(query.topics, query.id, self.unscope);
-        let mut stream = Stream::open(request, worker, opened, &joins, translator).map_err(not_opened)?;
+        let mut stream = SseStream::open(request, worker, opened, &joins, translator).map_err(not_opened)?;
         stream.wait_for_joins().await?;
         Ok(answer::events(stream.into_body()))
     }

@@ -11,7 +11,7 @@ use crate::params::{Params, ParamsError};
 /// The most topics of one stream. An event's id has a position for each of them.
 const MAX_TOPICS: usize = 16;
 
-pub(super) struct Query {
+pub(super) struct SseQuery {
     /// The requested topics, without duplicates.
     pub(super) topics: Vec<Box<str>>,
     pub(super) id: EventId,
@@ -21,7 +21,7 @@ pub(super) struct Query {
 
 /// The client has made a mistake in its query.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum QueryError {
+pub(super) enum SseQueryError {
     #[error(transparent)]
     Params(#[from] ParamsError),
     #[error("expected 1 to {MAX_TOPICS} topics, as in ?topic=orders:7&topic=news, got {0}")]
@@ -30,9 +30,9 @@ pub(super) enum QueryError {
     Last(String),
 }
 
-impl Query {
+impl SseQuery {
     /// Reads the query of `request`. Also returns the parameters for `connect`.
-    pub(super) fn of(request: &Request) -> Result<(Params, Self), QueryError> {
+    pub(super) fn of(request: &Request) -> Result<(Params, Self), SseQueryError> {
         let params = Params::of(request)?;
         let mut topics: Vec<Box<str>> = Vec::new();
         for topic in Params::repeated(request.head.uri.query().unwrap_or_default(), "topic") {
@@ -42,10 +42,10 @@ impl Query {
             }
         }
         if !(1..=MAX_TOPICS).contains(&topics.len()) {
-            return Err(QueryError::Topics(topics.len()));
+            return Err(SseQueryError::Topics(topics.len()));
         }
         let last = params.get("last").unwrap_or("0");
-        let last = last.parse().map_err(|_| QueryError::Last(shorten(last).into()))?;
+        let last = last.parse().map_err(|_| SseQueryError::Last(shorten(last).into()))?;
         // The header field `Last-Event-ID` has priority. A browser reconnects with the same URL, so the parameter
         // `last_event_id` is then outdated.
         let header = request.head.headers.get("last-event-id").map(HeaderValue::as_bytes).filter(|id| !id.is_empty());

@@ -10,23 +10,23 @@ use serde::Deserialize;
 use serde_json::json;
 use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Payload, Ref, Serializer, V2Json, events};
 
-use super::head::{Head, Kind};
+use super::head::{LineHead, LineKind};
 
-/// Reads version 2 of the protocol, and writes each message as one line of text with a [`Head`]. A binary payload is a
-/// string of base64.
+/// Reads version 2 of the protocol, and writes each message as one line of text with a [`LineHead`]. A binary payload
+/// is a string of base64.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OneLineJson;
 
 /// The payload of `phx_history`, and the response to a heartbeat.
 #[derive(Default, Deserialize)]
-struct Place {
+struct PositionPayload {
     #[serde(default)]
     at: String,
     state: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
-struct Question {
+struct QuestionIdPayload {
     id: u64,
 }
 
@@ -74,16 +74,18 @@ impl Serializer for OneLineJson {
 
 fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, output: &mut Vec<u8>) {
     let (kind, detail): (_, Cow<'_, str>) = match event {
-        events::ASK => (Kind::Question, payload.parse::<Question>().unwrap_or_default().id.to_string().into()),
-        events::EXPIRING | events::REPLY => (Kind::Hidden, "".into()),
-        events::CLOSE | events::ERROR => (Kind::Last, "".into()),
-        events::HISTORY => {
-            let Place { at, state } = payload.parse().unwrap_or_default();
-            (if state.as_deref() == Some("new") { Kind::Start } else { Kind::History }, at.into())
+        events::ASK => {
+            (LineKind::Question, payload.parse::<QuestionIdPayload>().unwrap_or_default().id.to_string().into())
         }
-        _ => (Kind::Event, position.to_text()),
+        events::EXPIRING | events::REPLY => (LineKind::Hidden, "".into()),
+        events::CLOSE | events::ERROR => (LineKind::Last, "".into()),
+        events::HISTORY => {
+            let PositionPayload { at, state } = payload.parse().unwrap_or_default();
+            (if state.as_deref() == Some("new") { LineKind::Start } else { LineKind::History }, at.into())
+        }
+        _ => (LineKind::Event, position.to_text()),
     };
-    Head::write(kind, &detail, topic, output);
+    LineHead::write(kind, &detail, topic, output);
     if kind.is_shown() {
         output.extend_from_slice(br#","event":"#);
         serde_json::to_writer(&mut *output, event).expect("a vector takes any bytes");
@@ -98,16 +100,21 @@ fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, 
 fn write_reply(topic: &str, message_ref: &str, status: &str, response: &Payload, output: &mut Vec<u8>) {
     match message_ref {
         events::JOIN => {
-            let (kind, shown) = if status == "ok" { (Kind::Accepted, "ok") } else { (Kind::Refused, "error") };
-            Head::write(kind, status, topic, output);
+            let (kind, shown) = if status == "ok" { (LineKind::Accepted, "ok") } else { (LineKind::Refused, "error") };
+            LineHead::write(kind, status, topic, output);
             output.extend_from_slice(br#","event":"phx_reply","payload":{"response":"#);
             write_payload(response, output);
             write!(output, r#","status":"{shown}"}}}}"#).expect("a vector takes any bytes");
         }
         events::HEARTBEAT => {
-            Head::write(Kind::Heartbeat, &response.parse::<Place>().unwrap_or_default().at, topic, output);
+            LineHead::write(
+                LineKind::Heartbeat,
+                &response.parse::<PositionPayload>().unwrap_or_default().at,
+                topic,
+                output,
+            );
         }
-        _ => Head::write(Kind::Hidden, "", topic, output),
+        _ => LineHead::write(LineKind::Hidden, "", topic, output),
     }
 }
 
@@ -120,7 +127,8 @@ fn write_payload(payload: &Payload, output: &mut Vec<u8>) {
     }
 }
 
-/// Turns CR and LF into spaces. Valid JSON has them only between its tokens (RFC 8259 §2, §7), so its value stays the same.
+/// Turns CR and LF into spaces. Valid JSON has them only between its tokens (RFC 8259 §2, §7), so its value stays the
+/// same.
 pub(super) fn remove_line_breaks(json: &mut [u8]) {
     for byte in json {
         *byte = if matches!(*byte, b'\r' | b'\n') { b' ' } else { *byte };

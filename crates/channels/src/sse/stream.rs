@@ -1,8 +1,8 @@
 //! One stream: a connection in memory, whose messages become the body of a response.
 //!
-//! A stream takes the next piece of its messages only when the HTTP server asks for more. So the messages of a slow client
-//! wait in its connection, as those of a WebSocket do: the limits and the budget for output apply, the worker sees the
-//! client's progress, and all streams share one copy of a broadcast.
+//! A stream takes the next piece of its messages only when the HTTP server asks for more. So the messages of a slow
+//! client wait in its connection, as those of a WebSocket do: the limits and the budget for output apply, the worker
+//! sees the client's progress, and all streams share one copy of a broadcast.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -16,9 +16,9 @@ use wingbeat_transport::{
     memory,
 };
 
-use super::answer::Refused;
-use super::translator::{Awaited, PIECE_BYTES, Translator};
-use crate::over_http::Opened;
+use super::answer::StreamRefusal;
+use super::translator::{AwaitedMessages, PIECE_BYTES, Translator};
+use crate::over_http::AcceptedHandler;
 
 /// How often a stream sends a heartbeat to its connection, and a comment to its client.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
@@ -29,7 +29,7 @@ const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
 /// the response begins without the missing replies.
 const MAX_EARLY_BYTES: usize = 64 << 10;
 
-pub(super) struct Stream {
+pub(super) struct SseStream {
     client: MemoryClient,
     /// The bytes of messages that the stream has received, and not translated yet.
     input: Vec<u8>,
@@ -39,19 +39,19 @@ pub(super) struct Stream {
 
 /// The progress of the joins before the response begins.
 #[derive(Default)]
-struct Early {
+struct JoinsProgress {
     /// How much of the input the translator has previewed.
     seen_bytes: usize,
-    awaited: Awaited,
+    awaited: AwaitedMessages,
     has_sent_heartbeat: bool,
 }
 
-impl Stream {
+impl SseStream {
     /// Opens the connection in `worker`, and sends it the `joins`.
     pub(super) fn open(
         request: &Request,
         worker: WorkerId,
-        Opened { handler, options, .. }: Opened,
+        AcceptedHandler { handler, options, .. }: AcceptedHandler,
         joins: &[String],
         translator: Translator,
     ) -> Result<Self, OpenError> {
@@ -70,8 +70,8 @@ impl Stream {
     ///
     /// # Errors
     /// A join is refused, or the connection has ended.
-    pub(super) async fn wait_for_joins(&mut self) -> Result<(), Refused> {
-        let mut early = Early::default();
+    pub(super) async fn wait_for_joins(&mut self) -> Result<(), StreamRefusal> {
+        let mut early = JoinsProgress::default();
         poll_fn(|cx| self.poll_joins(&mut early, cx)).await
     }
 
@@ -80,8 +80,8 @@ impl Stream {
         ResponseBody::fed_by(move |cx| self.poll_piece(cx), closed)
     }
 
-    fn poll_joins(&mut self, early: &mut Early, cx: &mut Context<'_>) -> Poll<Result<(), Refused>> {
-        while early.awaited != Awaited::Nothing && self.heartbeat.as_mut().poll(cx).is_pending() {
+    fn poll_joins(&mut self, early: &mut JoinsProgress, cx: &mut Context<'_>) -> Poll<Result<(), StreamRefusal>> {
+        while early.awaited != AwaitedMessages::Nothing && self.heartbeat.as_mut().poll(cx).is_pending() {
             let unseen = &self.input[early.seen_bytes..];
             if let Some(end) = unseen.iter().position(|byte| *byte == b'\n') {
                 early.awaited = self.translator.preview(&unseen[..end])?;
@@ -90,12 +90,14 @@ impl Stream {
                 break;
             } else {
                 let Poll::Ready(lines) = self.poll_lines(cx) else {
-                    if early.awaited == Awaited::Positions && !std::mem::replace(&mut early.has_sent_heartbeat, true) {
+                    if early.awaited == AwaitedMessages::Positions
+                        && !std::mem::replace(&mut early.has_sent_heartbeat, true)
+                    {
                         self.send(HEARTBEAT);
                     }
                     return Poll::Pending;
                 };
-                self.input.extend_from_slice(&lines.ok_or_else(Refused::closed)?);
+                self.input.extend_from_slice(&lines.ok_or_else(StreamRefusal::closed)?);
             }
         }
         Poll::Ready(Ok(()))

@@ -10,9 +10,9 @@ use serde_json::json;
 use wingbeat_phoenix::{events, from_json};
 use wingbeat_websocket::{CloseCode, CloseFrame};
 
-use super::answer::{Refused, write_retry};
+use super::answer::{StreamRefusal, write_retry};
 use super::event_id::{EventId, UNKNOWN};
-use super::head::{END_OF_HEAD, Head, Kind};
+use super::head::{END_OF_HEAD, LineHead, LineKind};
 
 /// The translator stops when its output has this size.
 pub(super) const PIECE_BYTES: usize = 16 << 10;
@@ -21,7 +21,7 @@ pub(super) const PIECE_BYTES: usize = 16 << 10;
 pub(super) type Unscope = fn(&str) -> &str;
 
 pub(super) struct Translator {
-    topics: Box<[Followed]>,
+    topics: Box<[StreamTopic]>,
     id: EventId,
     /// Whether the current id still has to be written to the output.
     has_new_id: bool,
@@ -30,7 +30,7 @@ pub(super) struct Translator {
     head: Vec<u8>,
     /// The kind of the message that is being translated: its head has been read, but not its end. `None` between
     /// messages.
-    current: Option<Kind>,
+    current: Option<LineKind>,
     /// The events that are not sent yet. The last one may be incomplete.
     pub(super) output: Vec<u8>,
     /// The answers to the application's questions that the stream has not yet sent to its connection.
@@ -40,15 +40,15 @@ pub(super) struct Translator {
 }
 
 /// A topic of the stream.
-struct Followed {
+struct StreamTopic {
     /// The topic as the client has named it in its request.
     name: Box<str>,
-    stage: Stage,
+    stage: StreamJoinStage,
 }
 
 /// How far the join of a topic has come.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Stage {
+enum StreamJoinStage {
     Sent,
     Accepted,
     /// The join is accepted, and the server has sent `phx_history` with the client's position in the topic.
@@ -57,7 +57,7 @@ enum Stage {
 
 /// The messages that a stream waits for before its response begins.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Awaited {
+pub(super) enum AwaitedMessages {
     #[default]
     Replies,
     /// The stream waits for each topic's `phx_history`, which has the client's position. A raw channel sends none, so
@@ -68,7 +68,7 @@ pub(super) enum Awaited {
 
 impl Translator {
     pub(super) fn new(topics: Vec<Box<str>>, id: EventId, unscope: Unscope) -> Self {
-        let topics = topics.into_iter().map(|name| Followed { name, stage: Stage::Sent }).collect();
+        let topics = topics.into_iter().map(|name| StreamTopic { name, stage: StreamJoinStage::Sent }).collect();
         let (head, mut output, answers) = (Vec::new(), Vec::new(), Vec::new());
         write_retry(500, 2000, &mut output);
         Self { topics, id, has_new_id: true, unscope, head, current: None, output, answers, has_ended: false }
@@ -80,19 +80,21 @@ impl Translator {
     ///
     /// # Errors
     /// The message refuses a join.
-    pub(super) fn preview(&mut self, line: &[u8]) -> Result<Awaited, Refused> {
+    pub(super) fn preview(&mut self, line: &[u8]) -> Result<AwaitedMessages, StreamRefusal> {
         let mut parts = line.splitn(2, |byte| *byte == END_OF_HEAD);
-        if let (Some(head), Some(rest)) = (parts.next().and_then(Head::read), parts.next()) {
+        if let (Some(head), Some(rest)) = (parts.next().and_then(LineHead::read), parts.next()) {
             let (name, topic) = self.find(head.topic);
             match (head.kind, topic) {
-                (Kind::Heartbeat, _) => return Ok(Awaited::Nothing),
-                (Kind::Refused, _) => return Err(Refused::of_join(&name, head.detail, rest)),
-                (Kind::Accepted, Some(topic)) => self.topics[topic].stage = Stage::Accepted,
-                (Kind::Start | Kind::History, Some(topic)) if self.topics[topic].stage == Stage::Accepted => {
-                    self.topics[topic].stage = Stage::Placed;
+                (LineKind::Heartbeat, _) => return Ok(AwaitedMessages::Nothing),
+                (LineKind::Refused, _) => return Err(StreamRefusal::of_join(&name, head.detail, rest)),
+                (LineKind::Accepted, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Accepted,
+                (LineKind::Start | LineKind::History, Some(topic))
+                    if self.topics[topic].stage == StreamJoinStage::Accepted =>
+                {
+                    self.topics[topic].stage = StreamJoinStage::Placed;
                     // Take only the starting position of a new client now. Any other position must wait for its own
                     // event, which may report a gap.
-                    if head.kind == Kind::Start {
+                    if head.kind == LineKind::Start {
                         self.id.set(topic, head.detail);
                     }
                 }
@@ -100,9 +102,9 @@ impl Translator {
             }
         }
         Ok(match self.topics.iter().map(|topic| topic.stage).min() {
-            Some(Stage::Sent) => Awaited::Replies,
-            Some(Stage::Accepted) => Awaited::Positions,
-            Some(Stage::Placed) | None => Awaited::Nothing,
+            Some(StreamJoinStage::Sent) => AwaitedMessages::Replies,
+            Some(StreamJoinStage::Accepted) => AwaitedMessages::Positions,
+            Some(StreamJoinStage::Placed) | None => AwaitedMessages::Nothing,
         })
     }
 
@@ -161,25 +163,25 @@ impl Translator {
             joined = [&std::mem::take(&mut self.head), bytes].concat();
             bytes = &joined;
         }
-        let head = Head::read(bytes).expect("the serializer has written the head");
+        let head = LineHead::read(bytes).expect("the serializer has written the head");
         self.handle_head(head);
         (self.current, *input) = (Some(head.kind), &input[end + 1..]);
     }
 
-    fn handle_head(&mut self, Head { kind, detail, topic }: Head<'_>) {
+    fn handle_head(&mut self, LineHead { kind, detail, topic }: LineHead<'_>) {
         let (name, topic) = self.find(topic);
         match (kind, topic) {
-            (Kind::Event, Some(topic)) if !detail.is_empty() => self.move_to(topic, detail),
-            (Kind::Start | Kind::History, Some(topic)) if !detail.is_empty() => {
-                self.topics[topic].stage = Stage::Placed;
+            (LineKind::Event, Some(topic)) if !detail.is_empty() => self.move_to(topic, detail),
+            (LineKind::Start | LineKind::History, Some(topic)) if !detail.is_empty() => {
+                self.topics[topic].stage = StreamJoinStage::Placed;
                 self.move_to(topic, detail);
             }
             // The response began before this join was accepted, so the id has no position for the topic. Mark the
             // position as unknown: if the stream breaks before `phx_history`, the client then gets a gap when it
             // reconnects.
-            (Kind::Accepted, Some(topic)) if self.id.position(topic).is_none() => self.move_to(topic, UNKNOWN),
-            (Kind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
-            (Kind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
+            (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => self.move_to(topic, UNKNOWN),
+            (LineKind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
+            (LineKind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
             _ => {}
         }
         if kind.is_shown() {
@@ -189,7 +191,7 @@ impl Translator {
 
     /// Copies the rest of a message, after its head, as far as the output has space. For a message that the client does
     /// not get, the rest is only a line break, which is skipped.
-    fn pass_on(&mut self, kind: Kind, input: &mut &[u8]) {
+    fn pass_on(&mut self, kind: LineKind, input: &mut &[u8]) {
         if !kind.is_shown() {
             (self.current, *input) = (None, &input[1..]);
             return;
@@ -198,7 +200,7 @@ impl Translator {
         input.take(space as u64).read_until(b'\n', &mut self.output).expect("memory does not fail");
         if self.output.ends_with(b"\n") {
             self.output.push(b'\n');
-            (self.current, self.has_ended) = (None, matches!(kind, Kind::Last | Kind::Refused));
+            (self.current, self.has_ended) = (None, matches!(kind, LineKind::Last | LineKind::Refused));
         }
     }
 
@@ -206,7 +208,7 @@ impl Translator {
     /// of a quiet topic would keep an old position, and get a gap when it reconnects.
     fn handle_position(&mut self, at: &str) {
         for topic in 0..self.topics.len() {
-            if self.topics[topic].stage == Stage::Placed && self.id.position(topic) != Some(UNKNOWN) {
+            if self.topics[topic].stage == StreamJoinStage::Placed && self.id.position(topic) != Some(UNKNOWN) {
                 self.move_to(topic, at);
             }
         }

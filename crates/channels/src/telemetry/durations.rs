@@ -92,9 +92,9 @@ impl RouteHistograms {
 
 /// Whether the application has installed a recorder.
 #[derive(Debug, Default)]
-pub(crate) struct Recorder(AtomicBool);
+pub(crate) struct RecorderDetector(AtomicBool);
 
-impl Recorder {
+impl RecorderDetector {
     /// Checks whether the application has installed a recorder, which it may do at any time. The crate `metrics` has no
     /// function for that, but it calls `into_f64` on a gauge's value only if there is a recorder.
     pub(crate) fn detect(&self) {
@@ -116,7 +116,7 @@ impl Recorder {
 
 /// Converts to 0, so the gauge in `detect` does not change. The call itself shows that a recorder is installed, and
 /// sets the flag.
-impl IntoF64 for &Recorder {
+impl IntoF64 for &RecorderDetector {
     fn into_f64(self) -> f64 {
         describe_histogram!(CONNECT, Unit::Seconds, "How long connect takes, by socket");
         describe_histogram!(JOIN, Unit::Seconds, "How long join takes, by route");
@@ -149,7 +149,7 @@ mod tests {
     /// The second recorder simulates a recorder that has dropped the idle histogram.
     #[tokio::test(start_paused = true)]
     async fn values_after_a_pause_reach_a_recorder_that_has_forgotten_the_histogram() {
-        let (recorder, histogram) = (Recorder(true.into()), Histogram::of_connect("User"));
+        let (recorder, histogram) = (RecorderDetector(true.into()), Histogram::of_connect("User"));
         let start = || recorder.stopwatch(|| Some(&histogram));
         let [before, after] = [(); 2].map(|()| PrometheusBuilder::new().build_recorder());
         let running = metrics::with_local_recorder(&before, start);

@@ -1,8 +1,8 @@
 //! Sends the statistics to the metrics recorder that the application has installed. Dashboards and alerts of users
 //! depend on the names and labels.
 //!
-//! Code that counts in a [`Tally`](super::Tally) need not do anything else. Each worker publishes the sum of all tallies
-//! soon after it has had work, and `pubsub/reporting.rs` publishes it once a second.
+//! Code that counts in a [`Tally`](super::Tally) need not do anything else. Each worker publishes the sum of all
+//! tallies soon after it has had work, and `pubsub/reporting.rs` publishes it once a second.
 
 use std::time::Duration;
 
@@ -51,13 +51,13 @@ pub(super) fn describe() {
 /// The values that one endpoint has last reported to the recorder. The metrics are the sum over all endpoints of the
 /// process, so each endpoint reports only the changes since these values.
 #[derive(Default)]
-pub(super) struct Published {
+pub(super) struct PublishedMetrics {
     stats: ChannelStats,
     is_broker_unavailable: bool,
 }
 
 /// Takes an endpoint that has ended out of the gauge `BROKER_UNAVAILABLE`, which would otherwise stay above 0.
-impl Drop for Published {
+impl Drop for PublishedMetrics {
     fn drop(&mut self) {
         if self.is_broker_unavailable {
             gauge!(BROKER_UNAVAILABLE).decrement(1);

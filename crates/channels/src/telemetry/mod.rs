@@ -24,14 +24,14 @@ use std::sync::{Arc, OnceLock};
 
 pub use self::metrics::note_broker_delay;
 pub(crate) use self::metrics::{count_api_call, start_api_calls};
-use durations::Recorder;
+use durations::RecorderDetector;
 pub(crate) use durations::{Histogram, RouteHistograms, Stopwatch};
 pub(crate) use level::{enabled, log_at};
 pub use observer::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict};
-pub(crate) use peer::{Peer, client_span, logged_id};
+pub(crate) use peer::{PeerIp, client_span, logged_id};
 pub use tally::ChannelStats;
 pub(crate) use tally::Tally;
-pub(crate) use watch::{Connecting, Watch, Watched, note_request};
+pub(crate) use watch::{ConnectWatch, Watch, WatchedChannel, note_request};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{Closed, ConnectionId, Drain, Drainer, Redaction, Turn, WorkerId, Workers};
@@ -44,7 +44,7 @@ pub(crate) struct Telemetry {
     pub(crate) redaction: Redaction,
     /// Whether the application has installed a metrics recorder. Only then are the durations of callbacks recorded in
     /// histograms.
-    pub(crate) recorder: Recorder,
+    pub(crate) recorder: RecorderDetector,
     /// Limits the warnings about pushes that cannot be deserialized as the channel's `In` type.
     pub(crate) wrong_payloads: LogThrottle,
     /// Limits the warnings about failed broadcasts: while the broker is unreachable, each push of a client can cause
@@ -55,7 +55,7 @@ pub(crate) struct Telemetry {
     /// The counters for events without a worker.
     shared_tally: Tally,
     #[cfg(feature = "metrics")]
-    published: parking_lot::Mutex<metrics::Published>,
+    published: parking_lot::Mutex<metrics::PublishedMetrics>,
     /// Whether the server has started to drain.
     is_draining: AtomicBool,
 }

@@ -22,9 +22,9 @@ impl RouteHistograms {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Recorder(());
+pub(crate) struct RecorderDetector(());
 
-impl Recorder {
+impl RecorderDetector {
     pub(crate) fn detect(&self) {}
 
     pub(crate) fn stopwatch<'a>(&self, _: impl FnOnce() -> Option<&'a Histogram>) -> Stopwatch {

@@ -11,12 +11,12 @@ use super::level::{enabled, span_at};
 /// are much shorter.
 const MAX_ID_CHARS: usize = 256;
 
-/// The IP address of a client, or the unspecified address if it is unknown. Every idle client keeps a `Peer`, and
+/// The IP address of a client, or the unspecified address if it is unknown. Every idle client keeps a `PeerIp`, and
 /// `Option<IpAddr>` would be larger.
 #[derive(Clone, Copy)]
-pub(crate) struct Peer(Ipv6Addr);
+pub(crate) struct PeerIp(Ipv6Addr);
 
-impl Peer {
+impl PeerIp {
     pub(crate) fn new(address: Option<SocketAddr>) -> Self {
         Self(match address.map(|address| address.ip()) {
             Some(IpAddr::V4(address)) => address.to_ipv6_mapped(),
@@ -38,7 +38,7 @@ pub(crate) fn logged_id(id: &str) -> &str {
 
 /// The span for the log lines about a client. Its level is INFO if the subscriber shows that level, and otherwise WARN.
 /// It is never ERROR, because some subscribers write a line for each span, and that line must not look like an error.
-pub(crate) fn client_span(peer: Peer, socket_id: Option<&str>) -> Span {
+pub(crate) fn client_span(peer: PeerIp, socket_id: Option<&str>) -> Span {
     let level = enabled(Some(Level::INFO)).or_else(|| enabled(Some(Level::WARN)));
     let span = |level| span_at!(level, "client", peer = peer.field(), socket_id = socket_id.map(logged_id));
     level.map_or_else(Span::none, span)

@@ -16,7 +16,7 @@ use crate::reason::Reason;
 use crate::telemetry::level::{enabled, log_at, span_at};
 use crate::telemetry::observer::{ObservedConnect, ObservedJoin, ObservedPush, ObservedTerminate, Verdict};
 use crate::telemetry::tally::Tally;
-use crate::telemetry::{Peer, Telemetry, filter, logged_id};
+use crate::telemetry::{PeerIp, Telemetry, filter, logged_id};
 
 /// The prefix of Phoenix's own topics, which are not logged.
 const OWN_TOPICS: &str = "phoenix";
@@ -25,12 +25,12 @@ const OWN_TOPICS: &str = "phoenix";
 pub(crate) fn note_request(level: Option<Level>, request: &Request, redaction: &Redaction) {
     if let Some(level) = enabled(level) {
         let target = Escaped(redaction.target(&request.head.uri, &request.path_params));
-        log_at!(level, peer = Peer::new(request.peer_addr).field(), "{} {target}", request.head.method);
+        log_at!(level, peer = PeerIp::new(request.peer_addr).field(), "{} {target}", request.head.method);
     }
 }
 
 /// Measures one call of `connect`, and reports its result. `socket` is the name of the socket's type.
-pub(crate) struct Connecting<'a> {
+pub(crate) struct ConnectWatch<'a> {
     telemetry: &'a Telemetry,
     socket: &'static str,
     begun: Option<Instant>,
@@ -38,7 +38,7 @@ pub(crate) struct Connecting<'a> {
     span: Span,
 }
 
-impl<'a> Connecting<'a> {
+impl<'a> ConnectWatch<'a> {
     pub(crate) fn begin(telemetry: &'a Telemetry, socket: &'static str, level: Option<Level>) -> Self {
         let level = enabled(level);
         let is_wanted = level.is_some() || telemetry.is_observed();
@@ -82,16 +82,16 @@ impl<'a> Connecting<'a> {
 
 /// The channel whose callbacks are measured. `channel` is its type.
 #[derive(Clone, Copy)]
-pub(crate) struct Watched<'a> {
+pub(crate) struct WatchedChannel<'a> {
     pub(crate) telemetry: &'a Arc<Telemetry>,
     pub(crate) connection: ConnectionId,
-    pub(crate) peer: &'a Peer,
+    pub(crate) peer: &'a PeerIp,
     pub(crate) socket_id: &'a Option<Box<str>>,
     pub(crate) channel: &'static str,
     pub(crate) topic: &'a Topic,
 }
 
-impl Watched<'_> {
+impl WatchedChannel<'_> {
     /// The level at which a callback is logged. The outer `None` means that neither the log nor an observer needs it.
     #[inline]
     fn wanted(&self, level: Option<Level>) -> Option<Option<Level>> {
@@ -102,9 +102,9 @@ impl Watched<'_> {
 
 /// Measures a running callback of a channel, if the log or an observer needs that. If the watch is dropped before the
 /// callback ends, it reports the callback as abandoned, or a late `join` as timed out.
-pub(crate) struct Watch(Option<Box<Callback>>);
+pub(crate) struct Watch(Option<Box<WatchedCallback>>);
 
-struct Callback {
+struct WatchedCallback {
     begun: Instant,
     level: Option<Level>,
     span: Span,
@@ -113,10 +113,10 @@ struct Callback {
     channel: &'static str,
     topic: Topic,
     payload: Payload,
-    what: What,
+    what: CallbackKind,
 }
 
-enum What {
+enum CallbackKind {
     /// The `join` callback, with its timeout.
     Join(Duration),
     HandleIn {
@@ -129,22 +129,27 @@ enum What {
 impl Watch {
     /// Starts to measure a call of `join`, which may take up to `timeout`.
     #[inline]
-    pub(crate) fn join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
+    pub(crate) fn join(
+        watched: WatchedChannel<'_>,
+        level: Option<Level>,
+        payload: &Payload,
+        timeout: Duration,
+    ) -> Self {
         watched.wanted(level).map_or(Self(None), |level| Self::begin_join(watched, level, payload, timeout))
     }
 
     #[cold]
-    fn begin_join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
-        let Watched { channel, topic, .. } = watched;
+    fn begin_join(watched: WatchedChannel<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
+        let WatchedChannel { channel, topic, .. } = watched;
         let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(logged_id));
         let span = |level| span_at!(level, "join", topic = topic.as_str(), channel, peer, socket_id);
-        Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), What::Join(timeout))
+        Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), CallbackKind::Join(timeout))
     }
 
     /// Starts to measure a call of `handle_in`.
     #[inline]
     pub(crate) fn handle_in(
-        watched: Watched<'_>,
+        watched: WatchedChannel<'_>,
         level: Option<Level>,
         event: &str,
         message_ref: &RefBuf,
@@ -158,39 +163,55 @@ impl Watch {
 
     /// A watch that does nothing; `None` if the log or an observer needs the callback.
     #[inline]
-    pub(crate) fn unless_wanted(watched: Watched<'_>, level: Option<Level>) -> Option<Self> {
+    pub(crate) fn unless_wanted(watched: WatchedChannel<'_>, level: Option<Level>) -> Option<Self> {
         watched.wanted(level).is_none().then_some(Self(None))
     }
 
     /// This is a separate function, so that pushes that nobody observes stay fast.
     #[cold]
     fn begin_handle_in(
-        watched: Watched<'_>,
+        watched: WatchedChannel<'_>,
         level: Option<Level>,
         event: &str,
         message_ref: &RefBuf,
         payload: PayloadRef<'_>,
     ) -> Self {
-        let Watched { channel, topic, .. } = watched;
+        let WatchedChannel { channel, topic, .. } = watched;
         let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(logged_id));
         let span = |level| span_at!(level, "handle_in", topic = topic.as_str(), channel, event, peer, socket_id);
-        let what = What::HandleIn { event: event.into(), message_ref: message_ref.as_ref().as_json().into() };
+        let what = CallbackKind::HandleIn { event: event.into(), message_ref: message_ref.as_ref().as_json().into() };
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.to_payload(), what)
     }
 
     /// Starts to measure a call of `terminate`. Only observers get the result; it is never logged.
     #[inline]
-    pub(crate) fn terminate(watched: Watched<'_>, reason: &Reason) -> Self {
+    pub(crate) fn terminate(watched: WatchedChannel<'_>, reason: &Reason) -> Self {
         if !watched.telemetry.is_observed() {
             return Self(None);
         }
-        Self::begin(watched, None, Span::none(), Payload::empty(), What::Terminate(reason.clone()))
+        Self::begin(watched, None, Span::none(), Payload::empty(), CallbackKind::Terminate(reason.clone()))
     }
 
-    fn begin(watched: Watched<'_>, level: Option<Level>, span: Span, payload: Payload, what: What) -> Self {
-        let Watched { telemetry, connection, channel, topic, .. } = watched;
+    fn begin(
+        watched: WatchedChannel<'_>,
+        level: Option<Level>,
+        span: Span,
+        payload: Payload,
+        what: CallbackKind,
+    ) -> Self {
+        let WatchedChannel { telemetry, connection, channel, topic, .. } = watched;
         let (telemetry, topic, begun) = (telemetry.clone(), topic.clone(), Instant::now());
-        Self(Some(Box::new(Callback { begun, level, span, telemetry, connection, channel, topic, payload, what })))
+        Self(Some(Box::new(WatchedCallback {
+            begun,
+            level,
+            span,
+            telemetry,
+            connection,
+            channel,
+            topic,
+            payload,
+            what,
+        })))
     }
 
     /// Runs the callback in a span, to which its log lines belong.
@@ -230,23 +251,23 @@ impl Drop for Watch {
     #[inline]
     fn drop(&mut self) {
         let Some(callback) = &self.0 else { return };
-        let is_late = matches!(callback.what, What::Join(timeout) if callback.begun.elapsed() >= timeout);
+        let is_late = matches!(callback.what, CallbackKind::Join(timeout) if callback.begun.elapsed() >= timeout);
         self.end(if is_late { Verdict::TimedOut } else { Verdict::Abandoned });
     }
 }
 
-impl Callback {
+impl WatchedCallback {
     fn end(self, result: Verdict<'_>) {
         let Self { begun, level, span, telemetry, connection, channel, topic, payload, what } = &self;
         let (connection, duration) = (*connection, begun.elapsed());
         telemetry.notify_observers(|observer| match what {
-            What::Join(_) => {
+            CallbackKind::Join(_) => {
                 observer.handle_join(&ObservedJoin { connection, channel, topic, payload, duration, result });
             }
-            What::HandleIn { event, .. } => {
+            CallbackKind::HandleIn { event, .. } => {
                 observer.handle_push(&ObservedPush { connection, channel, topic, event, payload, duration, result });
             }
-            What::Terminate(reason) => {
+            CallbackKind::Terminate(reason) => {
                 observer.handle_terminate(&ObservedTerminate { connection, channel, topic, reason, duration, result });
             }
         });
@@ -263,13 +284,13 @@ fn failure(result: Verdict<'_>) -> Option<&'static str> {
 }
 
 /// The span of the callback has the topic, the channel and the event, so the line does not repeat them.
-fn log(level: Level, what: &What, result: Option<&str>, duration: Duration, params: Option<&str>) {
+fn log(level: Level, what: &CallbackKind, result: Option<&str>, duration: Duration, params: Option<&str>) {
     match what {
-        What::Join(_) => {
+        CallbackKind::Join(_) => {
             let what = if result.is_none() { "JOINED" } else { "REFUSED JOIN" };
             log_at!(level, result, params, ?duration, "{what}");
         }
-        What::HandleIn { message_ref, .. } => log_at!(level, result, params, message_ref, ?duration, "HANDLED"),
-        What::Terminate(_) => {}
+        CallbackKind::HandleIn { message_ref, .. } => log_at!(level, result, params, message_ref, ?duration, "HANDLED"),
+        CallbackKind::Terminate(_) => {}
     }
 }

@@ -73,10 +73,11 @@ pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> 
     let cluster = async |case: &str| {
         let [run] = random();
         let cluster = format!("suite-{run:08x}-{case}");
-        let connect =
-            async |node: &str, workers| Node::start(connect(cluster.clone(), node.to_owned()).await, node, workers);
+        let connect = async |node: &str, workers| {
+            SuiteNode::start(connect(cluster.clone(), node.to_owned()).await, node, workers)
+        };
         // The nodes have different numbers of workers, which must not matter (rows P11, P12).
-        Cluster { a: connect("a", 1).await, b: connect("b", 2).await, c: connect("c", 3).await }
+        SuiteCluster { a: connect("a", 1).await, b: connect("b", 2).await, c: connect("c", 3).await }
     };
     names(&cluster("names").await);
     every_node_receives_once(&cluster("all").await).await;
@@ -101,14 +102,14 @@ pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> 
     sizes_up_to_the_limit(&cluster("sizes").await).await;
 }
 
-struct Cluster<A> {
-    a: Node<A>,
-    b: Node<A>,
-    c: Node<A>,
+struct SuiteCluster<A> {
+    a: SuiteNode<A>,
+    b: SuiteNode<A>,
+    c: SuiteNode<A>,
 }
 
-impl<A: Adapter> Cluster<A> {
-    fn nodes(&self) -> [&Node<A>; 3] {
+impl<A: Adapter> SuiteCluster<A> {
+    fn nodes(&self) -> [&SuiteNode<A>; 3] {
         [&self.a, &self.b, &self.c]
     }
 
@@ -118,7 +119,7 @@ impl<A: Adapter> Cluster<A> {
 }
 
 /// A node, its adapter, and an endpoint with a socket around it.
-struct Node<A> {
+struct SuiteNode<A> {
     name: String,
     adapter: Arc<A>,
     handle: EndpointHandle,
@@ -141,7 +142,7 @@ impl Socket for SuiteSocket {
     }
 }
 
-impl<A: Adapter> Node<A> {
+impl<A: Adapter> SuiteNode<A> {
     fn start(adapter: A, name: &str, workers: usize) -> Self {
         Self::start_with(adapter, name, workers, |endpoint| endpoint)
     }
@@ -169,7 +170,7 @@ impl<A: Adapter> Node<A> {
 }
 
 /// Stops the node: its connections, its workers and its adapter.
-impl<A> Drop for Node<A> {
+impl<A> Drop for SuiteNode<A> {
     fn drop(&mut self) {
         if let Some(running) = self.running.take() {
             // The first poll tells the workers to stop. There is no need to wait for them.
@@ -212,7 +213,7 @@ fn expect_nothing(subscription: &mut Subscription, place: &str) {
 }
 
 /// Each node has a name of its own.
-fn names<A: Adapter>(cluster: &Cluster<A>) {
+fn names<A: Adapter>(cluster: &SuiteCluster<A>) {
     let names = cluster.nodes().map(|node| {
         let name = node.adapter.node_name().to_owned();
         expect_eq("`node_name` must not change", node.handle.node_name(), &name);
@@ -227,7 +228,7 @@ fn names<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 /// Every node gets each broadcast once, the sender included.
-async fn every_node_receives_once<A: Adapter>(cluster: &Cluster<A>) {
+async fn every_node_receives_once<A: Adapter>(cluster: &SuiteCluster<A>) {
     let mut heard = cluster.subscribe(TOPIC).await;
     for (n, sender) in cluster.nodes().into_iter().enumerate() {
         sender.say(n);
@@ -248,7 +249,7 @@ async fn every_node_receives_once<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 /// A local broadcast stays on its node.
-async fn local_broadcasts_stay<A: Adapter>(cluster: &Cluster<A>) {
+async fn local_broadcasts_stay<A: Adapter>(cluster: &SuiteCluster<A>) {
     let mut heard = cluster.subscribe(TOPIC).await;
     expect_sent(cluster.a.handle.local_broadcast(TOPIC, "said", json!({ "n": 1 })));
     expect_sent(cluster.a.handle.local_broadcast_from(&heard[0], TOPIC, "said", json!({ "n": 2 })));
@@ -260,7 +261,7 @@ async fn local_broadcasts_stay<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 /// A broadcast to one node reaches no other.
-async fn direct_broadcasts_reach_one<A: Adapter>(cluster: &Cluster<A>) {
+async fn direct_broadcasts_reach_one<A: Adapter>(cluster: &SuiteCluster<A>) {
     let mut heard = cluster.subscribe(TOPIC).await;
     let direct = |to: &str, n: usize| cluster.a.handle.direct_broadcast(to, TOPIC, "said", json!({ "n": n }));
     for (n, node) in cluster.nodes().into_iter().enumerate() {
@@ -277,7 +278,7 @@ async fn direct_broadcasts_reach_one<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 /// Ten thousand broadcasts of one sender, to two topics, keep their order.
-async fn order_is_kept<A: Adapter>(cluster: &Cluster<A>) {
+async fn order_is_kept<A: Adapter>(cluster: &SuiteCluster<A>) {
     const AT_ONCE: usize = 250;
     let subscribe = async |topic| [cluster.b.subscribe(topic).await, cluster.c.subscribe(topic).await];
     let mut heard = [subscribe(TOPIC).await, subscribe("suite:2").await];
@@ -295,7 +296,7 @@ async fn order_is_kept<A: Adapter>(cluster: &Cluster<A>) {
     }
 }
 
-async fn sizes_up_to_the_limit<A: Adapter>(cluster: &Cluster<A>) {
+async fn sizes_up_to_the_limit<A: Adapter>(cluster: &SuiteCluster<A>) {
     let mut heard = cluster.subscribe(TOPIC).await;
     let max = cluster.a.adapter.max_envelope_bytes();
     let head = Envelope::encode(cluster.a.adapter.node_name(), TOPIC, "big", PayloadRef::Binary(&[]), max);
@@ -318,7 +319,7 @@ async fn sizes_up_to_the_limit<A: Adapter>(cluster: &Cluster<A>) {
     }
 }
 
-async fn bytes_and_unicode<A: Adapter>(cluster: &Cluster<A>) {
+async fn bytes_and_unicode<A: Adapter>(cluster: &SuiteCluster<A>) {
     let topic = "żółć:☃ *>";
     let mut heard = cluster.subscribe(topic).await;
     let every_byte: Bytes = (0..=255).collect();
@@ -344,7 +345,7 @@ async fn bytes_and_unicode<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 /// A `disconnect` on one node closes a real connection to another node with 1001.
-async fn a_disconnect_reaches_every_node<A: Adapter>(cluster: &Cluster<A>) {
+async fn a_disconnect_reaches_every_node<A: Adapter>(cluster: &SuiteCluster<A>) {
     let address = cluster.b.running.as_ref().expect("it runs").local_addr();
     let mut stream = expect_ok("a connection to node b", TcpStream::connect(address).await);
     let request = "GET /socket/websocket?vsn=2.0.0&id=users:7 HTTP/1.1\r\nhost: h\r\nconnection: Upgrade\r\n\
@@ -369,7 +370,7 @@ async fn a_disconnect_reaches_every_node<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 /// A broadcast through a closed adapter returns an error.
-async fn a_closed_adapter_returns_errors<A: Adapter>(cluster: &Cluster<A>) {
+async fn a_closed_adapter_returns_errors<A: Adapter>(cluster: &SuiteCluster<A>) {
     let mut heard = cluster.subscribe(TOPIC).await;
     cluster.a.say(1);
     for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {

@@ -9,8 +9,8 @@ use serde_json::value::RawValue;
 use tokio::time::timeout;
 use wingbeat_phoenix::{IntoPayload, Payload, PayloadRef, Topic, events};
 
-use super::frame::Frame;
-use super::socket::{Client, TestSocket};
+use super::frame::ServerMessage;
+use super::socket::{TestSocket, TestSocketState};
 use crate::channel::Reply;
 
 /// How long [`TestChannel::answer`] waits for the question.
@@ -18,7 +18,7 @@ const QUESTION: Duration = Duration::from_secs(5);
 
 /// The payload of `phx_ask`.
 #[derive(Deserialize)]
-struct Question<'a> {
+struct ReceivedQuestion<'a> {
     id: u64,
     event: String,
     #[serde(borrow)]
@@ -27,7 +27,7 @@ struct Question<'a> {
 
 /// The payload of `phx_answer`.
 #[derive(Serialize)]
-struct Answer<'a> {
+struct SentAnswer<'a> {
     id: u64,
     status: &'a str,
     response: &'a RawValue,
@@ -61,7 +61,7 @@ impl fmt::Display for MessageRef {
 /// ```
 #[derive(Clone, Debug)]
 pub struct TestChannel {
-    pub(super) client: Rc<Client>,
+    pub(super) client: Rc<TestSocketState>,
     pub(super) topic: Topic,
     pub(super) join_ref: MessageRef,
 }
@@ -87,9 +87,9 @@ impl TestChannel {
         self.client.send(Some(&self.join_ref), &self.topic, event, payload)
     }
 
-    /// Waits for the [question](crate::Context::ask) `event`, and answers it with the status and the payload of `reply`.
-    /// Returns the payload of the question. A question that the test does not answer times out. A reply without a
-    /// payload gives the answer `null`, like a JavaScript handler that returns nothing.
+    /// Waits for the [question](crate::Context::ask) `event`, and answers it with the status and the payload of
+    /// `reply`. Returns the payload of the question. A question that the test does not answer times out. A reply
+    /// without a payload gives the answer `null`, like a JavaScript handler that returns nothing.
     ///
     /// ```
     /// # use serde_json::json;
@@ -110,8 +110,9 @@ impl TestChannel {
         else {
             panic!("expected JSON as the answer to {event:?}, got bytes")
         };
-        let is_wanted = |frame: &Frame| {
-            self.gets(frame, events::ASK) && frame.payload.parse().is_ok_and(|it: Question<'_>| it.event == event)
+        let is_wanted = |frame: &ServerMessage| {
+            self.gets(frame, events::ASK)
+                && frame.payload.parse().is_ok_and(|it: ReceivedQuestion<'_>| it.event == event)
         };
         let Ok(Some(frame)) = timeout(QUESTION, self.client.take(is_wanted)).await else {
             let came: String =
@@ -122,8 +123,8 @@ impl TestChannel {
                 self.client.describe_end()
             )
         };
-        let Question { id, payload, .. } = frame.payload.parse().expect("the question was read before");
-        let answer = self.push(events::ANSWER, Answer { id, status: &reply.status, response });
+        let ReceivedQuestion { id, payload, .. } = frame.payload.parse().expect("the question was read before");
+        let answer = self.push(events::ANSWER, SentAnswer { id, status: &reply.status, response });
         // Takes the server's reply to the answer, which would otherwise count as an unexpected message. A channel that
         // is ending sends no reply, so a timeout is no error.
         let _ = timeout(QUESTION, self.client.take(|frame| frame.answers(&self.topic, &answer))).await;
@@ -157,7 +158,7 @@ impl TestChannel {
     }
 
     /// Whether `frame` is the push or broadcast `event` for this join.
-    pub(super) fn gets(&self, frame: &Frame, event: &str) -> bool {
+    pub(super) fn gets(&self, frame: &ServerMessage, event: &str) -> bool {
         let is_ours = frame.join_ref == "null" || frame.join_ref == format!("{:?}", self.join_ref.0);
         !frame.is_reply && is_ours && frame.topic == self.topic.as_str() && frame.event == event
     }

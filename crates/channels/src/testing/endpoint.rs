@@ -15,7 +15,7 @@ use wingbeat_transport::{Drain, LocalWorker, Running};
 
 use super::connecting::{Connecting, Refused};
 use super::heartbeats::Heartbeats;
-use super::recorder::{Recorder, Waiters};
+use super::recorder::{TestRecorder, Waiters};
 use super::socket::TestSocket;
 use super::types::TypeCheck;
 use crate::endpoint::{Endpoint, SocketPaths};
@@ -55,7 +55,7 @@ pub(super) struct Kit {
     worker: RefCell<Option<LocalWorker>>,
     pub(super) running: RwLock<Running>,
     pub(super) handle: EndpointHandle,
-    pub(super) recorder: Arc<Recorder>,
+    pub(super) recorder: Arc<TestRecorder>,
     pub(super) heartbeats: Heartbeats,
     waiters: Arc<Waiters>,
     sockets: SocketPaths,
@@ -69,7 +69,7 @@ impl TestEndpoint {
     #[track_caller]
     pub fn start<A: Send + Sync + 'static>(endpoint: Endpoint<A>) -> Self {
         let waiters = Arc::new(Waiters::default());
-        let recorder = Arc::new(Recorder::new(waiters.clone()));
+        let recorder = Arc::new(TestRecorder::new(waiters.clone()));
         let handle = endpoint.handle();
         let (worker, running, sockets) = match endpoint.with_observer(recorder.clone()).into_local() {
             Ok(started) => started,

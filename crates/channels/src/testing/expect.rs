@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use wingbeat_phoenix::Payload;
 
 use super::channel::{MessageRef, TestChannel};
-use super::frame::{Frame, Shown};
-use super::recorder::Broadcast;
+use super::frame::{ServerMessage, ShownPayload};
+use super::recorder::RecordedBroadcast;
 
 /// How long an assertion waits for a message by default.
 const WITHIN: Duration = Duration::from_millis(100);
@@ -41,7 +41,7 @@ pub enum __Match {
 use __Match as Match;
 
 /// The expected payload, as text and as a function that checks it.
-type Pattern<'a> = (&'a str, &'a dyn Fn(&Payload) -> Match);
+type PayloadPattern<'a> = (&'a str, &'a dyn Fn(&Payload) -> Match);
 
 #[doc(hidden)]
 pub fn __within(given: &[Duration]) -> Duration {
@@ -83,7 +83,7 @@ pub fn __pattern<'a, T: serde::Deserialize<'a>>(payload: &'a Payload, matches: i
 
 impl Wanted<'_> {
     /// Whether `frame` is the expected message, with any payload.
-    fn is_named(&self, channel: &TestChannel, frame: &Frame) -> bool {
+    fn is_named(&self, channel: &TestChannel, frame: &ServerMessage) -> bool {
         match self {
             Self::Push(event) => channel.gets(frame, event),
             Self::Reply(message_ref, status) => {
@@ -113,7 +113,7 @@ impl Wanted<'_> {
 pub async fn __assert(
     channel: &TestChannel,
     wanted: Wanted<'_>,
-    pattern: Pattern<'_>,
+    pattern: PayloadPattern<'_>,
     within: Duration,
 ) -> Result<Payload, String> {
     if let Some(payload) = wait(channel, &wanted, pattern, within).await {
@@ -139,26 +139,32 @@ pub async fn __assert(
 pub async fn __refute(
     channel: &TestChannel,
     wanted: Wanted<'_>,
-    pattern: Pattern<'_>,
+    pattern: PayloadPattern<'_>,
     within: Duration,
 ) -> Result<(), String> {
     match wait(channel, &wanted, pattern, within).await {
         None => Ok(()),
         Some(payload) => {
             let what = wanted.describe(channel, pattern.0);
-            Err(format!("expected no {what} within {within:?}, and one came: {}", Shown(&payload)))
+            Err(format!("expected no {what} within {within:?}, and one came: {}", ShownPayload(&payload)))
         }
     }
 }
 
-async fn wait(channel: &TestChannel, wanted: &Wanted<'_>, pattern: Pattern<'_>, within: Duration) -> Option<Payload> {
+async fn wait(
+    channel: &TestChannel,
+    wanted: &Wanted<'_>,
+    pattern: PayloadPattern<'_>,
+    within: Duration,
+) -> Option<Payload> {
     let client = &channel.client;
     let found = async {
         match wanted {
             Wanted::Broadcast(event) => Some(broadcast(channel, event, pattern).await),
             _ => {
-                let is_wanted =
-                    |frame: &Frame| wanted.is_named(channel, frame) && (pattern.1)(&frame.payload) == Match::Yes;
+                let is_wanted = |frame: &ServerMessage| {
+                    wanted.is_named(channel, frame) && (pattern.1)(&frame.payload) == Match::Yes
+                };
                 client.take(is_wanted).await.map(|frame| frame.payload)
             }
         }
@@ -166,9 +172,9 @@ async fn wait(channel: &TestChannel, wanted: &Wanted<'_>, pattern: Pattern<'_>, 
     timeout(within, found).await.ok().flatten()
 }
 
-async fn broadcast(channel: &TestChannel, event: &str, pattern: Pattern<'_>) -> Payload {
+async fn broadcast(channel: &TestChannel, event: &str, pattern: PayloadPattern<'_>) -> Payload {
     let kit = &channel.client.kit;
-    let is_wanted = |broadcast: &Broadcast| {
+    let is_wanted = |broadcast: &RecordedBroadcast| {
         broadcast.topic == channel.topic && broadcast.event == event && (pattern.1)(&broadcast.payload) == Match::Yes
     };
     kit.drive(|_| {
@@ -182,26 +188,26 @@ async fn broadcast(channel: &TestChannel, event: &str, pattern: Pattern<'_>) -> 
     .await
 }
 
-fn describe_frames(channel: &TestChannel, wanted: &Wanted<'_>, pattern: Pattern<'_>) -> Vec<String> {
-    let describe = |frame: &Frame| {
+fn describe_frames(channel: &TestChannel, wanted: &Wanted<'_>, pattern: PayloadPattern<'_>) -> Vec<String> {
+    let describe = |frame: &ServerMessage| {
         let why = if wanted.is_named(channel, frame) { why(&frame.payload, pattern) } else { String::new() };
         format!("{frame}{why}")
     };
     channel.client.unexpected().iter().map(describe).collect()
 }
 
-fn describe_broadcasts(channel: &TestChannel, event: &str, pattern: Pattern<'_>) -> Vec<String> {
+fn describe_broadcasts(channel: &TestChannel, event: &str, pattern: PayloadPattern<'_>) -> Vec<String> {
     let state = channel.client.kit.recorder.state();
-    let describe = |broadcast: &Broadcast| {
-        let Broadcast { topic, event: name, payload } = broadcast;
+    let describe = |broadcast: &RecordedBroadcast| {
+        let RecordedBroadcast { topic, event: name, payload } = broadcast;
         let why = if *topic == channel.topic && name == event { why(payload, pattern) } else { String::new() };
-        format!("broadcast {name:?} to \"{topic}\": {}{why}", Shown(payload))
+        format!("broadcast {name:?} to \"{topic}\": {}{why}", ShownPayload(payload))
     };
     state.broadcasts.iter().map(describe).collect()
 }
 
 /// Why a message with the right event or status does not match.
-fn why(payload: &Payload, (_, matches): Pattern<'_>) -> String {
+fn why(payload: &Payload, (_, matches): PayloadPattern<'_>) -> String {
     match matches(payload) {
         Match::Unreadable(error) => format!(" (not what the pattern is of: {error})"),
         Match::Yes | Match::No => " (another payload)".to_owned(),
@@ -214,7 +220,7 @@ fn hint(channel: &TestChannel, wanted: &Wanted<'_>, text: &mut String) {
     if client.is_closed() {
         let _ = write!(text, "\nhint: {}", client.describe_end());
     }
-    let has_crashed = |frame: &Frame| frame.event == "phx_error" && frame.topic == channel.topic.as_str();
+    let has_crashed = |frame: &ServerMessage| frame.event == "phx_error" && frame.topic == channel.topic.as_str();
     if client.unexpected().iter().any(has_crashed) {
         text.push_str("\nhint: the channel has crashed: a callback panicked, or does not know the event; see the log");
     }

@@ -15,7 +15,7 @@ use wingbeat_transport::OwnedMessage;
 
 /// A received message.
 #[derive(Clone, Debug)]
-pub(super) struct Frame {
+pub(super) struct ServerMessage {
     /// The `join_ref` as JSON text: `null`, or a string with its quotes.
     pub(super) join_ref: String,
     pub(super) message_ref: String,
@@ -27,7 +27,7 @@ pub(super) struct Frame {
 }
 
 #[derive(Deserialize)]
-struct Reply<'a> {
+struct ReceivedReply<'a> {
     status: String,
     #[serde(borrow)]
     response: &'a RawValue,
@@ -46,7 +46,7 @@ struct SupabaseBroadcast<'a> {
     r#type: &'static str,
 }
 
-impl Frame {
+impl ServerMessage {
     /// # Panics
     /// If the server's message cannot be decoded, which is a bug in the server.
     pub(super) fn read(message: &OwnedMessage) -> Self {
@@ -62,7 +62,7 @@ impl Frame {
             serde_json::from_str(text).ok()?;
         let is_reply = event == events::REPLY;
         let (event, payload) = if is_reply {
-            let reply: Reply<'_> = serde_json::from_str(payload.get()).ok()?;
+            let reply: ReceivedReply<'_> = serde_json::from_str(payload.get()).ok()?;
             (reply.status, reply.response)
         } else {
             (event, payload)
@@ -119,20 +119,20 @@ impl Frame {
     }
 }
 
-impl fmt::Display for Frame {
+impl fmt::Display for ServerMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { message_ref, topic, event, is_reply, payload, .. } = self;
         match is_reply {
-            true => write!(f, "reply to {message_ref} on {topic:?}: {event} {}", Shown(payload)),
-            false => write!(f, "push {event:?} on {topic:?}: {}", Shown(payload)),
+            true => write!(f, "reply to {message_ref} on {topic:?}: {event} {}", ShownPayload(payload)),
+            false => write!(f, "push {event:?} on {topic:?}: {}", ShownPayload(payload)),
         }
     }
 }
 
 /// A payload in readable form.
-pub(super) struct Shown<'a>(pub(super) &'a Payload);
+pub(super) struct ShownPayload<'a>(pub(super) &'a Payload);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for ShownPayload<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_json() {
             Some(json) => f.write_str(json),
@@ -190,7 +190,7 @@ mod tests {
             ),
             (b"\x04\x0a\x04\x00\x00realtime:amove\x01\x02", r#"push "broadcast" on "realtime:a": 9 bytes"#),
         ] {
-            let frame = Frame::read(&OwnedMessage::Binary(bytes.to_vec()));
+            let frame = ServerMessage::read(&OwnedMessage::Binary(bytes.to_vec()));
             assert_eq!(frame.to_string(), expected);
         }
     }

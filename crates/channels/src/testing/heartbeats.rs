@@ -10,7 +10,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use wingbeat_phoenix::{Payload, events};
 use wingbeat_transport::MemoryClient;
 
-use super::frame::{self, Frame};
+use super::frame::{self, ServerMessage};
 
 /// The time between two heartbeats, as in npm `phoenix`.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -43,6 +43,6 @@ impl Heartbeats {
 }
 
 /// Whether `frame` is the reply to an automatic heartbeat, which the test need not see.
-pub(super) fn is_reply(frame: &Frame) -> bool {
+pub(super) fn is_reply(frame: &ServerMessage) -> bool {
     frame.is_reply && frame.topic == events::PHOENIX && frame.message_ref.trim_matches('"') == REF
 }

@@ -1,6 +1,6 @@
 //! Takes the place of `types.rs` without the feature `typescript`, where no route has types.
 
-use super::frame::Frame;
+use super::frame::ServerMessage;
 use crate::socket::Socket;
 
 #[derive(Debug)]
@@ -14,5 +14,5 @@ impl TypeCheck {
 
     pub(super) fn note_sent(&self, _: &str, _: &str) {}
 
-    pub(super) fn assert_fits(&self, _: &Frame) {}
+    pub(super) fn assert_fits(&self, _: &ServerMessage) {}
 }

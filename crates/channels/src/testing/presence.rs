@@ -54,17 +54,17 @@ pub struct TestPresence {
     channel: TestChannel,
     state: BTreeMap<String, Vec<Value>>,
     /// The diffs that came before the first `presence_state`; `None` once that has come.
-    waiting: Option<Vec<Diff>>,
+    waiting: Option<Vec<ReceivedDiff>>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Diff {
-    joins: BTreeMap<String, Listed>,
-    leaves: BTreeMap<String, Listed>,
+struct ReceivedDiff {
+    joins: BTreeMap<String, ReceivedMetas>,
+    leaves: BTreeMap<String, ReceivedMetas>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Listed {
+struct ReceivedMetas {
     metas: Vec<Map<String, Value>>,
 }
 
@@ -150,7 +150,7 @@ impl TestPresence {
     }
 
     fn handle_state(&mut self, payload: &Payload) {
-        let listed: BTreeMap<String, Listed> = payload.parse().expect("a presence_state");
+        let listed: BTreeMap<String, ReceivedMetas> = payload.parse().expect("a presence_state");
         self.state = listed.into_iter().map(|(key, listed)| (key, listed.into_values())).collect();
         for diff in self.waiting.take().into_iter().flatten() {
             self.handle_diff(diff);
@@ -158,7 +158,7 @@ impl TestPresence {
     }
 
     /// Applies the joins first, with new metas after the existing ones, then the leaves.
-    fn handle_diff(&mut self, diff: Diff) {
+    fn handle_diff(&mut self, diff: ReceivedDiff) {
         for (key, joined) in diff.joins {
             let metas = self.state.entry(key).or_default();
             let joined = joined.into_values();
@@ -175,7 +175,7 @@ impl TestPresence {
     }
 }
 
-impl Listed {
+impl ReceivedMetas {
     fn into_values(self) -> Vec<Value> {
         self.metas.into_iter().map(Value::Object).collect()
     }

@@ -35,18 +35,18 @@ impl Wake for Waiters {
 
 /// A recorded broadcast.
 #[derive(Clone, Debug)]
-pub(super) struct Broadcast {
+pub(super) struct RecordedBroadcast {
     pub(super) topic: Topic,
     pub(super) event: String,
     pub(super) payload: Payload,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(super) struct RecordedEvents {
     /// The topics whose broadcasts are recorded. Each has an `Interest`, which registers the worker for the topic.
     /// Otherwise presence would make no diffs for a topic that has no members.
     pub(super) subscribed: HashMap<Topic, Interest>,
-    pub(super) broadcasts: VecDeque<Broadcast>,
+    pub(super) broadcasts: VecDeque<RecordedBroadcast>,
     /// The successful joins that no test client has moved to its own list yet. Raw channels are not included, because
     /// their end is not reported.
     pub(super) joined: Vec<(ConnectionId, Topic)>,
@@ -59,12 +59,12 @@ pub(super) struct State {
 }
 
 #[derive(Debug)]
-pub(super) struct Recorder {
-    state: Mutex<State>,
+pub(super) struct TestRecorder {
+    state: Mutex<RecordedEvents>,
     waiters: Arc<Waiters>,
 }
 
-impl Recorder {
+impl TestRecorder {
     pub(super) fn new(waiters: Arc<Waiters>) -> Self {
         Self { state: Mutex::default(), waiters }
     }
@@ -75,12 +75,12 @@ impl Recorder {
         (state.refusal.take(), std::mem::take(&mut state.is_limited))
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, RecordedEvents> {
         self.state.lock()
     }
 }
 
-impl Observer for Recorder {
+impl Observer for TestRecorder {
     fn handle_connect(&self, connect: &ObservedConnect<'_>) {
         if let Verdict::Refused(refusal) = connect.result {
             self.state().refusal = Some(refusal.clone());
@@ -102,7 +102,7 @@ impl Observer for Recorder {
         if state.is_paused || !state.subscribed.contains_key(topic) {
             return;
         }
-        let broadcast = Broadcast { topic: topic.clone(), event: event.to_owned(), payload: payload.clone() };
+        let broadcast = RecordedBroadcast { topic: topic.clone(), event: event.to_owned(), payload: payload.clone() };
         state.broadcasts.push_back(broadcast);
         drop(state);
         self.waiters.clone().wake();

@@ -15,7 +15,7 @@ use wingbeat_transport::{CloseCode, ConnectionId, MemoryClient};
 
 use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};
-use super::frame::{self, Frame};
+use super::frame::{self, ServerMessage};
 use super::types::TypeCheck;
 use super::{heartbeats, query};
 use crate::payload::payload_or_panic;
@@ -45,16 +45,16 @@ const CLOSE: Duration = Duration::from_secs(5);
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-pub struct TestSocket(pub(super) Rc<Client>);
+pub struct TestSocket(pub(super) Rc<TestSocketState>);
 
 #[derive(Debug)]
-pub(super) struct Client {
+pub(super) struct TestSocketState {
     pub(super) kit: Rc<Kit>,
     connection: ConnectionId,
     client: Rc<MemoryClient>,
     refs: Cell<u64>,
     /// Received messages that no assertion has taken yet.
-    mailbox: RefCell<VecDeque<Frame>>,
+    mailbox: RefCell<VecDeque<ServerMessage>>,
     /// The topics of joined channels whose end was not reported yet.
     joined: RefCell<Vec<Topic>>,
     types: Option<TypeCheck>,
@@ -67,7 +67,7 @@ impl TestSocket {
         client: Rc<MemoryClient>,
         types: Option<TypeCheck>,
     ) -> Self {
-        Self(Rc::new(Client {
+        Self(Rc::new(TestSocketState {
             kit,
             connection,
             client,
@@ -196,7 +196,7 @@ impl TestSocket {
         let client = &self.0;
         client.client.close(CloseCode::NORMAL, "");
         let over = client.kit.drive(|cx| match client.receive(cx) {
-            Open::No if client.has_terminated() => Poll::Ready(()),
+            ReceiveStatus::No if client.has_terminated() => Poll::Ready(()),
             _ => Poll::Pending,
         });
         if timeout(CLOSE, over).await.is_err() {
@@ -207,13 +207,13 @@ impl TestSocket {
 
 /// Whether more messages may come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Open {
+pub(super) enum ReceiveStatus {
     Yes,
     No,
 }
 
-impl Open {
-    fn poll_close_code(self, client: &Client) -> Poll<CloseCode> {
+impl ReceiveStatus {
+    fn poll_close_code(self, client: &TestSocketState) -> Poll<CloseCode> {
         match self {
             Self::Yes => Poll::Pending,
             Self::No => Poll::Ready(client.client.closed().map_or(CloseCode::ABNORMAL, |frame| frame.code())),
@@ -221,7 +221,7 @@ impl Open {
     }
 }
 
-impl Client {
+impl TestSocketState {
     /// Sends a message, and returns its ref.
     #[track_caller]
     pub(super) fn send(
@@ -249,31 +249,31 @@ impl Client {
     }
 
     /// Moves received messages to the mailbox.
-    pub(super) fn receive(&self, cx: &mut task::Context<'_>) -> Open {
+    pub(super) fn receive(&self, cx: &mut task::Context<'_>) -> ReceiveStatus {
         loop {
             match self.client.poll_recv(cx) {
                 Poll::Ready(Some(message)) => {
-                    let frame = Some(Frame::read(&message)).filter(|frame| !heartbeats::is_reply(frame));
+                    let frame = Some(ServerMessage::read(&message)).filter(|frame| !heartbeats::is_reply(frame));
                     if let (Some(types), Some(frame)) = (&self.types, &frame) {
                         types.assert_fits(frame);
                     }
                     self.mailbox.borrow_mut().extend(frame);
                 }
-                Poll::Ready(None) => return Open::No,
-                Poll::Pending => return Open::Yes,
+                Poll::Ready(None) => return ReceiveStatus::No,
+                Poll::Pending => return ReceiveStatus::Yes,
             }
         }
     }
 
     /// Waits for the first message that is `wanted`; `None` if the connection ends before.
-    pub(super) async fn take(&self, wanted: impl Fn(&Frame) -> bool) -> Option<Frame> {
+    pub(super) async fn take(&self, wanted: impl Fn(&ServerMessage) -> bool) -> Option<ServerMessage> {
         self.kit
             .drive(|cx| {
                 let open = self.receive(cx);
                 let mut mailbox = self.mailbox.borrow_mut();
                 match mailbox.iter().position(&wanted).and_then(|index| mailbox.remove(index)) {
                     Some(frame) => Poll::Ready(Some(frame)),
-                    None if open == Open::No => Poll::Ready(None),
+                    None if open == ReceiveStatus::No => Poll::Ready(None),
                     None => Poll::Pending,
                 }
             })
@@ -281,7 +281,7 @@ impl Client {
     }
 
     /// The received messages that no assertion has taken, oldest first.
-    pub(super) fn unexpected(&self) -> Vec<Frame> {
+    pub(super) fn unexpected(&self) -> Vec<ServerMessage> {
         self.mailbox.borrow().iter().cloned().collect()
     }
 
@@ -322,7 +322,7 @@ impl Client {
 }
 
 /// Checks the messages that the test has not read, too, against the declared types of their routes.
-impl Drop for Client {
+impl Drop for TestSocketState {
     fn drop(&mut self) {
         if self.types.is_some() && !std::thread::panicking() {
             self.receive(&mut task::Context::from_waker(Waker::noop()));
@@ -330,7 +330,7 @@ impl Drop for Client {
     }
 }
 
-impl Frame {
+impl ServerMessage {
     pub(super) fn answers(&self, topic: &Topic, message_ref: &MessageRef) -> bool {
         self.is_reply && self.topic == topic.as_str() && self.message_ref == format!("{:?}", message_ref.0)
     }

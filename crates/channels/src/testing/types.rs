@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use serde_json::Value;
 use wingbeat_phoenix::events;
 
-use super::frame::Frame;
+use super::frame::ServerMessage;
 use crate::delivery::DROPPED;
 use crate::presence::{PRESENCE_COUNT, PRESENCE_DIFF, PRESENCE_STATE};
 use crate::socket::Socket;
@@ -44,7 +44,7 @@ impl TypeCheck {
     /// # Panics
     /// If the frame does not fit the types of its route. Bytes and replies with a custom status have no types, so they
     /// always fit.
-    pub(super) fn assert_fits(&self, frame: &Frame) {
+    pub(super) fn assert_fits(&self, frame: &ServerMessage) {
         let route = self.catalog.routes.iter().find(|route| route.pattern.matches(&frame.topic));
         let (Some(route), Ok(payload)) = (route.filter(|route| route.is_typed), frame.payload.parse()) else { return };
         let checked = match frame.is_reply {
@@ -56,7 +56,7 @@ impl TypeCheck {
         }
     }
 
-    fn check_reply(&self, route: &RouteShapes, frame: &Frame, payload: &Value) -> Result<(), String> {
+    fn check_reply(&self, route: &RouteShapes, frame: &ServerMessage, payload: &Value) -> Result<(), String> {
         let sent = self.sent.borrow();
         match (frame.event.as_str(), sent.get(&frame.message_ref).map(String::as_str)) {
             // A refusal may have more fields than its type names.

@@ -9,7 +9,7 @@ use chacha20poly1305::{AeadInOut, KeyInit, XChaCha20Poly1305};
 use serde::de::DeserializeOwned;
 
 use super::encrypt::{ASSOCIATED_DATA, NONCE_BYTES, PREFIX};
-use super::payload::Payload;
+use super::payload::TokenPayload;
 use super::verify::{BASE64, verify_age};
 use super::{Dated, MAX_TOKEN_BYTES, TokenError, Tokens, VerifyOptions};
 
@@ -68,7 +68,7 @@ impl Tokens {
     }
 
     /// Decrypts and decodes a token, without checking its age.
-    pub(super) fn decrypt_payload(&self, salt: &str, token: Option<&str>) -> Result<Payload, TokenError> {
+    pub(super) fn decrypt_payload(&self, salt: &str, token: Option<&str>) -> Result<TokenPayload, TokenError> {
         let token = token.ok_or(TokenError::Missing)?;
         if token.len() > MAX_TOKEN_BYTES {
             return Err(TokenError::Invalid);
@@ -78,7 +78,7 @@ impl Tokens {
             (None, Some(parts)) => open_legacy(&self.key(salt), parts, LEGACY_WRAP_DATA, ASSOCIATED_DATA),
             (None, None) => None,
         };
-        Payload::decode(&payload.ok_or(TokenError::Invalid)?).map_err(|_| TokenError::Invalid)
+        TokenPayload::decode(&payload.ok_or(TokenError::Invalid)?).map_err(|_| TokenError::Invalid)
     }
 }
 

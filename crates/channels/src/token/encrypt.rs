@@ -9,7 +9,7 @@ use chacha20poly1305::{AeadInOut as _, KeyInit as _, XChaCha20Poly1305};
 use serde::Serialize;
 use wingbeat_base::random_bytes;
 
-use super::payload::Payload;
+use super::payload::TokenPayload;
 use super::{SignError, SignOptions, Tokens, fits};
 
 /// The associated data. It is the name of a former cipher, kept so that old tokens can still be decrypted.
@@ -49,7 +49,7 @@ impl Tokens {
         data: &T,
         options: SignOptions,
     ) -> Result<String, SignError> {
-        let payload = Payload::new(data, options, SystemTime::now())?.encode();
+        let payload = TokenPayload::new(data, options, SystemTime::now())?.encode();
         self.encrypt_payload(salt, payload, random_bytes())
     }
 

@@ -70,16 +70,16 @@ impl Default for KeyOptions {
 }
 
 /// Keys by the salt and settings that they were derived with.
-type Derived = HashMap<(Box<str>, KeyOptions), Arc<[u8]>>;
+type DerivedKeys = HashMap<(Box<str>, KeyOptions), Arc<[u8]>>;
 
 /// The secret, and the keys that were derived from it.
-pub(super) struct Keys {
+pub(super) struct TokenKeys {
     secret: Box<[u8]>,
     /// The cache of derived keys. It is read for each token, and written once for each salt.
-    derived: RwLock<Derived>,
+    derived: RwLock<DerivedKeys>,
 }
 
-impl Keys {
+impl TokenKeys {
     pub(super) fn new(secret: &[u8]) -> Self {
         Self { secret: secret.into(), derived: RwLock::default() }
     }
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn ch_k1_keeps_a_key_and_bounds_the_table() {
-        let keys = Keys::new(b"a secret that is long enough");
+        let keys = TokenKeys::new(b"a secret that is long enough");
         let options = KeyOptions::DEFAULT.with_iterations(NonZeroU32::MIN);
         assert!(Arc::ptr_eq(&keys.derive("salt", options), &keys.derive("salt", options)));
         for salt in 0..2 * MAX_CACHED_KEYS {

@@ -28,7 +28,7 @@ pub use sign::{SignError, SignOptions};
 pub use terms::{TermError, read_term};
 pub use verify::{Dated, TokenError, VerifyOptions};
 
-use keys::Keys;
+use keys::TokenKeys;
 use sign::fits;
 
 /// The shortest `secret_key_base` that is accepted, in bytes: 20.
@@ -55,7 +55,7 @@ pub const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
 /// ```
 #[derive(Clone)]
 pub struct Tokens {
-    keys: Arc<Keys>,
+    keys: Arc<TokenKeys>,
     key_options: KeyOptions,
 }
 
@@ -72,7 +72,7 @@ impl Tokens {
         if secret.len() < MIN_SECRET_BYTES {
             return Err(SecretError::TooShort(secret.len()));
         }
-        Ok(Self { keys: Arc::new(Keys::new(secret)), key_options: KeyOptions::DEFAULT })
+        Ok(Self { keys: Arc::new(TokenKeys::new(secret)), key_options: KeyOptions::DEFAULT })
     }
 
     /// Returns `Tokens` with the same secret, and other settings for deriving keys. The servers that sign and that

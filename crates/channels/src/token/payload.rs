@@ -10,14 +10,14 @@ use crate::etf::{DecodeError, MAX_DEPTH, Term, decode, encode, to_term};
 
 /// The content of a token.
 #[derive(Debug, PartialEq)]
-pub(super) struct Payload {
+pub(super) struct TokenPayload {
     pub(super) data: Term,
     /// Milliseconds since the epoch.
     pub(super) signed_at_ms: i128,
     pub(super) max_age: MaxAge,
 }
 
-impl Payload {
+impl TokenPayload {
     pub(super) fn new<T: Serialize + ?Sized>(
         data: &T,
         options: SignOptions,

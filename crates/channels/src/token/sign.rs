@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Serialize;
 
-use super::payload::Payload;
+use super::payload::TokenPayload;
 use super::verify::Algorithm;
 use super::{DEFAULT_MAX_AGE, MAX_TOKEN_BYTES, MaxAge, Tokens};
 use crate::etf::MAX_DEPTH;
@@ -104,7 +104,7 @@ impl Tokens {
         data: &T,
         options: SignOptions,
     ) -> Result<String, SignError> {
-        self.sign_payload(salt, &Payload::new(data, options, SystemTime::now())?.encode())
+        self.sign_payload(salt, &TokenPayload::new(data, options, SystemTime::now())?.encode())
     }
 
     pub(super) fn sign_payload(&self, salt: &str, payload: &[u8]) -> Result<String, SignError> {

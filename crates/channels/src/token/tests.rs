@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::payload::Payload;
+use super::payload::TokenPayload;
 use super::*;
 use crate::etf::{DecodeError, Term, decode, encode};
 
@@ -137,7 +137,7 @@ fn ch_k1_ch_k2_ch_k14_recorded_tokens_are_ours() {
         // Wingbeat encodes atoms as OTP 26 and later do, but the tokens were recorded on OTP 25. So only tokens without
         // atoms have the same bytes.
         if !has_atom(&data) && payload.max_age != MaxAge::Infinite {
-            let signed = Payload { data, ..payload }.encode();
+            let signed = TokenPayload { data, ..payload }.encode();
             assert_eq!(tokens.sign_payload(salt, &signed).unwrap(), vector["token"].as_str().unwrap());
             exact += 1;
         }
@@ -439,12 +439,12 @@ fn ch_k5_no_change_to_a_payload_panics() {
     for vector in of(&vectors(), "sign").filter(|vector| vector.get("payload_etf_hex").is_some()) {
         let payload = bytes(&vector["payload_etf_hex"]);
         for i in 0..payload.len() {
-            let _ = Payload::decode(&payload[..i]);
+            let _ = TokenPayload::decode(&payload[..i]);
             for value in [0, 1, 80, 97, 98, 100, 103, 104, 107, 108, 109, 110, 111, 116, 119, 255] {
                 let mut changed = payload.clone();
                 changed[i] = value;
-                if let Ok(payload) = Payload::decode(&changed) {
-                    let again = Payload::decode(&payload.encode());
+                if let Ok(payload) = TokenPayload::decode(&changed) {
+                    let again = TokenPayload::decode(&payload.encode());
                     assert!(again.is_ok(), "{value} at {i} of {vector}");
                 }
             }

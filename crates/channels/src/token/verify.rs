@@ -12,7 +12,7 @@ use sha2::{Sha256, Sha384, Sha512};
 use subtle::ConstantTimeEq;
 use wingbeat_base::LogThrottle;
 
-use super::payload::{Payload, millis, time};
+use super::payload::{TokenPayload, millis, time};
 use super::{MAX_TOKEN_BYTES, MaxAge, Tokens};
 use crate::etf::{Term, from_term};
 
@@ -151,7 +151,7 @@ impl Tokens {
     }
 
     /// Checks the signature and decodes the token, without checking its age.
-    pub(super) fn verify_payload(&self, salt: &str, token: Option<&str>) -> Result<Payload, TokenError> {
+    pub(super) fn verify_payload(&self, salt: &str, token: Option<&str>) -> Result<TokenPayload, TokenError> {
         let token = token.ok_or(TokenError::Missing)?;
         if token.len() > MAX_TOKEN_BYTES {
             return Err(TokenError::Invalid);
@@ -165,7 +165,7 @@ impl Tokens {
             return Err(TokenError::Invalid);
         }
         let payload = BASE64.decode(payload).map_err(|_| TokenError::Invalid)?;
-        Payload::decode(&payload).map_err(|_| TokenError::Invalid)
+        TokenPayload::decode(&payload).map_err(|_| TokenError::Invalid)
     }
 }
 
@@ -178,8 +178,8 @@ pub(super) struct VerifiedPayload {
 }
 
 /// Checks that the token has not expired, and was not signed too far in the future.
-pub(super) fn verify_age(payload: Payload, options: VerifyOptions) -> Result<VerifiedPayload, TokenError> {
-    let Payload { data, signed_at_ms, max_age } = payload;
+pub(super) fn verify_age(payload: TokenPayload, options: VerifyOptions) -> Result<VerifiedPayload, TokenError> {
+    let TokenPayload { data, signed_at_ms, max_age } = payload;
     let max_age = options.max_age.unwrap_or(max_age);
     let now_ms = millis(options.now.unwrap_or_else(SystemTime::now));
     check_age(signed_at_ms, max_age, now_ms, options.leeway)?;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use wingbeat_phoenix::TopicPattern;
 
-use super::error::{Fault, TypesError};
+use super::error::{TypesError, TypesFault};
 use super::schema::Schemas;
-use super::shape::{Definition, Definitions, Field, Fields, Shape};
+use super::shape::{Definition, Definitions, Shape, ShapeField, ShapeFields};
 use crate::socket::declared_types::{ChannelTypes, QuestionTypes, RustType};
 
 /// The key under which the definitions hold the type of errors with a `reason`. It begins with a space, so no Rust type
@@ -30,10 +30,10 @@ pub(crate) struct RouteShapes {
     pub(super) join_payload: Shape,
     pub(crate) join_reply: Shape,
     /// The payloads of the client's pushes, by event. The payload of an enum variant without fields is optional.
-    pub(super) pushes: Option<Fields>,
+    pub(super) pushes: Option<ShapeFields>,
     pub(crate) replies: BTreeMap<String, Shape>,
     pub(crate) error: Shape,
-    pub(crate) events: Option<Fields>,
+    pub(crate) events: Option<ShapeFields>,
     pub(crate) meta: Option<Shape>,
     pub(crate) questions: BTreeMap<String, QuestionShapes>,
     /// Whether the application has declared any type for this route.
@@ -66,7 +66,7 @@ impl RouteShapes {
         types: &ChannelTypes,
         input: &mut Schemas,
         output: &mut Schemas,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, TypesFault> {
         let ChannelTypes { join_payload, join_reply, pushes, replies, error, events, meta, questions } = types;
         let route = pattern.to_string();
         let shapes = Self {
@@ -82,9 +82,9 @@ impl RouteShapes {
             is_typed: [join_payload, join_reply, pushes, error, events, meta].iter().any(|part| part.is_some())
                 || !questions.is_empty(),
         };
-        let known: Vec<_> = shapes.pushes.iter().flat_map(Fields::keys).cloned().collect();
+        let known: Vec<_> = shapes.pushes.iter().flat_map(ShapeFields::keys).cloned().collect();
         match shapes.replies.keys().find(|event| !known.contains(event)) {
-            Some(event) => Err(Fault::NoPush { route, event: event.clone(), known }),
+            Some(event) => Err(TypesFault::NoPush { route, event: event.clone(), known }),
             None => Ok(shapes),
         }
     }
@@ -97,16 +97,16 @@ impl QuestionShapes {
 }
 
 /// The payloads of the enum `of` by event.
-fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, Fault> {
-    let no_events = || Fault::NoEvents { route: route.to_owned(), of: of.name };
-    let mut payloads = Fields::new();
+fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFields, TypesFault> {
+    let no_events = || TypesFault::NoEvents { route: route.to_owned(), of: of.name };
+    let mut payloads = ShapeFields::new();
     for Definition { shape, doc } in schemas.variants(of) {
         let Shape::Object(mut fields, None) = shape else { return Err(no_events()) };
         let event = fields.remove("event").filter(|_| fields.keys().all(|key| key == "payload"));
-        let payload = fields.remove("payload").unwrap_or_else(|| Field::optional(Shape::empty()));
+        let payload = fields.remove("payload").unwrap_or_else(|| ShapeField::optional(Shape::empty()));
         for event in event.ok_or_else(no_events)?.shape.into_alternatives() {
             let Shape::Literal(Value::String(event)) = event else { return Err(no_events()) };
-            payloads.entry(event).or_insert_with(|| Field { doc: doc.clone(), ..payload.clone() });
+            payloads.entry(event).or_insert_with(|| ShapeField { doc: doc.clone(), ..payload.clone() });
         }
     }
     Ok(payloads)
@@ -114,13 +114,13 @@ fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, 
 
 /// As [`payloads`], for the events that the server sends. Fails if a payload is not a JSON object, because the server
 /// can send only objects.
-fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, Fault> {
+fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFields, TypesFault> {
     let mut payloads = payloads(schemas, of, route)?;
     let definitions = schemas.definitions();
     for (event, payload) in &mut payloads {
         let alternatives = payload.shape.alternatives(&definitions);
         if !alternatives.iter().all(|shape| matches!(shape, Shape::Object(..) | Shape::Any)) {
-            return Err(Fault::NoObject { route: route.to_owned(), of: of.name, event: event.clone() });
+            return Err(TypesFault::NoObject { route: route.to_owned(), of: of.name, event: event.clone() });
         }
         payload.is_optional = false;
     }
@@ -129,10 +129,10 @@ fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fie
 
 fn refusal() -> Definition {
     let fields = [
-        ("reason", Field::required(Shape::String)),
-        ("field", Field::optional(Shape::String)),
-        ("message", Field::optional(Shape::String)),
-        ("retry_after_ms", Field::optional(Shape::Number)),
+        ("reason", ShapeField::required(Shape::String)),
+        ("field", ShapeField::optional(Shape::String)),
+        ("message", ShapeField::optional(Shape::String)),
+        ("retry_after_ms", ShapeField::optional(Shape::Number)),
     ];
     let fields = fields.map(|(name, field)| (name.to_owned(), field)).into();
     let doc = "An error of the channel, of the server, or of the client itself.";

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 /// The types of a socket cannot be written. The text says why, and what to do.
 #[derive(thiserror::Error)]
 #[error(transparent)]
-pub struct TypesError(#[from] Fault);
+pub struct TypesError(#[from] TypesFault);
 
 wingbeat_base::debug_as_sentence!(TypesError);
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Fault {
+pub(super) enum TypesFault {
     #[error(
         "route {route}: expected an enum with #[serde(tag = \"event\", content = \"payload\")] for its events, got {of}"
     )]

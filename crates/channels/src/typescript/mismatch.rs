@@ -1,12 +1,12 @@
-//! Checks a JSON value against a shape, as TypeScript checks an object literal: a field that the type lacks is an error,
-//! too. So is an integer that JavaScript would round.
+//! Checks a JSON value against a shape, as TypeScript checks an object literal: a field that the type lacks is an
+//! error, too. So is an integer that JavaScript would round.
 
 use std::fmt;
 
 use serde_json::{Map, Value};
 use wingbeat_phoenix::shorten;
 
-use super::shape::{Definitions, Fields, Shape};
+use super::shape::{Definitions, Shape, ShapeFields};
 
 /// `Number.MAX_SAFE_INTEGER`.
 const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
@@ -94,7 +94,7 @@ fn check_one(value: &Value, shape: &Shape, definitions: &Definitions) -> Result<
 
 fn check_object(
     values: &Map<String, Value>,
-    fields: &Fields,
+    fields: &ShapeFields,
     rest: Option<&Shape>,
     definitions: &Definitions,
 ) -> Result<(), Mismatch> {

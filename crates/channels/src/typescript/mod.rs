@@ -24,8 +24,8 @@ use std::fs;
 use std::path::Path;
 
 use catalog::Catalog;
-use error::Fault;
 pub use error::TypesError;
+use error::TypesFault;
 
 pub use crate::socket::declared_types::ChannelTypes;
 use crate::socket::{Routes, Socket};
@@ -38,11 +38,11 @@ use crate::socket::{Routes, Socket};
 /// refuses to overwrite a file that it has not generated.
 pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
     let (path, wanted) = (path.as_ref(), source::print(&catalog::<S>()?));
-    let failed = |error| TypesError::from(Fault::Write(path.to_owned(), error));
+    let failed = |error| TypesError::from(TypesFault::Write(path.to_owned(), error));
     match read(path) {
         Ok(found) if found == wanted => return Ok(()),
         Ok(found) if !found.trim().is_empty() && !found.contains(source::MARK) => {
-            return Err(Fault::Foreign(path.to_owned()).into());
+            return Err(TypesFault::Foreign(path.to_owned()).into());
         }
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
         Ok(_) | Err(_) => {}

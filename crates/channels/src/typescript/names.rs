@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalog::{Catalog, REFUSAL, RouteShapes};
-use super::shape::{Definitions, Fields, Shape};
+use super::shape::{Definitions, Shape, ShapeFields};
 
 /// The name of the list of all routes.
 pub(super) const ROUTES: &str = "Routes";
@@ -12,19 +12,19 @@ pub(super) const ROUTES: &str = "Routes";
 /// Maps the key of each definition to its name in TypeScript. Only the types that a route uses have a name.
 pub(super) type NameTable = BTreeMap<String, String>;
 
-pub(super) struct Names {
+pub(super) struct TypeNames {
     pub(super) input: NameTable,
     pub(super) output: NameTable,
     /// The name of each route's interface; `None` for a route without types.
     pub(super) topics: Vec<Option<String>>,
 }
 
-impl Names {
+impl TypeNames {
     pub(super) fn new(catalog: &Catalog) -> Self {
         let typed = || catalog.routes.iter().filter(|route| route.is_typed);
         let sent = used(typed().flat_map(output_shapes), &catalog.output);
         let read = used(typed().flat_map(input_shapes), &catalog.input);
-        let mut taken = Taken(BTreeSet::from([ROUTES.to_owned()]));
+        let mut taken = TakenNames(BTreeSet::from([ROUTES.to_owned()]));
         let own = sent.iter().filter(|key| **key != REFUSAL);
         let mut output: NameTable = own.map(|key| ((*key).to_owned(), taken.add(key))).collect();
         let input = read.into_iter().map(|key| {
@@ -42,9 +42,9 @@ impl Names {
     }
 }
 
-struct Taken(BTreeSet<String>);
+struct TakenNames(BTreeSet<String>);
 
-impl Taken {
+impl TakenNames {
     /// Returns a new identifier for `text`: `ChatLobbyTopic` for `chat:lobby topic`.
     fn add(&mut self, text: &str) -> String {
         let mut name = String::new();
@@ -75,8 +75,8 @@ fn output_shapes(route: &RouteShapes) -> impl Iterator<Item = &Shape> {
         .chain([&route.join_reply, &route.error])
 }
 
-fn payloads(events: Option<&Fields>) -> impl Iterator<Item = &Shape> {
-    events.into_iter().flat_map(Fields::values).map(|payload| &payload.shape)
+fn payloads(events: Option<&ShapeFields>) -> impl Iterator<Item = &Shape> {
+    events.into_iter().flat_map(ShapeFields::values).map(|payload| &payload.shape)
 }
 
 /// The keys of the definitions that `shapes` refer to, directly or not.

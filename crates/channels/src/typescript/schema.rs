@@ -5,7 +5,7 @@ use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
 
-use super::shape::{Definition, Definitions, Field, Fields, MAX_ALIASES, Shape};
+use super::shape::{Definition, Definitions, MAX_ALIASES, Shape, ShapeField, ShapeFields};
 use crate::socket::declared_types::RustType;
 
 /// The longest array of a fixed length that becomes a tuple.
@@ -27,26 +27,26 @@ impl Schemas {
 
     pub(super) fn shape(&mut self, of: RustType) -> Shape {
         let schema = (of.schema)(&mut self.0);
-        Reader(self.0.definitions()).read(schema.as_value(), 0)
+        SchemaReader(self.0.definitions()).read(schema.as_value(), 0)
     }
 
     /// The variants of an enum, also those of enums in its untagged variants, with their documentation.
     pub(super) fn variants(&mut self, of: RustType) -> Vec<Definition> {
         let schema = (of.schema)(&mut self.0);
-        Reader(self.0.definitions()).variants(schema.as_value(), 0)
+        SchemaReader(self.0.definitions()).variants(schema.as_value(), 0)
     }
 
     /// The definitions of the named types that the shapes generated so far refer to.
     pub(super) fn definitions(&self) -> Definitions {
-        let reader = Reader(self.0.definitions());
+        let reader = SchemaReader(self.0.definitions());
         reader.0.iter().map(|(name, schema)| (name.clone(), reader.define(schema))).collect()
     }
 }
 
 /// Converts schemas to shapes. It holds the schemas of the named types, to resolve references.
-struct Reader<'a>(&'a Map<String, Value>);
+struct SchemaReader<'a>(&'a Map<String, Value>);
 
-impl Reader<'_> {
+impl SchemaReader<'_> {
     fn define(&self, schema: &Value) -> Definition {
         Definition { shape: self.read(schema, 0), doc: doc(schema) }
     }
@@ -120,7 +120,7 @@ impl Reader<'_> {
         let required = list(schema, "required").unwrap_or_default();
         let fields = schema["properties"].as_object().into_iter().flatten().map(|(name, schema)| {
             let is_optional = !required.iter().any(|required| required == name);
-            (name.clone(), Field { shape: self.read(schema, depth), is_optional, doc: doc(schema) })
+            (name.clone(), ShapeField { shape: self.read(schema, depth), is_optional, doc: doc(schema) })
         });
         // The schema of a map with integer keys describes its values in `patternProperties`.
         let patterns = schema["patternProperties"].as_object().into_iter().flat_map(Map::values);
@@ -157,7 +157,7 @@ impl Reader<'_> {
 
 /// Creates the shape of an object. `rest` is the shape of all fields that `fields` does not name. TypeScript requires
 /// it to include the types of the named fields, so it becomes `Any` if there are named fields.
-fn object(fields: Fields, rest: Option<Box<Shape>>) -> Shape {
+fn object(fields: ShapeFields, rest: Option<Box<Shape>>) -> Shape {
     let rest = rest.map(|rest| if fields.is_empty() { rest } else { Box::new(Shape::Any) });
     Shape::Object(fields, rest)
 }

@@ -22,7 +22,7 @@ pub(crate) enum Shape {
     Array(Box<Self>),
     Tuple(Vec<Self>),
     /// The fields by name, and the shape of all other fields if there may be any.
-    Object(Fields, Option<Box<Self>>),
+    Object(ShapeFields, Option<Box<Self>>),
     /// A value that fits any of these shapes. No value fits an empty union.
     Union(Vec<Self>),
     /// A reference to a named type, by its key in the [`Definitions`].
@@ -31,16 +31,16 @@ pub(crate) enum Shape {
 
 /// The fields of an object. They are sorted by name, because their order in a schema depends on the features of
 /// `serde_json`.
-pub(crate) type Fields = BTreeMap<String, Field>;
+pub(crate) type ShapeFields = BTreeMap<String, ShapeField>;
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Field {
+pub(crate) struct ShapeField {
     pub(crate) shape: Shape,
     pub(crate) is_optional: bool,
     pub(crate) doc: Option<String>,
 }
 
-impl Field {
+impl ShapeField {
     pub(super) fn required(shape: Shape) -> Self {
         Self { shape, is_optional: false, doc: None }
     }
@@ -63,7 +63,7 @@ pub(crate) struct Definition {
 impl Shape {
     /// The shape of the empty object, `{}`.
     pub(super) fn empty() -> Self {
-        Self::Object(Fields::new(), None)
+        Self::Object(ShapeFields::new(), None)
     }
 
     /// A union without nested unions and repetitions.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::SendError;
 
-use super::event::Event;
-use super::local::Local;
-use crate::delivery::{Broker, BrokerSubscription, Interest, MemberId};
+use super::event::WorkerEvent;
+use super::local::LocalDelivery;
+use crate::delivery::{BrokerSubscription, Interest, MemberId, TopicBroker};
 
 /// A channel cannot subscribe to one more topic.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -28,8 +28,8 @@ wingbeat_base::debug_as_sentence!(SubscribeError);
 
 /// The subscriptions of one channel. Dropping this ends them.
 pub(crate) struct ChannelSubscriptions {
-    local: Arc<Local>,
-    broker: Option<Arc<dyn Broker>>,
+    local: Arc<LocalDelivery>,
+    broker: Option<Arc<dyn TopicBroker>>,
     me: MemberId,
     subscriptions: Vec<SubscribedTopic>,
 }
@@ -47,7 +47,7 @@ struct SubscribedTopic {
 }
 
 impl ChannelSubscriptions {
-    pub(crate) fn new(local: Arc<Local>, broker: Option<Arc<dyn Broker>>, me: MemberId) -> Self {
+    pub(crate) fn new(local: Arc<LocalDelivery>, broker: Option<Arc<dyn TopicBroker>>, me: MemberId) -> Self {
         Self { local, broker, me, subscriptions: Vec::new() }
     }
 
@@ -68,7 +68,7 @@ impl ChannelSubscriptions {
             self.subscriptions.len() - 1
         });
         let subscribed = &mut self.subscriptions[index];
-        let listen = Event::Listen(subscribed.topic.clone(), self.me, Arc::downgrade(&subscribed.wanted));
+        let listen = WorkerEvent::Listen(subscribed.topic.clone(), self.me, Arc::downgrade(&subscribed.wanted));
         let listens = self.local.post_for(self.me, listen);
         match listens {
             Ok(()) => subscribed.copies += 1,
@@ -89,7 +89,7 @@ impl ChannelSubscriptions {
     fn forget(&self, subscribed: SubscribedTopic) {
         let SubscribedTopic { topic, wanted, .. } = subscribed;
         // An error only means that the worker has ended.
-        let _ = self.local.post_for(self.me, Event::Unlisten(topic, self.me, wanted));
+        let _ = self.local.post_for(self.me, WorkerEvent::Unlisten(topic, self.me, wanted));
     }
 }
 

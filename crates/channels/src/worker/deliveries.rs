@@ -11,18 +11,18 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::{ConnectionId, Turn};
 
 use super::dismissals::Dismissals;
-use super::event::Event;
+use super::event::WorkerEvent;
 use super::history_members::HistoryMembers;
 use super::post;
 use super::recipient::Joiners;
-use crate::delivery::{Interest, Lane, Member, MemberId, MemberIndex, Registry, SlowPolicy, fastlane};
-use crate::history::{Feed, Progress, Replay};
+use crate::delivery::{DeliveryLane, Interest, Member, MemberId, MemberIndex, Registry, SlowPolicy, fastlane};
+use crate::history::{Feed, Replay, WorkerProgress};
 
 /// The members of one worker, and the state for delivering broadcasts, histories and changes of rooms to them.
 #[derive(Default)]
 pub(crate) struct Deliveries {
     registry: Registry,
-    progress: Progress,
+    progress: WorkerProgress,
     joiners: Joiners,
     dismissals: Dismissals,
 }
@@ -34,47 +34,51 @@ impl Deliveries {
         turn.local()
     }
 
-    pub(super) fn handle(&self, event: Event, turn: &mut Turn) {
+    pub(super) fn handle(&self, event: WorkerEvent, turn: &mut Turn) {
         let Self { registry, progress, joiners, dismissals } = self;
         let worker = turn.worker().index();
         match event {
-            Event::Broadcast(broadcast) | Event::BatchPart(broadcast) => fastlane::deliver(&broadcast, registry, turn),
-            Event::Inbound(broadcasts) => {
+            WorkerEvent::Broadcast(broadcast) | WorkerEvent::BatchPart(broadcast) => {
+                fastlane::deliver(&broadcast, registry, turn);
+            }
+            WorkerEvent::Inbound(broadcasts) => {
                 let own = broadcasts.iter().filter(|(to, _)| to.contains(worker));
                 own.for_each(|(_, broadcast)| fastlane::deliver(broadcast, registry, turn));
             }
-            Event::Removal(removal) => match &removal.topic {
+            WorkerEvent::Removal(removal) => match &removal.topic {
                 Some(topic) => fastlane::kick(removal.broadcast.topic(), topic, removal.time, registry, turn),
                 None => fastlane::deliver(&removal.broadcast, registry, turn),
             },
-            Event::History(feed, last) => {
+            WorkerEvent::History(feed, last) => {
                 if let Some(last) = last.take() {
                     progress.deliver(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn });
                 }
             }
-            Event::HistoryTimeout(feed) => {
+            WorkerEvent::HistoryTimeout(feed) => {
                 self.catch_up(&feed, turn);
                 let members = &mut HistoryMembers { feed: &feed, registry, turn };
                 progress.handle_timeout(&feed, members, Instant::now().into_std());
                 self.start_timer(&feed, turn);
             }
-            Event::Snapshot(recipient) => joiners.add(&recipient),
-            Event::Change(broadcast) => {
+            WorkerEvent::Snapshot(recipient) => joiners.add(&recipient),
+            WorkerEvent::Change(broadcast) => {
                 joiners.keep(&broadcast);
                 fastlane::deliver(&broadcast, registry, turn);
             }
-            Event::Push(recipient, broadcast) => recipient.handle_push(&broadcast, registry, turn),
-            Event::End(recipient, ending) => recipient.handle_end(ending, registry, turn),
-            Event::ForgetJoiner(topic, channel) => joiners.forget(&topic, channel),
-            Event::Listen(topic, channel, wanted) => registry.listen(&topic, channel, &wanted),
-            Event::Unlisten(topic, channel, wanted) => {
+            WorkerEvent::Push(recipient, broadcast) => recipient.handle_push(&broadcast, registry, turn),
+            WorkerEvent::End(recipient, ending) => recipient.handle_end(ending, registry, turn),
+            WorkerEvent::ForgetJoiner(topic, channel) => joiners.forget(&topic, channel),
+            WorkerEvent::Listen(topic, channel, wanted) => registry.listen(&topic, channel, &wanted),
+            WorkerEvent::Unlisten(topic, channel, wanted) => {
                 registry.stop_listening(&topic, channel);
                 drop(wanted);
             }
-            Event::LateReply(channel, _) if dismissals.contains(channel) => {}
+            WorkerEvent::LateReply(channel, _) if dismissals.contains(channel) => {}
             // Ignore the result: a full inbox never refuses what a worker posts to itself.
-            Event::LateReply(channel, reply) => drop(post::push(&turn.workers().handle(channel.connection), reply)),
-            Event::Count(answer) => drop(answer.send(registry.counts())),
+            WorkerEvent::LateReply(channel, reply) => {
+                _ = post::push(&turn.workers().handle(channel.connection), reply);
+            }
+            WorkerEvent::Count(answer) => drop(answer.send(registry.counts())),
         }
     }
 }
@@ -87,7 +91,7 @@ impl Deliveries {
         intercepts: &'static [&'static str],
         deaf_to: &'static [&'static str],
         slow: Option<&Arc<SlowPolicy>>,
-    ) -> Lane {
+    ) -> DeliveryLane {
         self.registry.lane(intercepts, deaf_to, slow)
     }
 
@@ -125,9 +129,9 @@ impl Deliveries {
         self.dismissals.forget(connection);
     }
 
-    /// Returns how far the worker has delivered the messages of histories, after [moving past](Progress::catch_up)
-    /// those for which it had no members.
-    pub(crate) fn catch_up(&self, feed: &Feed, turn: &mut Turn) -> &Progress {
+    /// Returns how far the worker has delivered the messages of histories, after [moving
+    /// past](WorkerProgress::catch_up) those for which it had no members.
+    pub(crate) fn catch_up(&self, feed: &Feed, turn: &mut Turn) -> &WorkerProgress {
         let (worker, registry) = (turn.worker().index(), &self.registry);
         self.progress.catch_up(feed, worker, &mut HistoryMembers { feed, registry, turn });
         &self.progress
@@ -142,7 +146,8 @@ impl Deliveries {
     /// has joined with a replay.
     pub(crate) fn start_timer(&self, feed: &Arc<Feed>, turn: &Turn) {
         let Some(at) = self.progress.take_timer() else { return };
-        let (timeout, workers, worker) = (Event::HistoryTimeout(feed.clone()), turn.workers().clone(), turn.worker());
+        let (timeout, workers, worker) =
+            (WorkerEvent::HistoryTimeout(feed.clone()), turn.workers().clone(), turn.worker());
         tokio::spawn(async move {
             sleep_until(at.into()).await;
             // An error only means that the worker has ended.

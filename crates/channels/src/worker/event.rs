@@ -7,13 +7,13 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::EncodedMessage;
 
-use super::recipient::{Ending, Recipient};
+use super::recipient::{Recipient, RecipientEnding};
 use crate::delivery::{Broadcast, MemberId, WorkerSet};
 use crate::history::{Feed, Serial};
 
 /// A message to the [`Deliveries`](super::Deliveries) of a worker.
 #[derive(Clone)]
-pub(super) enum Event {
+pub(super) enum WorkerEvent {
     /// A broadcast without a history.
     Broadcast(Broadcast),
     /// A broadcast without a history that is part of a batch. All parts of a batch must arrive.
@@ -35,7 +35,7 @@ pub(super) enum Event {
     /// A message of a room to one of its members.
     Push(Recipient, Broadcast),
     /// A room ends the channel of one of its members.
-    End(Recipient, Ending),
+    End(Recipient, RecipientEnding),
     /// The join of a channel in a room was refused or cancelled.
     ForgetJoiner(Topic, MemberId),
 

@@ -1,5 +1,5 @@
 //! Sends the messages and gaps of histories to the members of one worker, when its
-//! [`Progress`](crate::history::Progress) asks for that.
+//! [`WorkerProgress`](crate::history::WorkerProgress) asks for that.
 
 use std::collections::HashMap;
 
@@ -7,7 +7,7 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::Turn;
 
 use crate::delivery::{self, Broadcast, DeliveryPath, Member, MemberId, Position, Registry, fastlane};
-use crate::history::{Excluded, Feed, Members, gap};
+use crate::history::{Excluded, Feed, MemberSink, gap};
 
 /// Gives the code for histories access to the members of one worker.
 pub(super) struct HistoryMembers<'a> {
@@ -16,7 +16,7 @@ pub(super) struct HistoryMembers<'a> {
     pub(super) turn: &'a mut Turn,
 }
 
-impl Members for HistoryMembers<'_> {
+impl MemberSink for HistoryMembers<'_> {
     fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member> {
         let registry = self.registry;
         let congested = registry.visit(broadcast.topic(), |members| self.send_to(members, broadcast, excluded));
@@ -49,7 +49,7 @@ impl HistoryMembers<'_> {
     /// a later position would hide the loss.
     fn send_to(
         &mut self,
-        members: &delivery::Members,
+        members: &delivery::TopicMembers,
         broadcast: &Broadcast,
         excluded: Option<&Excluded<'_>>,
     ) -> Vec<Member> {

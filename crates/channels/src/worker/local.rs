@@ -7,7 +7,7 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{EncodedMessage, SendError, Workers};
 
-use super::event::{Event, PostedRemoval};
+use super::event::{PostedRemoval, WorkerEvent};
 use super::post::Poster;
 use super::removals::{Removal, Removals};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
@@ -20,7 +20,7 @@ const MAX_POSTED_REMOVAL_BYTES: usize = 128 << 20;
 const REMOVAL_OVERHEAD_BYTES: usize = 512;
 
 /// The subscribers and workers of this node.
-pub(crate) struct Local {
+pub(crate) struct LocalDelivery {
     /// Set when the endpoint starts; before that nobody can be in a topic.
     poster: OnceLock<Poster>,
     pub(crate) subscribers: Arc<Subscribers>,
@@ -29,7 +29,7 @@ pub(crate) struct Local {
     removal_bytes: Arc<Semaphore>,
 }
 
-impl Local {
+impl LocalDelivery {
     pub(crate) fn new(context: BroadcastContext) -> Self {
         let (context, removals) = (Arc::new(context), Arc::new(Removals::new()));
         let removal_bytes = Arc::new(Semaphore::new(MAX_POSTED_REMOVAL_BYTES));
@@ -80,7 +80,7 @@ impl Local {
     ) -> Result<(), SendError> {
         let Some(removal) = Removal::of(broadcast.topic(), broadcast.event(), broadcast.payload()) else {
             to_tasks(&self.subscribers);
-            return self.post_broadcast(broadcast, Event::Broadcast);
+            return self.post_broadcast(broadcast, WorkerEvent::Broadcast);
         };
         // Record the removal before tasks receive it, so that it is already in force when a task acts on it.
         let posted = self.post_removal(removal, broadcast);
@@ -99,13 +99,13 @@ impl Local {
         };
         let posted =
             Arc::new(PostedRemoval { broadcast: broadcast.clone(), topic: removal.topic, time, _bytes: bytes });
-        self.post_to(self.context.interests.workers(&removal.id), || Event::Removal(posted.clone()))
+        self.post_to(self.context.interests.workers(&removal.id), || WorkerEvent::Removal(posted.clone()))
     }
 
     /// Delivers a broadcast of a batch, even if an inbox is full.
     pub(crate) fn deliver_batch_part(&self, broadcast: &Broadcast) -> Result<(), SendError> {
         self.subscribers.deliver(broadcast);
-        self.post_broadcast(broadcast, Event::BatchPart)
+        self.post_broadcast(broadcast, WorkerEvent::BatchPart)
     }
 
     /// Delivers broadcasts of other nodes, in this order. Each worker gets its share of them in one event. None of them
@@ -119,7 +119,7 @@ impl Local {
         let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
         let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
         let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);
-        self.post_to(to, || Event::Inbound(broadcasts.clone()))
+        self.post_to(to, || WorkerEvent::Inbound(broadcasts.clone()))
     }
 
     /// Makes the workers deliver the messages that `feed` has queued for them.
@@ -129,27 +129,31 @@ impl Local {
 
     /// Sends the reply of a task, unless the channel was kicked or has expired by then.
     pub(crate) fn reply_late(&self, channel: MemberId, reply: EncodedMessage) -> Result<(), SendError> {
-        self.post_for(channel, Event::LateReply(channel, reply))
+        self.post_for(channel, WorkerEvent::LateReply(channel, reply))
     }
 
     /// Posts `broadcast` to the workers that have its topic, as this kind of event.
     #[inline]
-    pub(super) fn post_broadcast(&self, broadcast: &Broadcast, kind: fn(Broadcast) -> Event) -> Result<(), SendError> {
+    pub(super) fn post_broadcast(
+        &self,
+        broadcast: &Broadcast,
+        kind: fn(Broadcast) -> WorkerEvent,
+    ) -> Result<(), SendError> {
         self.post_to(self.context.interests.workers(broadcast.topic()), || kind(broadcast.clone()))
     }
 
     #[inline]
-    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> Event) -> Result<(), SendError> {
+    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> WorkerEvent) -> Result<(), SendError> {
         self.poster.get().map_or(Ok(()), |poster| poster.post_to(to, event))
     }
 
     /// Posts `event` to the worker of `channel`.
-    pub(super) fn post_for(&self, channel: MemberId, event: Event) -> Result<(), SendError> {
+    pub(super) fn post_for(&self, channel: MemberId, event: WorkerEvent) -> Result<(), SendError> {
         self.poster.get().ok_or(SendError::Closed)?.post(channel.connection.worker(), event)
     }
 }
 
-impl std::fmt::Debug for Local {
+impl std::fmt::Debug for LocalDelivery {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Local").field("workers", &self.workers()).finish_non_exhaustive()
     }

@@ -2,13 +2,13 @@
 //! broadcasts, messages of histories and changes of rooms.
 //!
 //! ```text
-//! any thread                                      │ the worker's thread
-//! Local, Recipient, … ─► Event ─► post ─► inbox ──┼─► Deliveries::handle ─► fastlane ─► connections
+//! any thread                                                    │ the worker's thread
+//! LocalDelivery, Recipient, … ─► WorkerEvent ─► post ─► inbox ──┼─► Deliveries::handle ─► fastlane ─► connections
 //! ```
 //!
 //! Each worker has one [`Deliveries`], which owns the worker's members and their state. Code that runs on other
-//! threads, or outside a callback, changes that state only by posting an [`Event`](event::Event). The file [`post`]
-//! defines for each event whether it may overtake the inbox, and whether a full inbox refuses it.
+//! threads, or outside a callback, changes that state only by posting a [`WorkerEvent`](event::WorkerEvent). The file
+//! [`post`] defines for each event whether it may overtake the inbox, and whether a full inbox refuses it.
 
 mod channel_subscriptions;
 mod deliveries;
@@ -24,7 +24,7 @@ mod topic_count;
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
 pub(crate) use deliveries::Deliveries;
-pub(crate) use local::Local;
+pub(crate) use local::LocalDelivery;
 pub use recipient::Recipient;
 pub(crate) use recipient::deliver_change;
 pub(crate) use removals::{CheckedUpTo, Removal, Removals, StaleLogin};

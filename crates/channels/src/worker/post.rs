@@ -19,13 +19,13 @@ use parking_lot::Mutex;
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding, Turn, WorkerId, Workers};
 
 use super::deliveries::Deliveries;
-use super::event::{Event, LastItem};
+use super::event::{LastItem, WorkerEvent};
 use crate::delivery::WorkerSet;
 use crate::history::{Feed, Serial};
 
 /// When a worker handles an event that it has posted to itself.
 #[derive(Clone, Copy)]
-enum Order {
+enum EventOrder {
     /// The worker first handles all that waits in its inbox.
     BehindInbox,
     /// The worker handles the event right after the callback.
@@ -34,56 +34,57 @@ enum Order {
 
 /// Whether a full inbox refuses an event or accepts it.
 #[derive(Clone, Copy)]
-enum WhenFull {
+enum WhenInboxFull {
     /// The sender gets [`SendError::Busy`].
     Refuse,
     Accept,
 }
 
 #[inline]
-fn rule(event: &Event) -> (Order, WhenFull) {
-    use {Order::*, WhenFull::*};
+fn rule(event: &WorkerEvent) -> (EventOrder, WhenInboxFull) {
+    use {EventOrder::*, WhenInboxFull::*};
     match event {
         // A full inbox may refuse these events, because their senders handle the error. A room does so by ending the
         // channels that have missed a message.
-        Event::Broadcast(..) | Event::Inbound(..) => (BehindInbox, Refuse),
-        Event::Snapshot(..) | Event::Change(..) | Event::Push(..) => (BehindInbox, Refuse),
+        WorkerEvent::Broadcast(..) | WorkerEvent::Inbound(..) => (BehindInbox, Refuse),
+        WorkerEvent::Snapshot(..) | WorkerEvent::Change(..) | WorkerEvent::Push(..) => (BehindInbox, Refuse),
         // A full inbox can accept the parts of a batch: the sender has checked the inboxes before the first part, and a
         // batch has a limited size.
-        Event::BatchPart(..) => (BehindInbox, Accept),
-        // A logout or kick must reach even a worker whose inbox is full. `Local` limits the memory of these events.
-        Event::Removal(..) => (BehindInbox, Accept),
+        WorkerEvent::BatchPart(..) => (BehindInbox, Accept),
+        // A logout or kick must reach even a worker whose inbox is full. `LocalDelivery` limits the memory of these
+        // events.
+        WorkerEvent::Removal(..) => (BehindInbox, Accept),
         // These events must not be refused, because their messages are already in the log of histories. The `Feed`
         // limits how many messages wait.
-        Event::History(..) => (BehindInbox, Accept),
+        WorkerEvent::History(..) => (BehindInbox, Accept),
         // A full inbox can accept these events, because there are few: a channel ends once, and at most one kick
         // follows.
-        Event::End(..) => (BehindInbox, Accept),
+        WorkerEvent::End(..) => (BehindInbox, Accept),
         // If a full inbox refuses one of these events, the application gets the error, and may try again.
-        Event::Listen(..) | Event::LateReply(..) => (Next, Refuse),
+        WorkerEvent::Listen(..) | WorkerEvent::LateReply(..) => (Next, Refuse),
         // A full inbox can accept these events, because each undoes an event that the worker has accepted before.
-        Event::Unlisten(..) | Event::ForgetJoiner(..) => (Next, Accept),
+        WorkerEvent::Unlisten(..) | WorkerEvent::ForgetJoiner(..) => (Next, Accept),
         // A full inbox can accept this event, because a worker has at most one such timer.
-        Event::HistoryTimeout(..) => (Next, Accept),
+        WorkerEvent::HistoryTimeout(..) => (Next, Accept),
         // A full inbox refuses this event, because callers may give up and ask again without limit. The total then
         // lacks the members of this worker.
-        Event::Count(..) => (Next, Refuse),
+        WorkerEvent::Count(..) => (Next, Refuse),
     }
 }
 
 /// Posts `event` by its [`rule`]. Use [`Poster::post`] for an event that later messages of histories must not overtake.
 #[inline]
-pub(super) fn event(workers: &Workers, worker: WorkerId, event: Event) -> Result<(), SendError> {
+pub(super) fn event(workers: &Workers, worker: WorkerId, event: WorkerEvent) -> Result<(), SendError> {
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
     match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
-        (Order::BehindInbox, WhenFull::Refuse) => workers.run_in_order(worker, job(event)),
+        (EventOrder::BehindInbox, WhenInboxFull::Refuse) => workers.run_in_order(worker, job(event)),
         // `run_in_order` finds the inbox full only if the sender is outside the worker's callbacks. For such a sender,
         // `run_always` also appends to the end of the inbox, so the order is kept.
-        (Order::BehindInbox, WhenFull::Accept) => {
+        (EventOrder::BehindInbox, WhenInboxFull::Accept) => {
             workers.run_in_order(worker, job(event.clone())).or_else(|_| workers.run_always(worker, job(event)))
         }
-        (Order::Next, WhenFull::Refuse) => workers.run(worker, job(event)),
-        (Order::Next, WhenFull::Accept) => workers.run_always(worker, job(event)),
+        (EventOrder::Next, WhenInboxFull::Refuse) => workers.run(worker, job(event)),
+        (EventOrder::Next, WhenInboxFull::Accept) => workers.run_always(worker, job(event)),
     }
 }
 
@@ -126,7 +127,7 @@ impl Poster {
 
     /// Posts any event except `Event::History`, which [`post_history`](Self::post_history) posts.
     #[inline]
-    pub(super) fn post(&self, worker: WorkerId, posted: Event) -> Result<(), SendError> {
+    pub(super) fn post(&self, worker: WorkerId, posted: WorkerEvent) -> Result<(), SendError> {
         event(&self.workers, worker, posted)?;
         // Count the event only after posting it. A thread that reads the new count then posts its `Event::History`
         // behind this event.
@@ -138,7 +139,7 @@ impl Poster {
 
     /// Posts an event to each worker in `to`.
     #[inline]
-    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> Event) -> Result<(), SendError> {
+    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> WorkerEvent) -> Result<(), SendError> {
         self.for_each(to, |worker| self.post(worker, event()))
     }
 
@@ -158,7 +159,7 @@ impl Poster {
         }
         let last = Arc::new(LastItem::new(last));
         *newest = (Arc::downgrade(&last), others);
-        event(&self.workers, worker, Event::History(feed.clone(), last))
+        event(&self.workers, worker, WorkerEvent::History(feed.clone(), last))
     }
 
     /// Calls `post` for all workers in `to`, and then returns the first error. If `to` is empty, it still fails if the
@@ -252,9 +253,9 @@ pub(crate) fn report(connection: &ConnectionHandle, command: impl Any + Send) {
 /// Outside tests, these functions inject no faults into the order of events.
 #[cfg(not(test))]
 mod planted {
-    use super::{Event, Order, WhenFull};
+    use super::{EventOrder, WhenInboxFull, WorkerEvent};
 
-    pub(super) fn rule(_: &Event) -> Option<(Order, WhenFull)> {
+    pub(super) fn rule(_: &WorkerEvent) -> Option<(EventOrder, WhenInboxFull)> {
         None
     }
 
@@ -269,10 +270,10 @@ pub(crate) mod planted {
 
     use std::cell::Cell;
 
-    use super::{Event, Order, WhenFull};
+    use super::{EventOrder, WhenInboxFull, WorkerEvent};
 
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub(crate) enum Fault {
+    pub(crate) enum OrderFault {
         BroadcastOvertakesInbox,
         HistoryOvertakesInbox,
         SnapshotOvertakesInbox,
@@ -284,23 +285,23 @@ pub(crate) mod planted {
     }
 
     thread_local! {
-        pub(crate) static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
+        pub(crate) static PLANTED: Cell<Option<OrderFault>> = const { Cell::new(None) };
     }
 
-    pub(super) fn rule(event: &Event) -> Option<(Order, WhenFull)> {
+    pub(super) fn rule(event: &WorkerEvent) -> Option<(EventOrder, WhenInboxFull)> {
         let overtakes = matches!(
             (PLANTED.get()?, event),
-            (Fault::BroadcastOvertakesInbox, Event::Broadcast(..) | Event::Removal(..))
-                | (Fault::HistoryOvertakesInbox, Event::History(..))
-                | (Fault::SnapshotOvertakesInbox, Event::Snapshot(..))
-                | (Fault::ChangeOvertakesInbox, Event::Change(..))
-                | (Fault::PushOvertakesInbox, Event::Push(..))
-                | (Fault::EndOvertakesInbox, Event::End(..))
+            (OrderFault::BroadcastOvertakesInbox, WorkerEvent::Broadcast(..) | WorkerEvent::Removal(..))
+                | (OrderFault::HistoryOvertakesInbox, WorkerEvent::History(..))
+                | (OrderFault::SnapshotOvertakesInbox, WorkerEvent::Snapshot(..))
+                | (OrderFault::ChangeOvertakesInbox, WorkerEvent::Change(..))
+                | (OrderFault::PushOvertakesInbox, WorkerEvent::Push(..))
+                | (OrderFault::EndOvertakesInbox, WorkerEvent::End(..))
         );
-        overtakes.then_some((Order::Next, WhenFull::Accept))
+        overtakes.then_some((EventOrder::Next, WhenInboxFull::Accept))
     }
 
     pub(super) fn may_merge() -> Option<bool> {
-        (PLANTED.get()? == Fault::HistoryMergesPastOthers).then_some(true)
+        (PLANTED.get()? == OrderFault::HistoryMergesPastOthers).then_some(true)
     }
 }

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{SendError, Turn};
 
-use super::event::Event;
-use super::local::Local;
+use super::event::WorkerEvent;
+use super::local::LocalDelivery;
 use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
 use crate::reason::Reason;
 
@@ -28,32 +28,32 @@ static FAILURE: Reason = Reason::Other(Cow::Borrowed("room ended"));
 
 /// One channel as a room sees it. Its methods take effect on the channel's worker, in order with broadcasts.
 #[derive(Clone, Debug)]
-pub struct Recipient(Arc<Inner>);
+pub struct Recipient(Arc<RecipientState>);
 
 #[derive(Debug)]
-struct Inner {
-    local: Arc<Local>,
+struct RecipientState {
+    local: Arc<LocalDelivery>,
     topic: Topic,
     id: MemberId,
-    stage: Mutex<Stage>,
+    stage: Mutex<RecipientStage>,
     /// The last event that was posted to end the channel. A full inbox accepts such events, so each kind is posted only
     /// once.
-    ending: Mutex<Option<Ending>>,
+    ending: Mutex<Option<RecipientEnding>>,
 }
 
 #[derive(Debug)]
-enum Stage {
+enum RecipientStage {
     /// The join has no reply yet. The client gets these broadcasts after the reply; the number is their size in bytes.
     Joining(Vec<Broadcast>, usize),
     /// The room has ended the channel before the join had its reply. The client gets the reply and these broadcasts,
     /// and then the channel ends.
-    Ended(Ending, Vec<Broadcast>),
+    Ended(RecipientEnding, Vec<Broadcast>),
     Joined(MemberIndex),
 }
 
 /// Why a room ends a channel.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ending {
+pub(super) enum RecipientEnding {
     /// The channel ends with this reason, and its client has got all changes so far.
     InOrder(&'static Reason),
     /// The client may have missed a change, and must join again.
@@ -64,9 +64,9 @@ pub(super) enum Ending {
 
 /// Methods for the room, which may call them on any thread.
 impl Recipient {
-    pub(crate) fn new(local: Arc<Local>, topic: Topic, id: MemberId) -> Self {
-        let (stage, ending) = (Mutex::new(Stage::Joining(Vec::new(), 0)), Mutex::new(None));
-        Self(Arc::new(Inner { local, topic, id, stage, ending }))
+    pub(crate) fn new(local: Arc<LocalDelivery>, topic: Topic, id: MemberId) -> Self {
+        let (stage, ending) = (Mutex::new(RecipientStage::Joining(Vec::new(), 0)), Mutex::new(None));
+        Self(Arc::new(RecipientState { local, topic, id, stage, ending }))
     }
 
     /// Call this when the room makes the snapshot: the channel then gets all later broadcasts. Returns `false` if the
@@ -76,13 +76,13 @@ impl Recipient {
     /// therefore finish in a task, whose result passes through the same inbox.
     #[must_use]
     pub fn begin(&self) -> bool {
-        self.0.post(Event::Snapshot(self.clone())).is_ok()
+        self.0.post(WorkerEvent::Snapshot(self.clone())).is_ok()
     }
 
     /// Sends `event` to this client only. The payload is an object or bytes.
     pub fn push(&self, event: &str, payload: Payload) {
         let broadcast = self.0.local.broadcast(self.0.topic.clone(), event, payload, None);
-        if self.0.post(Event::Push(self.clone(), broadcast)).is_err() {
+        if self.0.post(WorkerEvent::Push(self.clone(), broadcast)).is_err() {
             self.fail();
         }
     }
@@ -95,35 +95,35 @@ impl Recipient {
 
     /// [Ends](Self::end) the channel with `phx_error`, so that the client joins again.
     pub fn fail(&self) {
-        self.post_end(Ending::Failure);
+        self.post_end(RecipientEnding::Failure);
     }
 
     /// Stops all broadcasts to the client, and ends its channel. Only the first call counts, with one exception: a kick
     /// after a [failure](Self::fail) ends the client's next join of the topic.
     pub fn end(&self, reason: &'static Reason) {
-        self.post_end(Ending::InOrder(reason));
+        self.post_end(RecipientEnding::InOrder(reason));
     }
 
-    fn post_end(&self, ending: Ending) {
+    fn post_end(&self, ending: RecipientEnding) {
         let mut posted = self.0.ending.lock();
         let ending = match (*posted, ending) {
             (None, ending) => ending,
-            (Some(Ending::Failure), Ending::InOrder(Reason::Kicked)) => Ending::LateKick,
+            (Some(RecipientEnding::Failure), RecipientEnding::InOrder(Reason::Kicked)) => RecipientEnding::LateKick,
             (Some(_), _) => return,
         };
         *posted = Some(ending);
         drop(posted);
         // An error only means that the worker has ended.
-        let _ = self.0.post(Event::End(self.clone(), ending));
+        let _ = self.0.post(WorkerEvent::End(self.clone(), ending));
     }
 }
 
 /// Methods for the channel's worker.
 impl Recipient {
     pub(super) fn handle_push(&self, broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
-        let Inner { topic, id, stage, .. } = &*self.0;
+        let RecipientState { topic, id, stage, .. } = &*self.0;
         let index = match &mut *stage.lock() {
-            Stage::Joined(index) => *index,
+            RecipientStage::Joined(index) => *index,
             stage => return stage.keep(broadcast),
         };
         if let Some(member) = registry.member(topic, index).filter(|member| member.id == *id)
@@ -133,74 +133,78 @@ impl Recipient {
         }
     }
 
-    pub(super) fn handle_end(&self, ending: Ending, registry: &Registry, turn: &mut Turn) {
-        let Inner { topic, id, stage, .. } = &*self.0;
+    pub(super) fn handle_end(&self, ending: RecipientEnding, registry: &Registry, turn: &mut Turn) {
+        let RecipientState { topic, id, stage, .. } = &*self.0;
         let stage = &mut *stage.lock();
         match (&mut *stage, ending) {
-            (_, Ending::LateKick) => turn.info(id.connection, Box::new(SocketCommand::LateKick(topic.clone()))),
-            (Stage::Joined(index), _) => {
-                let reason = if let Ending::InOrder(reason) = ending { reason } else { &FAILURE };
+            (_, RecipientEnding::LateKick) => {
+                turn.info(id.connection, Box::new(SocketCommand::LateKick(topic.clone())));
+            }
+            (RecipientStage::Joined(index), _) => {
+                let reason = if let RecipientEnding::InOrder(reason) = ending { reason } else { &FAILURE };
                 registry.mute_one(topic, *index, *id);
                 turn.info(id.connection, Box::new(SocketCommand::End(id.instance, reason)));
             }
-            (Stage::Joining(backlog, _), Ending::InOrder(_)) => *stage = Stage::Ended(ending, std::mem::take(backlog)),
+            (RecipientStage::Joining(backlog, _), RecipientEnding::InOrder(_)) => {
+                *stage = RecipientStage::Ended(ending, std::mem::take(backlog));
+            }
             // After a failure, discard the waiting broadcasts: some may be missing, and the client gets a new snapshot
             // anyway.
-            _ => *stage = Stage::Ended(ending, Vec::new()),
+            _ => *stage = RecipientStage::Ended(ending, Vec::new()),
         }
     }
 
     /// The join has its reply, and the channel has become the member with this index.
     pub(super) fn handle_joined(&self, index: MemberIndex, registry: &Registry, turn: &mut Turn) {
-        let stage = std::mem::replace(&mut *self.0.stage.lock(), Stage::Joined(index));
+        let stage = std::mem::replace(&mut *self.0.stage.lock(), RecipientStage::Joined(index));
         let (backlog, ending) = match stage {
-            Stage::Joining(backlog, _) => (backlog, None),
-            Stage::Ended(ending, backlog) => (backlog, Some(ending)),
-            Stage::Joined(_) => (Vec::new(), Some(Ending::Failure)),
+            RecipientStage::Joining(backlog, _) => (backlog, None),
+            RecipientStage::Ended(ending, backlog) => (backlog, Some(ending)),
+            RecipientStage::Joined(_) => (Vec::new(), Some(RecipientEnding::Failure)),
         };
         backlog.iter().for_each(|broadcast| self.handle_push(broadcast, registry, turn));
         ending.into_iter().for_each(|ending| self.handle_end(ending, registry, turn));
     }
 }
 
-impl Inner {
-    fn post(&self, event: Event) -> Result<(), SendError> {
+impl RecipientState {
+    fn post(&self, event: WorkerEvent) -> Result<(), SendError> {
         self.local.post_for(self.id, event)
     }
 }
 
 /// Removes the recipient from the worker's [`Joiners`] if its join was refused or cancelled. Only a successful join
 /// removes it otherwise.
-impl Drop for Inner {
+impl Drop for RecipientState {
     fn drop(&mut self) {
-        if !matches!(self.stage.get_mut(), Stage::Joined(_)) {
+        if !matches!(self.stage.get_mut(), RecipientStage::Joined(_)) {
             // An error only means that the worker has ended.
-            let _ = self.post(Event::ForgetJoiner(self.topic.clone(), self.id));
+            let _ = self.post(WorkerEvent::ForgetJoiner(self.topic.clone(), self.id));
         }
     }
 }
 
-impl Stage {
+impl RecipientStage {
     fn keep(&mut self, broadcast: &Broadcast) {
         let Self::Joining(backlog, bytes) = self else { return };
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
         if backlog.len() > MAX_BACKLOG.0 || *bytes > MAX_BACKLOG.1 {
-            *self = Self::Ended(Ending::Failure, Vec::new());
+            *self = Self::Ended(RecipientEnding::Failure, Vec::new());
         }
     }
 }
 
 /// The recipients of one worker that have a snapshot, but no reply yet.
 #[derive(Default)]
-pub(super) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<Inner>>>>);
+pub(super) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<RecipientState>>>>);
 
 impl Joiners {
     /// Keeps all later changes of its room for `recipient`.
     pub(super) fn add(&self, Recipient(recipient): &Recipient) {
         // Discard the waiting broadcasts: an earlier attempt of the join may have had an older snapshot.
-        if let stage @ Stage::Joining(..) = &mut *recipient.stage.lock() {
-            *stage = Stage::Joining(Vec::new(), 0);
+        if let stage @ RecipientStage::Joining(..) = &mut *recipient.stage.lock() {
+            *stage = RecipientStage::Joining(Vec::new(), 0);
         }
         self.0.borrow_mut().entry(recipient.topic.clone()).or_default().insert(recipient.id, Arc::downgrade(recipient));
     }
@@ -226,7 +230,12 @@ impl Joiners {
         self.remove_if(topic, channel, |joiner| joiner.strong_count() == 0);
     }
 
-    fn remove_if(&self, topic: &Topic, id: MemberId, is_due: impl Fn(&Weak<Inner>) -> bool) -> Option<Weak<Inner>> {
+    fn remove_if(
+        &self,
+        topic: &Topic,
+        id: MemberId,
+        is_due: impl Fn(&Weak<RecipientState>) -> bool,
+    ) -> Option<Weak<RecipientState>> {
         let mut topics = self.0.borrow_mut();
         let joiners = topics.get_mut(topic).filter(|joiners| joiners.get(&id).is_some_and(is_due))?;
         let joiner = joiners.remove(&id);
@@ -240,7 +249,7 @@ impl Joiners {
 
 /// Delivers a broadcast of a room on this node. The payload is an object or bytes.
 pub(crate) fn deliver_change(
-    local: &Local,
+    local: &LocalDelivery,
     topic: &Topic,
     event: &str,
     payload: Payload,
@@ -249,5 +258,5 @@ pub(crate) fn deliver_change(
     let except = except.map(|recipient| SubscriberId::from(recipient.0.id));
     let broadcast = local.broadcast(topic.clone(), event, payload, except);
     local.subscribers.deliver(&broadcast);
-    local.post_broadcast(&broadcast, Event::Change)
+    local.post_broadcast(&broadcast, WorkerEvent::Change)
 }

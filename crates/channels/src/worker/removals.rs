@@ -96,7 +96,7 @@ pub(crate) struct Removals {
     started_at: Instant,
     /// Hashes with a random key, because clients choose the topics and could otherwise cause collisions.
     hasher: RandomState,
-    recent: RwLock<Recent>,
+    recent: RwLock<RecentRemovals>,
     /// The time of the last change of `recent`, so that most checks take no lock.
     changed_at: AtomicU64,
     changed: Notify,
@@ -107,7 +107,7 @@ pub(crate) struct Removals {
 /// The recent removals. Their keys are stored as hashes, so that the memory does not depend on the length of ids and
 /// topics.
 #[derive(Default)]
-struct Recent {
+struct RecentRemovals {
     /// The time of the newest removal, by the hash of its key.
     times: HashMap<u64, u64>,
     /// Times and keys, the oldest first.
@@ -117,7 +117,7 @@ struct Recent {
 }
 
 #[derive(Hash)]
-enum Key<'a> {
+enum RemovalKey<'a> {
     Logout { id: &'a str },
     AnyKick { id: &'a str },
     Kick { id: &'a str, topic: &'a str },
@@ -134,10 +134,10 @@ impl Removals {
     /// the same time.
     pub(crate) fn note(&self, Removal { id, topic }: &Removal) -> u64 {
         self.change(|recent, time| {
-            let mut add = |key: Key<'_>| recent.add(self.hasher.hash_one(key), time);
+            let mut add = |key: RemovalKey<'_>| recent.add(self.hasher.hash_one(key), time);
             match topic {
-                None => add(Key::Logout { id }),
-                Some(topic) => [Key::AnyKick { id }, Key::Kick { id, topic }].into_iter().for_each(add),
+                None => add(RemovalKey::Logout { id }),
+                Some(topic) => [RemovalKey::AnyKick { id }, RemovalKey::Kick { id, topic }].into_iter().for_each(add),
             }
         })
     }
@@ -166,7 +166,7 @@ impl Removals {
     pub(crate) fn check_login(&self, id: &str, login_time: Instant, checked: &CheckedUpTo) -> Result<(), StaleLogin> {
         let (since, recent) = (nanos(login_time.saturating_duration_since(self.started_at)), self.recent.read());
         checked.advance(self.changed_at.load(Ordering::Acquire));
-        if recent.has_after(self.hasher.hash_one(Key::Logout { id }), since) {
+        if recent.has_after(self.hasher.hash_one(RemovalKey::Logout { id }), since) {
             return Err(StaleLogin::LoggedOut);
         }
         if recent.unknown_until > since { Err(StaleLogin::Unknown) } else { Ok(()) }
@@ -200,13 +200,13 @@ impl Removals {
         if_unknown: Option<&'static Reason>,
     ) -> Option<&'static Reason> {
         let (since, recent) = (checked.get(), self.recent.read());
-        let has = |key: Key<'_>| recent.has_after(self.hasher.hash_one(key), since);
-        if has(Key::Logout { id }) {
+        let has = |key: RemovalKey<'_>| recent.has_after(self.hasher.hash_one(key), since);
+        if has(RemovalKey::Logout { id }) {
             return Some(&Reason::Closed);
         }
         let assumed = if_unknown.filter(|_| recent.unknown_until > since);
-        if has(Key::AnyKick { id }) {
-            return topic.filter(|topic| has(Key::Kick { id, topic })).map(|_| &Reason::Kicked).or(assumed);
+        if has(RemovalKey::AnyKick { id }) {
+            return topic.filter(|topic| has(RemovalKey::Kick { id, topic })).map(|_| &Reason::Kicked).or(assumed);
         }
         if assumed.is_none() {
             checked.advance(self.changed_at.load(Ordering::Acquire));
@@ -214,7 +214,7 @@ impl Removals {
         assumed
     }
 
-    fn change(&self, change: impl FnOnce(&mut Recent, u64)) -> u64 {
+    fn change(&self, change: impl FnOnce(&mut RecentRemovals, u64)) -> u64 {
         let mut recent = self.recent.write();
         let time = nanos(self.started_at.elapsed()).max(self.changed_at.load(Ordering::Relaxed) + 1);
         change(&mut recent, time);
@@ -233,7 +233,7 @@ pub(crate) enum StaleLogin {
     Unknown,
 }
 
-impl Recent {
+impl RecentRemovals {
     fn has_after(&self, key: u64, since: u64) -> bool {
         self.times.get(&key).is_some_and(|time| *time > since)
     }
@@ -296,7 +296,7 @@ mod tests {
 
     #[test]
     fn an_old_removal_is_forgotten_but_not_its_repetition() {
-        let mut recent = Recent::default();
+        let mut recent = RecentRemovals::default();
         [(1, 10), (2, 20), (1, 30), (3, 21 + nanos(KEEP_FOR))].into_iter().for_each(|(key, at)| recent.add(key, at));
         assert_eq!(([1, 2, 3].map(|key| recent.has_after(key, 0)), recent.unknown_until), ([true, false, true], 20));
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 
-use super::event::Event;
-use super::local::Local;
+use super::event::WorkerEvent;
+use super::local::LocalDelivery;
 use crate::delivery::WorkerSet;
 
 /// The number of members and subscriptions of a topic.
@@ -16,17 +16,18 @@ pub struct TopicCount {
     pub topic: Topic,
     /// The number of joined channels, or of sockets with this id.
     pub members: usize,
-    /// The number of [`Subscription`](crate::Subscription)s, and of subscriptions by channels that have joined another topic.
+    /// The number of [`Subscription`](crate::Subscription)s, and of subscriptions by channels that have joined another
+    /// topic.
     pub subscriptions: usize,
 }
 
 /// All topics with members or subscriptions on this node, sorted.
-pub(crate) async fn count_topics(local: &Local) -> Vec<TopicCount> {
+pub(crate) async fn count_topics(local: &LocalDelivery) -> Vec<TopicCount> {
     let of_tasks = local.subscribers.counts().into_iter();
     let mut counts: Vec<_> = of_tasks.map(|(topic, subscriptions)| (topic, 0, subscriptions)).collect();
     let (sender, mut answers) = mpsc::unbounded_channel();
     // A worker that has ended drops its sender, so the loop below ends in any case.
-    let _ = local.post_to(WorkerSet::ALL, move || Event::Count(sender.clone()));
+    let _ = local.post_to(WorkerSet::ALL, move || WorkerEvent::Count(sender.clone()));
     while let Some(answer) = answers.recv().await {
         counts.extend(answer);
     }

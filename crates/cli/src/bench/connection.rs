@@ -12,7 +12,7 @@ use wingbeat::client::{CloseCode, WebSocket};
 use wingbeat_base::grace::{Grace, timeout};
 
 use super::measurements::Measurements;
-use super::protocol::{Incoming, Protocol};
+use super::protocol::{BenchProtocol, ReceivedKind};
 use crate::exit::Failure;
 
 /// Timeout for the reply to a join, and for the last answers.
@@ -28,9 +28,9 @@ pub(super) enum Trigger {
     Answered { until: Instant },
 }
 
-pub(super) struct Connection {
+pub(super) struct BenchConnection {
     socket: WebSocket,
-    protocol: Protocol,
+    protocol: BenchProtocol,
     /// When each message was due, from the oldest unanswered one to the latest. `None`: answered, or not sent.
     waiting: VecDeque<Option<Instant>>,
     /// The number of the latest message.
@@ -39,14 +39,14 @@ pub(super) struct Connection {
     active: Instant,
 }
 
-impl Connection {
+impl BenchConnection {
     /// Prepares the connection. For a channel, joins it.
-    pub(super) async fn open(mut socket: WebSocket, mut protocol: Protocol) -> Result<Self, Failure> {
+    pub(super) async fn open(mut socket: WebSocket, mut protocol: BenchProtocol) -> Result<Self, Failure> {
         if let Some(join) = protocol.join() {
             socket.feed(join).map_err(|error| Failure::input(format!("cannot join: {error}")))?;
             let incoming = timeout(TIMEOUT, answer(&mut socket, &mut protocol)).await;
             match incoming.map_err(|_| Failure::refused("the server did not answer the join"))? {
-                Some(Incoming::Answer(_)) => {}
+                Some(ReceivedKind::Answer(_)) => {}
                 Some(_) => return Err(Failure::refused("the server refused the join")),
                 None => {
                     let closed = socket.closed().await;
@@ -109,10 +109,10 @@ impl Connection {
     fn take_answers(&mut self, measurements: &mut Measurements) {
         while let Some(received) = self.socket.take_received() {
             let (number, is_good) = match self.protocol.recognize(&received, self.latest) {
-                Incoming::Answer(number) => (number, true),
-                Incoming::Refusal(number) => (number, false),
-                Incoming::Heartbeat => continue,
-                Incoming::Other => {
+                ReceivedKind::Answer(number) => (number, true),
+                ReceivedKind::Refusal(number) => (number, false),
+                ReceivedKind::Heartbeat => continue,
+                ReceivedKind::Other => {
                     measurements.others += 1;
                     continue;
                 }
@@ -135,11 +135,11 @@ impl Connection {
 }
 
 /// Waits for the reply to the join. `None` if the connection ends first.
-async fn answer(socket: &mut WebSocket, protocol: &mut Protocol) -> Option<Incoming> {
+async fn answer(socket: &mut WebSocket, protocol: &mut BenchProtocol) -> Option<ReceivedKind> {
     loop {
         while let Some(received) = socket.take_received() {
             match protocol.recognize(&received, 0) {
-                Incoming::Heartbeat | Incoming::Other => {}
+                ReceivedKind::Heartbeat | ReceivedKind::Other => {}
                 incoming => return Some(incoming),
             }
         }

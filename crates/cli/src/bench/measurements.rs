@@ -76,7 +76,7 @@ pub(super) fn micros(time: Duration) -> f64 {
 
 /// The result of a benchmark, as text or as JSON. Users parse the JSON, so do not rename the fields.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+pub(super) struct BenchReport {
     connections: u32,
     /// The requested number of messages a second. `None`: each connection sends when its last message is answered.
     rate: Option<f64>,
@@ -116,7 +116,7 @@ impl Percentiles {
     }
 }
 
-impl Report {
+impl BenchReport {
     pub(super) fn new(
         connections: u32,
         rate: Option<f64>,
@@ -161,7 +161,7 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for BenchReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |micros: f64| micros / 1e6;
         writeln!(f, "connections  {}, open after {:.2} s", self.connections, seconds(self.opening_us))?;

@@ -23,10 +23,10 @@ use tokio::task::JoinSet;
 use wingbeat::client::{ConnectOptions, WebSocket};
 
 use self::bottleneck::CpuUsage;
-use self::connection::{Connection, Trigger};
-use self::measurements::{Measurements, Report};
-use self::progress::Progress;
-use self::protocol::Protocol;
+use self::connection::{BenchConnection, Trigger};
+use self::measurements::{BenchReport, Measurements};
+use self::progress::BenchProgress;
+use self::protocol::BenchProtocol;
 use crate::connection_args::ConnectionArgs;
 use crate::exit::Failure;
 use crate::output;
@@ -94,10 +94,10 @@ impl Bench {
         Ok(ExitCode::SUCCESS)
     }
 
-    async fn measure(&self, threads: usize) -> Result<Report, Failure> {
+    async fn measure(&self, threads: usize) -> Result<BenchReport, Failure> {
         let mut options = self.connection_args.options(&self.url)?;
         options.dial.takes_turns = false;
-        let progress = Progress::new(self.duration);
+        let progress = BenchProgress::new(self.duration);
         let begin = Instant::now();
         let connections = self.open(options, &progress).await?;
         let opening = begin.elapsed();
@@ -105,12 +105,13 @@ impl Bench {
         let measurements = self.send_all(connections, &progress).await;
         let bottleneck = usage.bottleneck(threads, measurements.lock().lag());
         progress.end();
-        let report = Report::new(self.connections, self.rate, opening, self.duration, &measurements.lock(), bottleneck);
+        let report =
+            BenchReport::new(self.connections, self.rate, opening, self.duration, &measurements.lock(), bottleneck);
         Ok(report)
     }
 
     /// Opens all connections, and joins the channels.
-    async fn open(&self, options: ConnectOptions, progress: &Progress) -> Result<Vec<Connection>, Failure> {
+    async fn open(&self, options: ConnectOptions, progress: &BenchProgress) -> Result<Vec<BenchConnection>, Failure> {
         let options = Arc::new(options);
         let permits = Arc::new(Semaphore::new(MAX_OPENING));
         let url = if self.topic.is_some() { protocol::socket_url(&self.url) } else { self.url.clone() };
@@ -118,13 +119,15 @@ impl Bench {
         for number in 0..self.connections {
             let (options, permits, url) = (options.clone(), permits.clone(), url.clone());
             let protocol = match &self.topic {
-                Some(topic) => Protocol::channel(&topic.replace("{}", &number.to_string()), &self.event, self.size),
-                None => Protocol::echo(self.size),
+                Some(topic) => {
+                    BenchProtocol::channel(&topic.replace("{}", &number.to_string()), &self.event, self.size)
+                }
+                None => BenchProtocol::echo(self.size),
             };
             opening.spawn(async move {
                 let _permit = permits.acquire().await;
                 let socket = WebSocket::connect(&url, &options).await?;
-                Connection::open(socket, protocol).await
+                BenchConnection::open(socket, protocol).await
             });
         }
         let mut connections = Vec::with_capacity(self.connections as usize);
@@ -136,7 +139,7 @@ impl Bench {
     }
 
     /// Sends on all connections until the duration is over, and waits for the last answers.
-    async fn send_all(&self, connections: Vec<Connection>, progress: &Progress) -> Arc<Mutex<Measurements>> {
+    async fn send_all(&self, connections: Vec<BenchConnection>, progress: &BenchProgress) -> Arc<Mutex<Measurements>> {
         let measurements = Arc::new(Mutex::new(Measurements::new()));
         let begin = Instant::now();
         let until = begin + self.duration;

@@ -8,9 +8,9 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_millis(200);
 
 /// A progress bar on standard error. It is hidden if standard error is not a terminal.
-pub(super) struct Progress(ProgressBar);
+pub(super) struct BenchProgress(ProgressBar);
 
-impl Progress {
+impl BenchProgress {
     pub(super) fn new(duration: Duration) -> Self {
         let bar = ProgressBar::new(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
         let style = ProgressStyle::with_template("{bar:30} {msg}").expect("a template");

@@ -7,7 +7,7 @@ use wingbeat::phoenix::{self, ClientSerializer as _, Name, PayloadRef, Ref, RefB
 
 /// A received message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Incoming {
+pub(super) enum ReceivedKind {
     /// The answer to the message with this number.
     Answer(u64),
     /// An error reply to the message with this number.
@@ -19,12 +19,12 @@ pub(super) enum Incoming {
 }
 
 /// Encodes messages and recognizes their answers.
-pub(super) enum Protocol {
+pub(super) enum BenchProtocol {
     Echo { text: String },
-    Channel(Channel),
+    Channel(BenchChannel),
 }
 
-pub(super) struct Channel {
+pub(super) struct BenchChannel {
     topic: String,
     event: String,
     payload: Box<RawValue>,
@@ -38,7 +38,7 @@ pub(super) struct Channel {
 pub(super) const DIGITS: usize = 8;
 const NUMBERS: u64 = 10_u64.pow(DIGITS as u32);
 
-impl Protocol {
+impl BenchProtocol {
     /// Creates text messages of `size` bytes, at least [`DIGITS`], which the server must send back unchanged.
     pub(super) fn echo(size: usize) -> Self {
         Self::Echo { text: ".".repeat(size.max(DIGITS)) }
@@ -48,7 +48,7 @@ impl Protocol {
     pub(super) fn channel(topic: &str, event: &str, size: usize) -> Self {
         let padding = ".".repeat(size.saturating_sub(r#"{"body":""}"#.len()));
         let json = |text: String| RawValue::from_string(text).expect("it is JSON");
-        Self::Channel(Channel {
+        Self::Channel(BenchChannel {
             topic: topic.to_owned(),
             event: event.to_owned(),
             payload: json(format!(r#"{{"body":"{padding}"}}"#)),
@@ -86,24 +86,28 @@ impl Protocol {
     }
 
     /// Recognizes a received message. `latest` is the number of the latest sent message.
-    pub(super) fn recognize(&mut self, received: &Received<'_>, latest: u64) -> Incoming {
+    pub(super) fn recognize(&mut self, received: &Received<'_>, latest: u64) -> ReceivedKind {
         match (self, received) {
-            (Self::Echo { text }, Received::Text(answer)) => echoed(text, answer, latest).unwrap_or(Incoming::Other),
-            (Self::Channel(channel), Received::Text(answer)) => channel.recognize(answer).unwrap_or(Incoming::Other),
-            _ => Incoming::Other,
+            (Self::Echo { text }, Received::Text(answer)) => {
+                echoed(text, answer, latest).unwrap_or(ReceivedKind::Other)
+            }
+            (Self::Channel(channel), Received::Text(answer)) => {
+                channel.recognize(answer).unwrap_or(ReceivedKind::Other)
+            }
+            _ => ReceivedKind::Other,
         }
     }
 }
 
-fn echoed(text: &str, answer: &str, latest: u64) -> Option<Incoming> {
+fn echoed(text: &str, answer: &str, latest: u64) -> Option<ReceivedKind> {
     let (digits, padding) = answer.split_at_checked(DIGITS)?;
     let number: u64 = digits.parse().ok().filter(|_| padding == &text[DIGITS..])?;
     // The number of messages that were sent after the message that this answer echoes.
     let age = (latest % NUMBERS + NUMBERS - number) % NUMBERS;
-    latest.checked_sub(age).map(Incoming::Answer)
+    latest.checked_sub(age).map(ReceivedKind::Answer)
 }
 
-impl Channel {
+impl BenchChannel {
     fn write(&mut self, number: u64) -> Message<'_> {
         let (event, payload) = if number == 0 { (events::JOIN, &self.empty) } else { (&*self.event, &self.payload) };
         let [join_ref, message_ref] = [0, number].map(RefBuf::from_number);
@@ -128,17 +132,17 @@ impl Channel {
         encode(&message, &mut self.output)
     }
 
-    fn recognize(&mut self, answer: &str) -> Option<Incoming> {
+    fn recognize(&mut self, answer: &str) -> Option<ReceivedKind> {
         let incoming = V2Json.read_text(answer, &mut self.scratch).ok()?;
         if incoming.event != events::REPLY {
             return None;
         }
         if incoming.topic == events::PHOENIX {
-            return Some(Incoming::Heartbeat);
+            return Some(ReceivedKind::Heartbeat);
         }
         let number = incoming.message_ref.as_ref()?.parse().ok()?;
         let is_ok = incoming.status.as_deref() == Some("ok");
-        Some(if is_ok { Incoming::Answer(number) } else { Incoming::Refusal(number) })
+        Some(if is_ok { ReceivedKind::Answer(number) } else { ReceivedKind::Refusal(number) })
     }
 }
 
@@ -164,17 +168,17 @@ mod tests {
 
     #[test]
     fn an_echo_is_known_by_its_number() {
-        let mut protocol = Protocol::echo(12);
+        let mut protocol = BenchProtocol::echo(12);
         assert_eq!(protocol.write(7).as_bytes(), b"00000007....");
         for (answer, latest, expected) in [
-            ("00000007....", 7, Incoming::Answer(7)),
-            ("00000007....", 1007, Incoming::Answer(7)),
-            ("00000007....", 100_000_009, Incoming::Answer(100_000_007)),
-            ("99999999....", 100_000_001, Incoming::Answer(99_999_999)),
-            ("00000008....", 7, Incoming::Other),
-            ("00000007...", 7, Incoming::Other),
-            ("welcome", 7, Incoming::Other),
-            ("", 7, Incoming::Other),
+            ("00000007....", 7, ReceivedKind::Answer(7)),
+            ("00000007....", 1007, ReceivedKind::Answer(7)),
+            ("00000007....", 100_000_009, ReceivedKind::Answer(100_000_007)),
+            ("99999999....", 100_000_001, ReceivedKind::Answer(99_999_999)),
+            ("00000008....", 7, ReceivedKind::Other),
+            ("00000007...", 7, ReceivedKind::Other),
+            ("welcome", 7, ReceivedKind::Other),
+            ("", 7, ReceivedKind::Other),
         ] {
             assert_eq!(protocol.recognize(&Received::Text(answer.into()), latest), expected, "{answer} after {latest}");
         }
@@ -182,16 +186,16 @@ mod tests {
 
     #[test]
     fn a_push_is_answered_by_the_reply_to_its_ref() {
-        let mut protocol = Protocol::channel("room:1", "echo", 20);
+        let mut protocol = BenchProtocol::channel("room:1", "echo", 20);
         let join = protocol.join().map(|message| message.as_bytes().to_vec());
         assert_eq!(join.as_deref(), Some(&br#"["0","0","room:1","phx_join",{}]"#[..]));
         assert_eq!(protocol.write(7).as_bytes(), br#"["0","7","room:1","echo",{"body":"........."}]"#);
         for (answer, expected) in [
-            (r#"["0","7","room:1","phx_reply",{"response":{},"status":"ok"}]"#, Incoming::Answer(7)),
-            (r#"["0","6","room:1","phx_reply",{"response":{},"status":"error"}]"#, Incoming::Refusal(6)),
-            (r#"[null,null,"phoenix","phx_reply",{"response":{},"status":"ok"}]"#, Incoming::Heartbeat),
-            (r#"[null,null,"room:1","shout",{}]"#, Incoming::Other),
-            ("hello", Incoming::Other),
+            (r#"["0","7","room:1","phx_reply",{"response":{},"status":"ok"}]"#, ReceivedKind::Answer(7)),
+            (r#"["0","6","room:1","phx_reply",{"response":{},"status":"error"}]"#, ReceivedKind::Refusal(6)),
+            (r#"[null,null,"phoenix","phx_reply",{"response":{},"status":"ok"}]"#, ReceivedKind::Heartbeat),
+            (r#"[null,null,"room:1","shout",{}]"#, ReceivedKind::Other),
+            ("hello", ReceivedKind::Other),
         ] {
             assert_eq!(protocol.recognize(&Received::Text(answer.into()), 7), expected, "{answer}");
         }

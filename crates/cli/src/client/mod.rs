@@ -14,9 +14,8 @@ use clap::Args;
 use serde::Deserialize;
 use wingbeat::channels::hooks::CLIENT_MODULES;
 
+use crate::exit::BoxError;
 use crate::{files, output};
-
-type Failure = Box<dyn std::error::Error>;
 
 /// Path and text of the types, the CommonJS file and the licences.
 const GENERATED: &[(&str, &str)] = include!("generated/files.rs");
@@ -38,7 +37,7 @@ pub(crate) struct Client {
 
 impl Client {
     /// Writes or updates the package. If that fails, the folder is as it was.
-    pub(crate) fn run(self) -> Result<(), Failure> {
+    pub(crate) fn run(self) -> Result<(), BoxError> {
         let folder = self.out.display();
         own_files(&self.out)
             .and_then(|own| Ok(update::apply(&self.out, &own, &package())?))
@@ -68,7 +67,7 @@ struct Manifest {
 
 /// The paths of the files that an earlier run wrote to `folder`. Fails unless the folder is missing, is empty, or holds
 /// a package that this command wrote.
-fn own_files(folder: &Path) -> Result<BTreeSet<String>, Failure> {
+fn own_files(folder: &Path) -> Result<BTreeSet<String>, BoxError> {
     let is_empty = match fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => true,
         entries => entries?.next().is_none(),

@@ -25,7 +25,7 @@ pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&st
     }
 
     let staging = folder.join(format!(".unfinished-{}", std::process::id()));
-    let mut journal = Journal::default();
+    let mut journal = UndoJournal::default();
     let outcome = journal.create_folder(&staging).and_then(|()| {
         // Write all new files to a staging folder first, so that a full disk causes an error before any old file has
         // changed.
@@ -68,15 +68,15 @@ fn read(folder: &Path, path: &str) -> io::Result<Option<Vec<u8>>> {
 
 /// Changes the file system, and remembers how to undo each change.
 #[derive(Default)]
-struct Journal(Vec<Change>);
+struct UndoJournal(Vec<FileChange>);
 
-enum Change {
+enum FileChange {
     Folder(PathBuf),
     File(PathBuf),
     Rename { from: PathBuf, to: PathBuf },
 }
 
-impl Journal {
+impl UndoJournal {
     /// Creates a folder and those above it, unless they exist.
     fn create_folder(&mut self, folder: &Path) -> io::Result<()> {
         if let Some(above) = folder.parent().filter(|_| !folder.is_dir()) {
@@ -84,21 +84,21 @@ impl Journal {
             // Unlike `create_dir_all`, `create_dir` fails for a path such as `missing/..`. Such a path leads to an
             // existing folder, whose files nobody has checked.
             fs::create_dir(folder)?;
-            self.0.push(Change::Folder(folder.to_owned()));
+            self.0.push(FileChange::Folder(folder.to_owned()));
         }
         Ok(())
     }
 
     fn write(&mut self, file: PathBuf, bytes: &[u8]) -> io::Result<()> {
         // Record the file for `undo` before writing it, because a failed write can leave a partial file.
-        self.0.push(Change::File(file.clone()));
+        self.0.push(FileChange::File(file.clone()));
         fs::write(file, bytes)
     }
 
     fn rename(&mut self, from: PathBuf, to: PathBuf) -> io::Result<()> {
         to.parent().map_or(Ok(()), |above| self.create_folder(above))?;
         fs::rename(&from, &to)?;
-        self.0.push(Change::Rename { from, to });
+        self.0.push(FileChange::Rename { from, to });
         Ok(())
     }
 
@@ -106,9 +106,9 @@ impl Journal {
     fn undo(self) {
         for change in self.0.into_iter().rev() {
             let _ = match change {
-                Change::Folder(folder) => fs::remove_dir(folder),
-                Change::File(file) => fs::remove_file(file),
-                Change::Rename { from, to } => fs::rename(to, from),
+                FileChange::Folder(folder) => fs::remove_dir(folder),
+                FileChange::File(file) => fs::remove_file(file),
+                FileChange::Rename { from, to } => fs::rename(to, from),
             };
         }
     }

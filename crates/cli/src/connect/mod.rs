@@ -15,12 +15,12 @@ use wingbeat::client::{
 use wingbeat_base::random_fraction;
 
 use self::handshake::HandshakeLog;
-use self::session::{Phase, PipeOptions, Session};
-use self::transcript::Transcript;
+use self::session::{ConnectSession, PipeOptions, SessionPhase};
+use self::transcript::MessageFormatter;
 use crate::connection_args::ConnectionArgs;
-use crate::console::{Console, Framing};
+use crate::console::{Console, MessageDelimiter};
 use crate::exit::{Failure, STATUSES};
-use crate::form::Form;
+use crate::form::OutputFormat;
 use crate::notation::Notation;
 use crate::seconds::seconds_or_infinity;
 
@@ -75,7 +75,7 @@ pub(crate) struct Connect {
 }
 
 /// How a connection or an attempt to connect ended.
-struct End {
+struct AttemptEnd {
     outcome: Result<(), Failure>,
     /// How long the connection was open.
     lasted: Duration,
@@ -97,10 +97,10 @@ impl Connect {
         let mut session = self.session()?;
         let mut attempt = 0;
         loop {
-            let End { outcome, lasted, is_final, retry_after } = self.connect(&options, &mut session).await?;
+            let AttemptEnd { outcome, lasted, is_final, retry_after } = self.connect(&options, &mut session).await?;
             match session.phase {
-                Phase::Interrupted => return Err(Failure::interrupted()),
-                Phase::Open | Phase::Lingering(_) if self.reconnect && !is_final => {}
+                SessionPhase::Interrupted => return Err(Failure::interrupted()),
+                SessionPhase::Open | SessionPhase::Lingering(_) if self.reconnect && !is_final => {}
                 _ => return outcome.map(|()| ExitCode::SUCCESS),
             }
             attempt = Backoff::next_attempt(attempt, lasted);
@@ -111,24 +111,26 @@ impl Connect {
                 .map_or_else(|| "the server closed the connection".to_owned(), Failure::to_string);
             session.remark(&format!("{why}; trying again in {:.1} s", delay.as_secs_f64()));
             if session.wait_while_disconnected(tokio::time::sleep(delay)).await?.is_none() {
-                let is_interrupted = session.phase == Phase::Interrupted;
+                let is_interrupted = session.phase == SessionPhase::Interrupted;
                 return if is_interrupted { Err(Failure::interrupted()) } else { outcome.map(|()| ExitCode::SUCCESS) };
             }
         }
     }
 
     /// Opens one connection and runs it until its end.
-    async fn connect(&self, options: &ConnectOptions, session: &mut Session) -> Result<End, Failure> {
+    async fn connect(&self, options: &ConnectOptions, session: &mut ConnectSession) -> Result<AttemptEnd, Failure> {
         let handshake = HandshakeLog::new(session.console.remarks(), self.verbose);
         let observer = |event: ConnectEvent<'_>| handshake.handle_event(event);
         match session.wait_while_disconnected(WebSocket::connect_with_observer(&self.url, options, &observer)).await? {
-            None => Ok(End { outcome: Ok(()), lasted: Duration::ZERO, is_final: true, retry_after: Duration::ZERO }),
+            None => {
+                Ok(AttemptEnd { outcome: Ok(()), lasted: Duration::ZERO, is_final: true, retry_after: Duration::ZERO })
+            }
             Some(Err(error)) => {
                 if let ConnectError::Refused(response) = &error {
                     handshake.show(response);
                 }
                 let retry_after = error.retry_after().unwrap_or_default();
-                Ok(End {
+                Ok(AttemptEnd {
                     is_final: !error.is_transient(),
                     retry_after,
                     outcome: Err(error.into()),
@@ -146,7 +148,7 @@ impl Connect {
                 session.report_end(closed, &outcome, self.verbose);
                 // A server that closes with 1000 does not want the client to reconnect.
                 let is_final = closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL;
-                Ok(End { outcome, lasted, is_final, retry_after: Duration::ZERO })
+                Ok(AttemptEnd { outcome, lasted, is_final, retry_after: Duration::ZERO })
             }
         }
     }
@@ -156,16 +158,16 @@ impl Connect {
         Ok(if self.compress { options.with_deflate(DeflateConfig::DEFAULT) } else { options })
     }
 
-    fn session(&self) -> Result<Session, Failure> {
+    fn session(&self) -> Result<ConnectSession, Failure> {
         let framing = match (self.null, self.binary) {
-            (true, _) => Framing::Zeros,
-            (false, true) => Framing::Bytes,
-            (false, false) => Framing::Lines,
+            (true, _) => MessageDelimiter::Zeros,
+            (false, true) => MessageDelimiter::Bytes,
+            (false, false) => MessageDelimiter::Lines,
         };
         let console = Console::open(framing)?;
-        let form = Form::choose(self.json, &console);
+        let form = OutputFormat::choose(self.json, &console);
         let notation = if self.base64 { Notation::Base64 } else { Notation::Hex };
         let pipe = PipeOptions { is_binary: self.binary, framing, sends_one_by_one: self.reconnect };
-        Ok(Session::new(console, Transcript { form, notation }, pipe, self.linger))
+        Ok(ConnectSession::new(console, MessageFormatter { form, notation }, pipe, self.linger))
     }
 }

@@ -9,9 +9,9 @@ use wingbeat::client::{
 };
 use wingbeat_base::grace::Grace;
 
-use super::transcript::Transcript;
+use super::transcript::MessageFormatter;
 use super::typed::{HELP, TypedLine};
-use crate::console::{Console, Framing, Input};
+use crate::console::{Console, ConsoleInput, MessageDelimiter};
 use crate::exit::{Failure, check_end};
 use crate::notation;
 use crate::record::Direction;
@@ -26,19 +26,19 @@ pub(super) struct PipeOptions {
     /// Sends binary messages instead of text.
     pub(super) is_binary: bool,
     /// Where a message ends.
-    pub(super) framing: Framing,
+    pub(super) framing: MessageDelimiter,
     /// Reads a message only after the previous one was written, so that the next connection can continue after a loss.
     /// Set by `--reconnect`.
     pub(super) sends_one_by_one: bool,
 }
 
-pub(super) struct Session {
+pub(super) struct ConnectSession {
     pub(super) console: Console,
-    transcript: Transcript,
+    transcript: MessageFormatter,
     pipe: PipeOptions,
     /// How long to wait for answers after the end of the input.
     linger: Duration,
-    pub(super) phase: Phase,
+    pub(super) phase: SessionPhase,
     /// Payload and time of the latest Ping that the user has sent.
     last_ping: Option<(Vec<u8>, Instant)>,
     /// Number of messages read from the pipe. `unsent` holds the latest message until it is written.
@@ -54,7 +54,7 @@ pub(super) struct Session {
 
 /// Whether this side wants to continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum SessionPhase {
     Open,
     /// The input has ended. The session waits for answers until this time, or forever if it is `None`.
     Lingering(Option<Instant>),
@@ -64,20 +64,20 @@ pub(super) enum Phase {
     Interrupted,
 }
 
-impl Phase {
+impl SessionPhase {
     fn deadline(self) -> Option<Instant> {
         if let Self::Lingering(deadline) = self { deadline } else { None }
     }
 }
 
-impl Session {
-    pub(super) fn new(console: Console, transcript: Transcript, pipe: PipeOptions, linger: Duration) -> Self {
+impl ConnectSession {
+    pub(super) fn new(console: Console, transcript: MessageFormatter, pipe: PipeOptions, linger: Duration) -> Self {
         Self {
             console,
             transcript,
             pipe,
             linger,
-            phase: Phase::Open,
+            phase: SessionPhase::Open,
             last_ping: None,
             messages: 0,
             unsent: None,
@@ -149,7 +149,7 @@ impl Session {
                     Progress::Written | Progress::Received => {}
                 },
                 input = self.console.next(has_space) => self.handle_input(input?, socket)?,
-                () = linger.until(self.phase.deadline()) => self.close(socket, Phase::Closed, CloseCode::NORMAL, "")?,
+                () = linger.until(self.phase.deadline()) => self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "")?,
             }
         }
     }
@@ -165,14 +165,14 @@ impl Session {
             let input = tokio::select! {
                 done = &mut work => return Ok(Some(done)),
                 input = self.console.next(false) => input?,
-                () = until(self.phase.deadline()) => Input::End,
+                () = until(self.phase.deadline()) => ConsoleInput::End,
             };
             match input {
-                Input::Line(_) => self.remark("not sent: there is no connection"),
-                Input::End => self.phase = Phase::Closed,
-                Input::Interrupted => self.phase = Phase::Interrupted,
+                ConsoleInput::Line(_) => self.remark("not sent: there is no connection"),
+                ConsoleInput::End => self.phase = SessionPhase::Closed,
+                ConsoleInput::Interrupted => self.phase = SessionPhase::Interrupted,
             }
-            if matches!(self.phase, Phase::Closed | Phase::Interrupted) {
+            if matches!(self.phase, SessionPhase::Closed | SessionPhase::Interrupted) {
                 return Ok(None);
             }
         }
@@ -197,25 +197,25 @@ impl Session {
             self.is_closed |= matches!(received, Received::Close(_));
         }
         self.console.flush()?;
-        if self.console.has_reader() { Ok(()) } else { self.close(socket, Phase::Closed, CloseCode::NORMAL, "") }
+        if self.console.has_reader() { Ok(()) } else { self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "") }
     }
 
-    fn handle_input(&mut self, input: Input, socket: &mut WebSocket) -> Result<(), Failure> {
+    fn handle_input(&mut self, input: ConsoleInput, socket: &mut WebSocket) -> Result<(), Failure> {
         match input {
-            Input::Line(line) if self.console.is_terminal() => self.handle_typed(&line, socket),
-            Input::Line(message) => {
+            ConsoleInput::Line(line) if self.console.is_terminal() => self.handle_typed(&line, socket),
+            ConsoleInput::Line(message) => {
                 self.messages += 1;
                 self.handle_piped(message, socket)
             }
-            Input::End if self.linger.is_zero() || self.console.is_terminal() => {
-                self.close(socket, Phase::Closed, CloseCode::NORMAL, "")
+            ConsoleInput::End if self.linger.is_zero() || self.console.is_terminal() => {
+                self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "")
             }
-            Input::End => {
-                self.phase = Phase::Lingering(Instant::now().checked_add(self.linger));
+            ConsoleInput::End => {
+                self.phase = SessionPhase::Lingering(Instant::now().checked_add(self.linger));
                 Ok(())
             }
-            Input::Interrupted if self.phase == Phase::Interrupted => Err(Failure::interrupted()),
-            Input::Interrupted => self.close(socket, Phase::Interrupted, CloseCode::NORMAL, ""),
+            ConsoleInput::Interrupted if self.phase == SessionPhase::Interrupted => Err(Failure::interrupted()),
+            ConsoleInput::Interrupted => self.close(socket, SessionPhase::Interrupted, CloseCode::NORMAL, ""),
         }
     }
 
@@ -230,7 +230,7 @@ impl Session {
                 let number = self.messages;
                 Failure::input(format!("line {number} is not UTF-8, as text must be; --binary sends any bytes"))
             })?;
-            let line = text.strip_suffix('\r').filter(|_| framing == Framing::Lines);
+            let line = text.strip_suffix('\r').filter(|_| framing == MessageDelimiter::Lines);
             self.send(socket, Message::Text(line.unwrap_or(text)))?
         };
         self.unsent = Some(message);
@@ -251,7 +251,7 @@ impl Session {
             Ok(TypedLine::Text(text)) => self.send(socket, Message::Text(text)).map(drop),
             Ok(TypedLine::Binary(bytes)) => self.send(socket, Message::Binary(&bytes)).map(drop),
             Ok(TypedLine::Ping(text)) => self.ping(socket, text.as_bytes()),
-            Ok(TypedLine::Close(code, reason)) => self.close(socket, Phase::Closed, code, reason),
+            Ok(TypedLine::Close(code, reason)) => self.close(socket, SessionPhase::Closed, code, reason),
             Ok(TypedLine::Help) => {
                 self.remark(HELP);
                 Ok(())
@@ -279,8 +279,14 @@ impl Session {
         self.print_sent(sent, &Received::Ping(payload.into())).map(drop)
     }
 
-    fn close(&mut self, socket: &mut WebSocket, phase: Phase, code: CloseCode, reason: &str) -> Result<(), Failure> {
-        let was_closed = matches!(self.phase, Phase::Closed | Phase::Interrupted);
+    fn close(
+        &mut self,
+        socket: &mut WebSocket,
+        phase: SessionPhase,
+        code: CloseCode,
+        reason: &str,
+    ) -> Result<(), Failure> {
+        let was_closed = matches!(self.phase, SessionPhase::Closed | SessionPhase::Interrupted);
         self.phase = phase;
         if was_closed {
             return Ok(());

@@ -9,19 +9,19 @@ use serde::Serialize;
 use wingbeat::client::{CloseFrame, Received};
 
 use crate::console::{Tone, readable};
-use crate::form::Form;
+use crate::form::OutputFormat;
 use crate::notation::Notation;
 use crate::record::{Direction, unix_seconds};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Transcript {
-    pub(super) form: Form,
+pub(super) struct MessageFormatter {
+    pub(super) form: OutputFormat,
     pub(super) notation: Notation,
 }
 
 /// A line of `--json`. Programs parse it, so do not rename the fields.
 #[derive(Serialize)]
-struct Record<'a> {
+struct MessageJsonLine<'a> {
     direction: Direction,
     time: f64,
     kind: &'static str,
@@ -30,19 +30,19 @@ struct Record<'a> {
     data: Cow<'a, str>,
 }
 
-impl Transcript {
+impl MessageFormatter {
     /// The line for a message or control frame. `None` if this format omits it.
     pub(super) fn line<'a>(&self, direction: Direction, said: &'a Received<'_>) -> Option<Cow<'a, str>> {
         match self.form {
-            Form::Json => Some(Cow::Owned(json(direction, said))),
+            OutputFormat::Json => Some(Cow::Owned(json(direction, said))),
             // Only JSON output repeats the messages that the user has sent.
             _ if direction == Direction::Out => None,
-            Form::Plain => match said {
+            OutputFormat::Plain => match said {
                 Received::Text(text) => Some(Cow::Borrowed(text)),
                 Received::Binary(bytes) => Some(Cow::Owned(self.notation.write(bytes))),
                 Received::Ping(_) | Received::Pong(_) | Received::Close(_) => None,
             },
-            Form::Terminal(palette) => {
+            OutputFormat::Terminal(palette) => {
                 let said = match said {
                     Received::Text(text) => readable(text),
                     Received::Binary(bytes) => {
@@ -66,7 +66,7 @@ fn json(direction: Direction, said: &Received<'_>) -> String {
             (frame.as_ref().map(|frame| frame.code().value()), Cow::Borrowed(reason))
         }
     };
-    let record = Record { direction, time: unix_seconds(SystemTime::now()), kind: said.name(), code, data };
+    let record = MessageJsonLine { direction, time: unix_seconds(SystemTime::now()), kind: said.name(), code, data };
     serde_json::to_string(&record).expect("text and numbers have a form in JSON")
 }
 
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn pipes_get_messages_and_nothing_else() {
-        let transcript = Transcript { form: Form::Plain, notation: Notation::Hex };
+        let transcript = MessageFormatter { form: OutputFormat::Plain, notation: Notation::Hex };
         let said = said();
         let lines = said.each_ref().map(|said| transcript.line(Direction::In, said));
         assert_eq!(lines, [Some("two\nlines".into()), Some("hex:0102".into()), None, None, None]);
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn json_has_everything_in_both_directions() {
-        let transcript = Transcript { form: Form::Json, notation: Notation::Hex };
+        let transcript = MessageFormatter { form: OutputFormat::Json, notation: Notation::Hex };
         for (said, kind, data) in [
             (&said()[0], "text", "two\nlines"),
             (&said()[1], "binary", "AQI="),

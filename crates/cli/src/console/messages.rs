@@ -13,7 +13,7 @@ const MAX_AHEAD_BYTES: usize = 64 << 10;
 
 /// Where a message ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Framing {
+pub(crate) enum MessageDelimiter {
     /// At a line break. The text may be UTF-8 or UTF-16, with the line breaks of any system.
     Lines,
     /// At a line feed. All other bytes stay unchanged.
@@ -22,38 +22,38 @@ pub(crate) enum Framing {
     Zeros,
 }
 
-impl Framing {
+impl MessageDelimiter {
     pub(super) const fn end(self) -> u8 {
         if matches!(self, Self::Zeros) { 0 } else { b'\n' }
     }
 }
 
 /// Messages that were read together, or the error that ended the input.
-pub(super) type Batch = io::Result<Vec<Vec<u8>>>;
+pub(super) type InputBatch = io::Result<Vec<Vec<u8>>>;
 
 /// Sends messages to `batches` until the input ends or the receiver is dropped.
-pub(super) fn read_stdin(framing: Framing, batches: &mpsc::Sender<Batch>) {
+pub(super) fn read_stdin(framing: MessageDelimiter, batches: &mpsc::Sender<InputBatch>) {
     let stdin = io::stdin().lock();
     match framing {
-        Framing::Lines => Messages::new(TextReader::new(stdin), framing).send_all(batches),
-        Framing::Bytes => Messages::new(stdin, framing).send_all(batches),
-        Framing::Zeros => Messages::new(TextReader::by_mark(stdin), framing).send_all(batches),
+        MessageDelimiter::Lines => StdinReader::new(TextReader::new(stdin), framing).send_all(batches),
+        MessageDelimiter::Bytes => StdinReader::new(stdin, framing).send_all(batches),
+        MessageDelimiter::Zeros => StdinReader::new(TextReader::by_mark(stdin), framing).send_all(batches),
     }
 }
 
-struct Messages<R> {
+struct StdinReader<R> {
     input: BufReader<R>,
-    framing: Framing,
+    framing: MessageDelimiter,
     /// Whether the input so far had at least one delimiter of `framing`: a line feed or a zero byte.
     has_end: bool,
 }
 
-impl<R: Read> Messages<R> {
-    fn new(input: R, framing: Framing) -> Self {
+impl<R: Read> StdinReader<R> {
+    fn new(input: R, framing: MessageDelimiter) -> Self {
         Self { input: BufReader::new(input), framing, has_end: false }
     }
 
-    fn send_all(mut self, batches: &mpsc::Sender<Batch>) {
+    fn send_all(mut self, batches: &mpsc::Sender<InputBatch>) {
         loop {
             let mut batch = Vec::new();
             let has_more = self.read_batch(&mut batch);
@@ -95,13 +95,13 @@ impl<R: Read> Messages<R> {
         match self.framing {
             _ if message.is_empty() => {}
             // The whole input has no line feed: its lines end with a carriage return, as on classic Mac OS.
-            Framing::Lines if !self.has_end && message.pop_if(|last| *last == b'\r').is_some() => {
+            MessageDelimiter::Lines if !self.has_end && message.pop_if(|last| *last == b'\r').is_some() => {
                 batch.extend(message.split(|byte| *byte == b'\r').map(<[u8]>::to_vec));
             }
-            Framing::Lines | Framing::Bytes => batch.push(message),
+            MessageDelimiter::Lines | MessageDelimiter::Bytes => batch.push(message),
             // The last message has no zero byte after it. Remove a final line break, which ends the file and is not
             // part of the message.
-            Framing::Zeros => {
+            MessageDelimiter::Zeros => {
                 if message.pop_if(|last| *last == b'\n').is_some() {
                     message.pop_if(|last| *last == b'\r');
                 }
@@ -119,21 +119,21 @@ mod tests {
     #[test]
     fn messages_end_as_their_framing_says() {
         for (framing, input, expected) in [
-            (Framing::Lines, &b"a\n\nb\r\nc"[..], &[&b"a"[..], b"", b"b\r", b"c"][..]),
-            (Framing::Lines, b"a\rb\r", &[b"a", b"b"]),
-            (Framing::Lines, b"a\rb", &[b"a\rb"]),
-            (Framing::Lines, b"a\nb\rc\r", &[b"a", b"b\rc\r"]),
-            (Framing::Lines, b"\xff\xfea\0\n\0b\0", &[b"a", b"b"]),
-            (Framing::Bytes, b"\xff\xfea\0\n\0b\0", &[b"\xff\xfea\0", b"\0b\0"]),
-            (Framing::Zeros, b"a\n\n\0b\0", &[b"a\n\n", b"b"]),
-            (Framing::Zeros, b"{\r\n}\r\n", &[b"{\r\n}"]),
-            (Framing::Lines, b"", &[]),
+            (MessageDelimiter::Lines, &b"a\n\nb\r\nc"[..], &[&b"a"[..], b"", b"b\r", b"c"][..]),
+            (MessageDelimiter::Lines, b"a\rb\r", &[b"a", b"b"]),
+            (MessageDelimiter::Lines, b"a\rb", &[b"a\rb"]),
+            (MessageDelimiter::Lines, b"a\nb\rc\r", &[b"a", b"b\rc\r"]),
+            (MessageDelimiter::Lines, b"\xff\xfea\0\n\0b\0", &[b"a", b"b"]),
+            (MessageDelimiter::Bytes, b"\xff\xfea\0\n\0b\0", &[b"\xff\xfea\0", b"\0b\0"]),
+            (MessageDelimiter::Zeros, b"a\n\n\0b\0", &[b"a\n\n", b"b"]),
+            (MessageDelimiter::Zeros, b"{\r\n}\r\n", &[b"{\r\n}"]),
+            (MessageDelimiter::Lines, b"", &[]),
         ] {
             let (sender, mut batches) = mpsc::channel(10);
             match framing {
-                Framing::Bytes => Messages::new(input, framing).send_all(&sender),
-                Framing::Lines => Messages::new(TextReader::new(input), framing).send_all(&sender),
-                Framing::Zeros => Messages::new(TextReader::by_mark(input), framing).send_all(&sender),
+                MessageDelimiter::Bytes => StdinReader::new(input, framing).send_all(&sender),
+                MessageDelimiter::Lines => StdinReader::new(TextReader::new(input), framing).send_all(&sender),
+                MessageDelimiter::Zeros => StdinReader::new(TextReader::by_mark(input), framing).send_all(&sender),
             }
             drop(sender);
             let mut messages = Vec::new();

@@ -8,18 +8,18 @@ mod terminal;
 
 use std::io::{self, IsTerminal as _};
 
-pub(crate) use self::messages::Framing;
+pub(crate) use self::messages::MessageDelimiter;
 pub(crate) use self::palette::{Palette, Tone};
 use self::pipes::Pipes;
 pub(crate) use self::readable::readable;
-use self::terminal::{Remark, Terminal};
+use self::terminal::{RemarkWriter, Terminal};
 use crate::exit::Failure;
 use crate::output;
 
 /// Input from the terminal or pipe.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Input {
-    /// A line without its line break, or a message of the pipe's [`Framing`].
+pub(crate) enum ConsoleInput {
+    /// A line without its line break, or a message of the pipe's [`MessageDelimiter`].
     Line(Vec<u8>),
     /// The end of the input.
     End,
@@ -36,7 +36,7 @@ pub(crate) enum Console {
 
 impl Console {
     /// Opens the console. `framing` defines where a message ends in a pipe.
-    pub(crate) fn open(framing: Framing) -> Result<Self, Failure> {
+    pub(crate) fn open(framing: MessageDelimiter) -> Result<Self, Failure> {
         let failed = |error: io::Error| Failure::input(format!("cannot open the terminal: {error}"));
         if io::stdin().is_terminal() && io::stdout().is_terminal() {
             Ok(Self::Terminal(Terminal::open().map_err(failed)?))
@@ -51,7 +51,7 @@ impl Console {
 
     /// Waits for the next input. A pipe only returns lines if the caller `wants_lines`; a terminal always does. A
     /// terminal also shows printed lines only while this function runs. Cancel-safe.
-    pub(crate) async fn next(&mut self, wants_lines: bool) -> Result<Input, Failure> {
+    pub(crate) async fn next(&mut self, wants_lines: bool) -> Result<ConsoleInput, Failure> {
         match self {
             Self::Terminal(terminal) => terminal.next().await,
             Self::Pipes(pipes) => pipes.next(wants_lines).await,
@@ -60,7 +60,7 @@ impl Console {
 
     /// Like [`next`](Self::next), but also detects the end of a pipe while `wants_lines` is false. If lines arrive
     /// instead of the end, they stay queued and the result is `None`.
-    pub(crate) async fn next_or_end(&mut self, wants_lines: bool) -> Result<Option<Input>, Failure> {
+    pub(crate) async fn next_or_end(&mut self, wants_lines: bool) -> Result<Option<ConsoleInput>, Failure> {
         match self {
             Self::Pipes(pipes) if !wants_lines => pipes.look_ahead().await,
             _ => self.next(wants_lines).await.map(Some),
@@ -125,7 +125,7 @@ impl Console {
 /// Prints remarks, which are status lines for the user, to standard error. The connection's messages go to standard
 /// output.
 #[derive(Clone)]
-pub(crate) struct Remarks(Option<Remark>);
+pub(crate) struct Remarks(Option<RemarkWriter>);
 
 impl Remarks {
     pub(crate) fn say(&self, remark: &str) {

@@ -8,15 +8,15 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use wingbeat::transport::{Signal, Signals};
 
-use super::messages::{Batch, Framing, read_stdin};
-use super::{Input, readable};
+use super::messages::{InputBatch, MessageDelimiter, read_stdin};
+use super::{ConsoleInput, readable};
 use crate::exit::Failure;
 
 /// How long [`has_more`](Pipes::has_more) waits for more input.
 const MORE_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Pipes {
-    batches: mpsc::Receiver<Batch>,
+    batches: mpsc::Receiver<InputBatch>,
     /// Messages that were read and not returned yet.
     ready: VecDeque<Vec<u8>>,
     interrupts: Signals,
@@ -30,7 +30,7 @@ pub(crate) struct Pipes {
 }
 
 impl Pipes {
-    pub(super) fn open(framing: Framing) -> io::Result<Self> {
+    pub(super) fn open(framing: MessageDelimiter) -> io::Result<Self> {
         let (sender, batches) = mpsc::channel(1);
         // A read of standard input cannot be cancelled, so it runs on a thread that ends with the process.
         std::thread::Builder::new().name("stdin".to_owned()).spawn(move || read_stdin(framing, &sender))?;
@@ -42,14 +42,14 @@ impl Pipes {
     }
 
     /// The next message, if the caller `wants_messages`. Cancel-safe: nothing is awaited after a message was taken.
-    pub(super) async fn next(&mut self, wants_messages: bool) -> Result<Input, Failure> {
+    pub(super) async fn next(&mut self, wants_messages: bool) -> Result<ConsoleInput, Failure> {
         if wants_messages && !self.ready.is_empty() {
             // Yield now and then, so that a long queue of messages does not starve the other tasks on this thread.
             tokio::task::coop::consume_budget().await;
-            return Ok(self.ready.pop_front().map_or(Input::End, Input::Line));
+            return Ok(self.ready.pop_front().map_or(ConsoleInput::End, ConsoleInput::Line));
         }
         let batch = tokio::select! {
-            _ = self.interrupts.recv() => return Ok(Input::Interrupted),
+            _ = self.interrupts.recv() => return Ok(ConsoleInput::Interrupted),
             batch = self.batches.recv(), if wants_messages && !self.has_ended => batch,
         };
         match batch {
@@ -57,13 +57,13 @@ impl Pipes {
             Some(Err(error)) => return Err(Failure::input(format!("standard input cannot be read: {error}"))),
             None => self.has_ended = true,
         }
-        Ok(self.ready.pop_front().map_or(Input::End, Input::Line))
+        Ok(self.ready.pop_front().map_or(ConsoleInput::End, ConsoleInput::Line))
     }
 
     /// Reads ahead by one batch, to see the end of the input. `None` if messages came instead. Cancel-safe.
-    pub(super) async fn look_ahead(&mut self) -> Result<Option<Input>, Failure> {
+    pub(super) async fn look_ahead(&mut self) -> Result<Option<ConsoleInput>, Failure> {
         match self.next(self.ready.is_empty()).await? {
-            Input::Line(message) => {
+            ConsoleInput::Line(message) => {
                 self.ready.push_front(message);
                 Ok(None)
             }

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write as _};
 use rustyline_async::{Readline, ReadlineError, ReadlineEvent, SharedWriter};
 
 use super::palette::{Palette, Tone};
-use super::{Input, readable};
+use super::{ConsoleInput, readable};
 use crate::exit::Failure;
 
 pub(crate) struct Terminal {
@@ -21,17 +21,17 @@ impl Terminal {
         Ok(Self { readline, writer, palette })
     }
 
-    pub(super) async fn next(&mut self) -> Result<Input, Failure> {
+    pub(super) async fn next(&mut self) -> Result<ConsoleInput, Failure> {
         let event = self.readline.readline().await;
         match event.map_err(|error| Failure::input(format!("the terminal is gone: {error}")))? {
             ReadlineEvent::Line(line) => {
                 if !line.is_empty() {
                     self.readline.add_history_entry(line.clone());
                 }
-                Ok(Input::Line(line.into_bytes()))
+                Ok(ConsoleInput::Line(line.into_bytes()))
             }
-            ReadlineEvent::Eof => Ok(Input::End),
-            ReadlineEvent::Interrupted => Ok(Input::Interrupted),
+            ReadlineEvent::Eof => Ok(ConsoleInput::End),
+            ReadlineEvent::Interrupted => Ok(ConsoleInput::Interrupted),
         }
     }
 
@@ -53,8 +53,8 @@ impl Terminal {
         shown.map_err(|error| Failure::input(format!("the terminal is gone: {error}")))
     }
 
-    pub(super) fn remark(&self) -> Remark {
-        Remark { writer: self.writer.clone(), palette: self.palette }
+    pub(super) fn remark(&self) -> RemarkWriter {
+        RemarkWriter { writer: self.writer.clone(), palette: self.palette }
     }
 }
 
@@ -67,12 +67,12 @@ impl Drop for Terminal {
 
 /// Prints remarks above the line editor.
 #[derive(Clone)]
-pub(super) struct Remark {
+pub(super) struct RemarkWriter {
     writer: SharedWriter,
     palette: Palette,
 }
 
-impl Remark {
+impl RemarkWriter {
     pub(super) fn say(&self, remark: &str) {
         let mut writer = self.writer.clone();
         // If the writer's queue is full, this remark is dropped.

@@ -68,11 +68,11 @@ pub(crate) struct Inspect {
     #[arg(long, value_name = "HOST")]
     name: Vec<String>,
     #[command(flatten)]
-    show: Show,
+    show: OutputArgs,
     #[command(flatten)]
-    faults: Faults,
+    faults: FaultArgs,
     #[command(flatten)]
-    replay: Replay,
+    replay: ReplayArgs,
     #[command(flatten)]
     connection_args: ConnectionArgs,
 }
@@ -80,7 +80,7 @@ pub(crate) struct Inspect {
 /// Options for the output. The default is a web page.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Output")]
-struct Show {
+struct OutputArgs {
     /// Shows the frames on a web page at this address [default: 127.0.0.1:4040, unless another output is chosen]
     #[arg(long, value_name = "ADDR")]
     page: Option<SocketAddr>,
@@ -98,7 +98,7 @@ struct Show {
 /// Options for faults that are injected into the messages.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Fault injection")]
-struct Faults {
+struct FaultArgs {
     /// Applies a rule to messages, such as 'delay 200ms client 10%'; may be given more than once
     #[arg(long, value_name = "RULE")]
     fault: Vec<Rule>,
@@ -113,7 +113,7 @@ struct Faults {
 /// Options for replaying and comparing a recording.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Replay and comparison of a recording")]
-struct Replay {
+struct ReplayArgs {
     /// Sends the client's recorded messages to this server, and prints how the answers differ; without a path, the URL
     /// gets the recorded one
     #[arg(long, value_name = "URL", conflicts_with = "compare")]
@@ -182,7 +182,7 @@ impl Inspect {
     }
 }
 
-impl Show {
+impl OutputArgs {
     fn printer(&self) -> Option<Printer> {
         match (self.json, self.text) {
             (true, _) => Some(Printer::json()),
@@ -207,7 +207,7 @@ fn unlimited() -> RecorderOptions {
         .with_max_connections(usize::MAX)
 }
 
-impl Faults {
+impl FaultArgs {
     fn rules(&self) -> Result<Rules, Failure> {
         let mut rules = Rules::default();
         if let Some(path) = &self.faults {

@@ -6,13 +6,13 @@ use std::process::ExitCode;
 use wingbeat::inspector::record::Entry;
 use wingbeat::inspector::replay::{Ignored, Pace, ReplayError, ReplayOptions, Session, compare, replay};
 
-use super::{Replay, read};
+use super::{ReplayArgs, read};
 use crate::connection_args::ConnectionArgs;
 use crate::console::readable;
 use crate::exit::Failure;
 use crate::output;
 
-impl Replay {
+impl ReplayArgs {
     /// Prints the differences. The exit status shows whether there are any.
     pub(super) async fn run(&self, entries: &[Entry], connection_args: &ConnectionArgs) -> Result<ExitCode, Failure> {
         let then = self.session(entries)?;

@@ -14,7 +14,7 @@ Ctrl-D or Ctrl-C leaves the channel.";
 
 /// A parsed line.
 #[derive(Debug)]
-pub(super) enum Line<'a> {
+pub(super) enum InputLine<'a> {
     Push(&'a str, Payload),
     Who,
     Ping,
@@ -22,7 +22,7 @@ pub(super) enum Line<'a> {
     Blank,
 }
 
-impl<'a> Line<'a> {
+impl<'a> InputLine<'a> {
     /// Parses a line from a pipe, which can only be an event.
     pub(super) fn piped(line: &'a str) -> Result<Self, String> {
         let line = line.trim();
@@ -67,22 +67,24 @@ mod tests {
             ("say {", None),
             ("say hello", None),
         ] {
-            let read = Line::piped(line).ok();
+            let read = InputLine::piped(line).ok();
             let read = read.as_ref().map(|line| match line {
-                Line::Push(event, payload) => (*event, payload.as_json().expect("JSON")),
+                InputLine::Push(event, payload) => (*event, payload.as_json().expect("JSON")),
                 line => panic!("{line:?}"),
             });
             assert_eq!(read, expected, "{line}");
         }
-        let Ok(Line::Push("say", Payload::Binary(bytes))) = Line::piped("say hex:0001") else { panic!("bytes") };
+        let Ok(InputLine::Push("say", Payload::Binary(bytes))) = InputLine::piped("say hex:0001") else {
+            panic!("bytes")
+        };
         assert_eq!(&bytes[..], [0, 1]);
     }
 
     #[test]
     fn only_typed_lines_can_be_commands() {
-        assert!(matches!(Line::typed("/who "), Ok(Line::Who)));
-        assert!(matches!(Line::piped("/who"), Ok(Line::Push("/who", _))));
-        assert!(matches!(Line::typed(""), Ok(Line::Blank)));
-        assert!(Line::typed("/quit").is_err());
+        assert!(matches!(InputLine::typed("/who "), Ok(InputLine::Who)));
+        assert!(matches!(InputLine::piped("/who"), Ok(InputLine::Push("/who", _))));
+        assert!(matches!(InputLine::typed(""), Ok(InputLine::Blank)));
+        assert!(InputLine::typed("/quit").is_err());
     }
 }

@@ -17,12 +17,12 @@ use serde_json::{Map, Value};
 use wingbeat::channels_client::{ClientSocketOptions, HistoryOptions, InvalidSocket, Payload, Socket, Transport};
 
 use self::flow::LONG_TIMEOUT;
-use self::session::Session;
-use self::transcript::Transcript;
+use self::session::JoinSession;
+use self::transcript::EventFormatter;
 use crate::connection_args::ConnectionArgs;
-use crate::console::{Console, Framing};
+use crate::console::{Console, MessageDelimiter};
 use crate::exit::{Failure, STATUSES};
-use crate::form::Form;
+use crate::form::OutputFormat;
 use crate::seconds::{seconds_or_infinity, timeout_seconds};
 
 /// Interval of heartbeats. A server may close a socket after 60 s without one.
@@ -72,7 +72,7 @@ pub(crate) struct Join {
     token: Option<String>,
     /// Version of the Phoenix protocol (vsn)
     #[arg(long, default_value = "2")]
-    vsn: Version,
+    vsn: VersionArg,
     /// Uses long polling over HTTP, for networks that block WebSockets
     #[arg(long)]
     long_poll: bool,
@@ -104,7 +104,7 @@ pub(crate) struct Join {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Version {
+enum VersionArg {
     #[value(name = "1", alias = "1.0.0")]
     One,
     #[value(name = "2", alias = "2.0.0")]
@@ -127,9 +127,9 @@ impl Join {
         if let Some(history) = self.history()? {
             channel = channel.with_history(history);
         }
-        let console = Console::open(Framing::Lines)?;
-        let form = Form::choose(self.json, &console);
-        let mut session = Session::new(console, Transcript { form }, &self);
+        let console = Console::open(MessageDelimiter::Lines)?;
+        let form = OutputFormat::choose(self.json, &console);
+        let mut session = JoinSession::new(console, EventFormatter { form }, &self);
         let ended = session.run(&socket, &channel).await;
         socket.disconnect().await;
         ended
@@ -154,8 +154,8 @@ impl Join {
         let mut options = ClientSocketOptions::default()
             .with_connect(self.connection_args.options(&self.url)?)
             .with_params(params)
-            // These timeouts are long because a busy server may answer late. `Session` detects a server that does not
-            // answer at all, and `--ping` detects a lost connection.
+            // These timeouts are long because a busy server may answer late. `JoinSession` detects a server that does
+            // not answer at all, and `--ping` detects a lost connection.
             .with_timeout(LONG_TIMEOUT)
             .with_heartbeat(HEARTBEAT, LONG_TIMEOUT)
             .with_max_buffered(MAX_BUFFERED_PUSHES, MAX_BUFFERED_BYTES)
@@ -164,8 +164,8 @@ impl Join {
             options = options.with_auth_token(token);
         }
         Ok(match self.vsn {
-            Version::One => options.with_version_1(),
-            Version::Two => options,
+            VersionArg::One => options.with_version_1(),
+            VersionArg::Two => options,
         })
     }
 }

@@ -4,7 +4,7 @@ use super::status::StatusChange;
 use crate::exit::Failure;
 
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct SessionFailures {
     /// The first time that the server closed the connection with an error. It decides the exit status even if the
     /// client has joined again.
     error_close: Option<Failure>,
@@ -18,7 +18,7 @@ pub(super) struct Outcome {
     error_reply: Option<Failure>,
 }
 
-impl Outcome {
+impl SessionFailures {
     pub(super) fn handle_status(&mut self, status: &StatusChange) {
         match status {
             StatusChange::Joined => (self.refusal, self.outage) = (None, None),

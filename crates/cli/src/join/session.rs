@@ -19,17 +19,17 @@ use wingbeat_base::grace::Grace;
 
 use super::Join;
 use super::flow::FlowControl;
-use super::line::{HELP, Line};
-use super::outcome::Outcome;
+use super::line::{HELP, InputLine};
+use super::outcome::SessionFailures;
 use super::presences;
 use super::status::{StatusChange, join_failure, subscribe};
-use super::transcript::{Entry, Transcript, text};
-use crate::console::{Console, Input};
+use super::transcript::{EventFormatter, TranscriptEntry, text};
+use crate::console::{Console, ConsoleInput};
 use crate::exit::Failure;
 
-pub(super) struct Session {
+pub(super) struct JoinSession {
     console: Console,
-    transcript: Transcript,
+    transcript: EventFormatter,
     /// How long to wait for events after the end of the input.
     linger: Duration,
     /// Timeout for a reply.
@@ -53,17 +53,17 @@ pub(super) struct Session {
     /// Whether piped input has ended and there is no `--linger`. The session leaves only when it could also push, so
     /// that the leave follows all buffered pushes.
     wants_to_leave: bool,
-    outcome: Outcome,
+    outcome: SessionFailures,
 }
 
 /// The result of a request, and its round-trip time.
 struct RequestResult {
-    request: Request,
+    request: PendingKind,
     result: Result<Payload, PushError>,
     rtt: Duration,
 }
 
-enum Request {
+enum PendingKind {
     /// A push: the event and its number.
     Push(String, u64),
     Ping,
@@ -73,14 +73,14 @@ enum Request {
 
 /// Whether to stay in the channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Next {
+enum NextMove {
     Stay,
     Linger,
     Leave,
 }
 
-impl Session {
-    pub(super) fn new(console: Console, transcript: Transcript, join: &Join) -> Self {
+impl JoinSession {
+    pub(super) fn new(console: Console, transcript: EventFormatter, join: &Join) -> Self {
         Self {
             console,
             transcript,
@@ -98,7 +98,7 @@ impl Session {
             flow: FlowControl::new(join.timeout),
             lines: 0,
             wants_to_leave: false,
-            outcome: Outcome::default(),
+            outcome: SessionFailures::default(),
         }
     }
 
@@ -144,13 +144,13 @@ impl Session {
                 event = events.recv() => match event {
                     Some(event) => self.handle_event(event, events, presence)?,
                     // The server has closed the channel.
-                    None => Next::Leave,
+                    None => NextMove::Leave,
                 },
                 Some(status) = status.recv() => self.handle_status(status),
                 Some(answered) = self.pending.join_next() => self.handle_answer(answered.ok())?,
                 input = self.console.next_or_end(has_space) => match input? {
                     Some(input) => self.handle_input(input, socket, channel)?,
-                    None => Next::Stay,
+                    None => NextMove::Stay,
                 },
                 () = patience.until(deadline) => {
                     self.show_arrived(events, presence).await?;
@@ -158,14 +158,14 @@ impl Session {
                 }
                 () = silence.until(self.flow.silent_at()) => {
                     self.flow.handle_silence();
-                    Next::Stay
+                    NextMove::Stay
                 }
-                () = linger.until(leaving_at) => Next::Leave,
+                () = linger.until(leaving_at) => NextMove::Leave,
             };
             match next {
-                Next::Stay => {}
-                Next::Leave => break,
-                Next::Linger => leaving_at = Instant::now().checked_add(self.linger),
+                NextMove::Stay => {}
+                NextMove::Leave => break,
+                NextMove::Linger => leaving_at = Instant::now().checked_add(self.linger),
             }
         }
         self.show_arrived(events, presence).await?;
@@ -199,16 +199,16 @@ impl Session {
                     continue;
                 }
                 input = self.console.next(false) => match input? {
-                    Input::Line(_) => {
+                    ConsoleInput::Line(_) => {
                         self.remark("not sent: the channel is not joined yet");
                         continue;
                     }
-                    Input::End => return Ok(false),
-                    Input::Interrupted => return Err(Failure::interrupted()),
+                    ConsoleInput::End => return Ok(false),
+                    ConsoleInput::Interrupted => return Err(Failure::interrupted()),
                 },
             };
             let payload = answer.map_err(|error| join_failure(&error))?;
-            self.show(Entry::Reply("phx_join", "ok", &payload, since.elapsed()))?;
+            self.show(TranscriptEntry::Reply("phx_join", "ok", &payload, since.elapsed()))?;
             return Ok(true);
         }
     }
@@ -218,7 +218,7 @@ impl Session {
         event: Result<RawEvent, EventError>,
         events: &Events,
         presence: &Presence,
-    ) -> Result<Next, Failure> {
+    ) -> Result<NextMove, Failure> {
         let position = if self.has_history { events.position() } else { None };
         match event {
             Ok(RawEvent { event, .. }) if event == "presence_state" || event == "presence_diff" => {
@@ -226,27 +226,27 @@ impl Session {
             }
             Ok(RawEvent { event, payload }) => {
                 self.shown += 1;
-                self.show(Entry::Event(&event, &payload, position.as_deref()))?;
+                self.show(TranscriptEntry::Event(&event, &payload, position.as_deref()))?;
             }
-            Err(EventError::Gap) => self.show(Entry::Gap(&position.unwrap_or_default()))?,
+            Err(EventError::Gap) => self.show(TranscriptEntry::Gap(&position.unwrap_or_default()))?,
             Err(error) => self.remark(&error.to_string()),
         }
-        Ok(Next::Stay)
+        Ok(NextMove::Stay)
     }
 
     /// Prints which presences have joined and left since the last call.
     fn print_presence_changes(&mut self, present: Arc<Presences>) -> Result<(), Failure> {
         let before = std::mem::replace(&mut self.present, present.clone());
         for key in before.keys().filter(|key| !present.contains_key(*key)) {
-            self.show(Entry::PresenceLeft(key))?;
+            self.show(TranscriptEntry::PresenceLeft(key))?;
         }
         for key in present.keys().filter(|key| !before.contains_key(*key)) {
-            self.show(Entry::PresenceJoined(key))?;
+            self.show(TranscriptEntry::PresenceJoined(key))?;
         }
         self.console.set_prompt(&presences::prompt(&present))
     }
 
-    fn handle_status(&mut self, status: StatusChange) -> Next {
+    fn handle_status(&mut self, status: StatusChange) -> NextMove {
         self.outcome.handle_status(&status);
         match status {
             StatusChange::Open | StatusChange::Joined if !self.is_verbose => {}
@@ -261,29 +261,31 @@ impl Session {
             StatusChange::JoinFailed { failure, .. } | StatusChange::ConnectFailed { failure, .. } => {
                 self.remark(&format!("{failure}; trying again"));
             }
-            StatusChange::Closed => return Next::Leave,
+            StatusChange::Closed => return NextMove::Leave,
         }
-        Next::Stay
+        NextMove::Stay
     }
 
-    fn handle_answer(&mut self, answered: Option<RequestResult>) -> Result<Next, Failure> {
-        let Some(RequestResult { request, result, rtt }) = answered else { return Ok(Next::Stay) };
-        if let (Request::Push(_, number), Ok(_) | Err(PushError::Refused { .. })) = (&request, &result) {
+    fn handle_answer(&mut self, answered: Option<RequestResult>) -> Result<NextMove, Failure> {
+        let Some(RequestResult { request, result, rtt }) = answered else { return Ok(NextMove::Stay) };
+        if let (PendingKind::Push(_, number), Ok(_) | Err(PushError::Refused { .. })) = (&request, &result) {
             self.flow.handle_answer(*number);
         }
         match (request, result) {
-            (Request::Read, _) => self.flow.handle_read(),
-            (Request::Ping, Ok(_)) => self.remark(&format!("answered after {rtt:.1?}")),
-            (Request::Ping, Err(error)) => self.remark(&error.to_string()),
-            (Request::Push(event, _), Ok(payload)) => self.show(Entry::Reply(&event, "ok", &payload, rtt))?,
-            (Request::Push(event, _), Err(PushError::Refused { status, response })) => {
-                self.show(Entry::Reply(&event, &status, &response, rtt))?;
+            (PendingKind::Read, _) => self.flow.handle_read(),
+            (PendingKind::Ping, Ok(_)) => self.remark(&format!("answered after {rtt:.1?}")),
+            (PendingKind::Ping, Err(error)) => self.remark(&error.to_string()),
+            (PendingKind::Push(event, _), Ok(payload)) => {
+                self.show(TranscriptEntry::Reply(&event, "ok", &payload, rtt))?;
+            }
+            (PendingKind::Push(event, _), Err(PushError::Refused { status, response })) => {
+                self.show(TranscriptEntry::Reply(&event, &status, &response, rtt))?;
                 let why = format!("the server answered {event} with {}: {}", Escaped(&status), text(&response));
                 self.outcome.handle_error_reply(Failure::refused(why));
             }
             // Many events have no reply by design, so a missing reply is only reported with `--verbose`.
-            (Request::Push(..), Err(PushError::Timeout | PushError::Closed)) if !self.is_verbose => {}
-            (Request::Push(event, _), Err(error)) => {
+            (PendingKind::Push(..), Err(PushError::Timeout | PushError::Closed)) if !self.is_verbose => {}
+            (PendingKind::Push(event, _), Err(error)) => {
                 let why = format!("{event}: {error}");
                 self.remark(&why);
                 if !matches!(error, PushError::Timeout | PushError::Closed) {
@@ -291,54 +293,54 @@ impl Session {
                 }
             }
         }
-        Ok(Next::Stay)
+        Ok(NextMove::Stay)
     }
 
-    fn handle_input(&mut self, input: Input, socket: &Socket, channel: &Channel) -> Result<Next, Failure> {
+    fn handle_input(&mut self, input: ConsoleInput, socket: &Socket, channel: &Channel) -> Result<NextMove, Failure> {
         let line = match input {
-            Input::Line(line) => line,
-            Input::Interrupted => return Err(Failure::interrupted()),
-            Input::End if self.console.is_terminal() => return Ok(Next::Leave),
-            Input::End if self.linger.is_zero() => {
+            ConsoleInput::Line(line) => line,
+            ConsoleInput::Interrupted => return Err(Failure::interrupted()),
+            ConsoleInput::End if self.console.is_terminal() => return Ok(NextMove::Leave),
+            ConsoleInput::End if self.linger.is_zero() => {
                 self.wants_to_leave = true;
-                return Ok(Next::Stay);
+                return Ok(NextMove::Stay);
             }
-            Input::End => return Ok(Next::Linger),
+            ConsoleInput::End => return Ok(NextMove::Linger),
         };
         self.lines += 1;
         let line = String::from_utf8(line)
             .map_err(|_| Failure::input(format!("line {} is not UTF-8, as events and JSON must be", self.lines)))?;
         let is_terminal = self.console.is_terminal();
-        match if is_terminal { Line::typed(&line) } else { Line::piped(&line) } {
-            Ok(Line::Blank) => {}
-            Ok(Line::Push(event, payload)) => self.push(socket, channel, event, payload)?,
-            Ok(Line::Who) => presences::list(&self.present).iter().for_each(|line| self.remark(line)),
-            Ok(Line::Ping) => self.ask(socket, Request::Ping),
-            Ok(Line::Help) => self.remark(HELP),
+        match if is_terminal { InputLine::typed(&line) } else { InputLine::piped(&line) } {
+            Ok(InputLine::Blank) => {}
+            Ok(InputLine::Push(event, payload)) => self.push(socket, channel, event, payload)?,
+            Ok(InputLine::Who) => presences::list(&self.present).iter().for_each(|line| self.remark(line)),
+            Ok(InputLine::Ping) => self.ask(socket, PendingKind::Ping),
+            Ok(InputLine::Help) => self.remark(HELP),
             Err(error) if is_terminal => self.remark(&error),
             Err(error) => return Err(Failure::input(format!("line {}: {error}", self.lines))),
         }
-        Ok(Next::Stay)
+        Ok(NextMove::Stay)
     }
 
     fn push(&mut self, socket: &Socket, channel: &Channel, event: &str, payload: Payload) -> Result<(), Failure> {
-        self.show(Entry::Push(event, &payload))?;
+        self.show(TranscriptEntry::Push(event, &payload))?;
         let since = Instant::now();
         let (number, timeout) = self.flow.push(event.len() + payload.borrow().len(), self.pending.len());
         let push = channel.push_within(event, payload, timeout);
-        let request = Request::Push(event.to_owned(), number);
+        let request = PendingKind::Push(event.to_owned(), number);
         self.pending.spawn(async move {
             let result = push.await;
             RequestResult { request, result, rtt: since.elapsed() }
         });
         if self.flow.take_question() {
-            self.ask(socket, Request::Read);
+            self.ask(socket, PendingKind::Read);
         }
         Ok(())
     }
 
     /// Sends a heartbeat. The server answers it after everything that was pushed before.
-    fn ask(&mut self, socket: &Socket, request: Request) {
+    fn ask(&mut self, socket: &Socket, request: PendingKind) {
         let socket = socket.clone();
         self.pending.spawn(async move {
             let rtt = socket.ping().await;
@@ -347,7 +349,7 @@ impl Session {
         });
     }
 
-    fn show(&mut self, entry: Entry<'_>) -> Result<(), Failure> {
+    fn show(&mut self, entry: TranscriptEntry<'_>) -> Result<(), Failure> {
         match self.transcript.line(entry) {
             Some(line) => self.console.print(&line),
             None => Ok(()),

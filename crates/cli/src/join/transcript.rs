@@ -10,18 +10,18 @@ use wingbeat::channels_client::Payload;
 use wingbeat_base::escaped::{Escaped, controls_display};
 
 use crate::console::Tone;
-use crate::form::Form;
+use crate::form::OutputFormat;
 use crate::notation::Notation;
 use crate::record::{Direction, unix_seconds};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Transcript {
-    pub(super) form: Form,
+pub(super) struct EventFormatter {
+    pub(super) form: OutputFormat,
 }
 
 /// Something to print.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Entry<'a> {
+pub(super) enum TranscriptEntry<'a> {
     /// An event that this client pushed.
     Push(&'a str, &'a Payload),
     /// An event from the server, with its position if the topic has a history.
@@ -40,7 +40,7 @@ pub(super) enum Entry<'a> {
 
 /// A line of `--json`. Programs parse it, so do not rename the fields.
 #[derive(Serialize)]
-struct Record<'a> {
+struct EventJsonLine<'a> {
     direction: Direction,
     time: f64,
     kind: &'static str,
@@ -51,7 +51,7 @@ struct Record<'a> {
     rtt_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     position: Option<&'a str>,
-    data: Data<'a>,
+    data: JsonPayload<'a>,
 }
 
 /// The payload of a `phx_history` line.
@@ -65,25 +65,25 @@ struct HistoryRecord<'a> {
 /// A payload: JSON unchanged, bytes as `base64:..`.
 #[derive(Serialize)]
 #[serde(untagged)]
-enum Data<'a> {
+enum JsonPayload<'a> {
     Json(&'a RawValue),
     Text(Cow<'a, str>),
     HistoryRecord(HistoryRecord<'a>),
 }
 
-impl Transcript {
+impl EventFormatter {
     /// The line for an entry. `None` if this format omits it.
-    pub(super) fn line(&self, entry: Entry<'_>) -> Option<String> {
+    pub(super) fn line(&self, entry: TranscriptEntry<'_>) -> Option<String> {
         match self.form {
-            Form::Json => Some(json(entry)),
-            Form::Plain => plain(entry),
-            Form::Terminal(palette) => {
+            OutputFormat::Json => Some(json(entry)),
+            OutputFormat::Plain => plain(entry),
+            OutputFormat::Terminal(palette) => {
                 let line = plain(entry)?;
                 let (mark, tone) = match entry {
-                    Entry::Reply(_, "ok", ..) => ("=", Tone::Incoming),
-                    Entry::Reply(..) => ("=", Tone::Bad),
+                    TranscriptEntry::Reply(_, "ok", ..) => ("=", Tone::Incoming),
+                    TranscriptEntry::Reply(..) => ("=", Tone::Bad),
                     // Lines about presences need no prefix, because they already begin with `+` or `-`.
-                    Entry::PresenceJoined(_) | Entry::PresenceLeft(_) => {
+                    TranscriptEntry::PresenceJoined(_) | TranscriptEntry::PresenceLeft(_) => {
                         return Some(palette.paint(Tone::Faint, &line));
                     }
                     _ => ("<", Tone::Incoming),
@@ -94,18 +94,18 @@ impl Transcript {
     }
 }
 
-fn plain(entry: Entry<'_>) -> Option<String> {
+fn plain(entry: TranscriptEntry<'_>) -> Option<String> {
     Some(match entry {
         // Only JSON output repeats the events that the user has pushed.
-        Entry::Push(..) => return None,
-        Entry::Event(event, payload, _) => format!("{} {}", Escaped(event), text(payload)),
-        Entry::Position(at) => format!("phx_history {}", to_json(&HistoryRecord { state: None, at })),
-        Entry::Gap(at) => format!("phx_history {}", to_json(&HistoryRecord { state: Some("gap"), at })),
-        Entry::Reply(event, status, payload, rtt) => {
+        TranscriptEntry::Push(..) => return None,
+        TranscriptEntry::Event(event, payload, _) => format!("{} {}", Escaped(event), text(payload)),
+        TranscriptEntry::Position(at) => format!("phx_history {}", to_json(&HistoryRecord { state: None, at })),
+        TranscriptEntry::Gap(at) => format!("phx_history {}", to_json(&HistoryRecord { state: Some("gap"), at })),
+        TranscriptEntry::Reply(event, status, payload, rtt) => {
             format!("{} {} {} {:.3} ms", Escaped(event), Escaped(status), text(payload), rtt.as_secs_f64() * 1e3)
         }
-        Entry::PresenceJoined(key) => format!("+ {}", Escaped(key)),
-        Entry::PresenceLeft(key) => format!("- {}", Escaped(key)),
+        TranscriptEntry::PresenceJoined(key) => format!("+ {}", Escaped(key)),
+        TranscriptEntry::PresenceLeft(key) => format!("- {}", Escaped(key)),
     })
 }
 
@@ -117,14 +117,14 @@ pub(super) fn text(payload: &Payload) -> Cow<'_, str> {
     }
 }
 
-impl<'a> Record<'a> {
-    fn new(direction: Direction, kind: &'static str, event: &'a str, data: Data<'a>) -> Self {
+impl<'a> EventJsonLine<'a> {
+    fn new(direction: Direction, kind: &'static str, event: &'a str, data: JsonPayload<'a>) -> Self {
         let time = unix_seconds(SystemTime::now());
         Self { direction, time, kind, event, status: None, rtt_ms: None, position: None, data }
     }
 }
 
-impl<'a> Data<'a> {
+impl<'a> JsonPayload<'a> {
     fn new(payload: &'a Payload) -> Self {
         match payload {
             Payload::Json(json) => Self::Json(json),
@@ -133,22 +133,25 @@ impl<'a> Data<'a> {
     }
 }
 
-fn json(entry: Entry<'_>) -> String {
-    let presence = |event, key| Record::new(Direction::In, "presence", event, Data::Text(Cow::Borrowed(key)));
-    let place = |place| Record::new(Direction::In, "history", "phx_history", Data::HistoryRecord(place));
+fn json(entry: TranscriptEntry<'_>) -> String {
+    let presence =
+        |event, key| EventJsonLine::new(Direction::In, "presence", event, JsonPayload::Text(Cow::Borrowed(key)));
+    let place = |place| EventJsonLine::new(Direction::In, "history", "phx_history", JsonPayload::HistoryRecord(place));
     let record = match entry {
-        Entry::Push(event, payload) => Record::new(Direction::Out, "push", event, Data::new(payload)),
-        Entry::Event(event, payload, position) => {
-            Record { position, ..Record::new(Direction::In, "event", event, Data::new(payload)) }
+        TranscriptEntry::Push(event, payload) => {
+            EventJsonLine::new(Direction::Out, "push", event, JsonPayload::new(payload))
         }
-        Entry::Position(at) => place(HistoryRecord { state: None, at }),
-        Entry::Gap(at) => place(HistoryRecord { state: Some("gap"), at }),
-        Entry::Reply(event, status, payload, rtt) => {
-            let record = Record::new(Direction::In, "reply", event, Data::new(payload));
-            Record { status: Some(status), rtt_ms: Some(rtt.as_secs_f64() * 1e3), ..record }
+        TranscriptEntry::Event(event, payload, position) => {
+            EventJsonLine { position, ..EventJsonLine::new(Direction::In, "event", event, JsonPayload::new(payload)) }
         }
-        Entry::PresenceJoined(key) => presence("join", key),
-        Entry::PresenceLeft(key) => presence("leave", key),
+        TranscriptEntry::Position(at) => place(HistoryRecord { state: None, at }),
+        TranscriptEntry::Gap(at) => place(HistoryRecord { state: Some("gap"), at }),
+        TranscriptEntry::Reply(event, status, payload, rtt) => {
+            let record = EventJsonLine::new(Direction::In, "reply", event, JsonPayload::new(payload));
+            EventJsonLine { status: Some(status), rtt_ms: Some(rtt.as_secs_f64() * 1e3), ..record }
+        }
+        TranscriptEntry::PresenceJoined(key) => presence("join", key),
+        TranscriptEntry::PresenceLeft(key) => presence("leave", key),
     };
     to_json(&record)
 }
@@ -189,14 +192,15 @@ mod tests {
         let payload = Payload::Json(serde_json::from_str(json).expect("JSON"));
         let name = "a\n+ b\r\u{2029}";
         for (entry, has_payload) in [
-            (Entry::Event(name, &payload, Some(name)), true),
-            (Entry::Reply(name, name, &payload, Duration::ZERO), true),
-            (Entry::Position(name), false),
-            (Entry::Gap(name), false),
-            (Entry::PresenceJoined(name), false),
-            (Entry::PresenceLeft(name), false),
+            (TranscriptEntry::Event(name, &payload, Some(name)), true),
+            (TranscriptEntry::Reply(name, name, &payload, Duration::ZERO), true),
+            (TranscriptEntry::Position(name), false),
+            (TranscriptEntry::Gap(name), false),
+            (TranscriptEntry::PresenceJoined(name), false),
+            (TranscriptEntry::PresenceLeft(name), false),
         ] {
-            let lines = [Form::Plain, Form::Json].map(|form| Transcript { form }.line(entry).expect("a line"));
+            let lines = [OutputFormat::Plain, OutputFormat::Json]
+                .map(|form| EventFormatter { form }.line(entry).expect("a line"));
             for line in &lines {
                 assert!(!line.contains(controls_display) && line.contains(r"a\n+ b\r"), "{line:?}");
                 assert_eq!(line.contains(expected), has_payload, "{line}");
@@ -212,48 +216,48 @@ mod tests {
         let rtt = Duration::from_micros(1500);
         for (entry, line, record) in [
             (
-                Entry::Push("say", &payload),
+                TranscriptEntry::Push("say", &payload),
                 None,
                 json!({ "direction": "out", "kind": "push", "event": "say", "data": { "a": 1 } }),
             ),
             (
-                Entry::Event("said", &payload, None),
+                TranscriptEntry::Event("said", &payload, None),
                 Some(r#"said {"a":1}"#),
                 json!({ "direction": "in", "kind": "event", "event": "said", "data": { "a": 1 } }),
             ),
             (
-                Entry::Event("said", &bytes, Some("@a.1")),
+                TranscriptEntry::Event("said", &bytes, Some("@a.1")),
                 Some("said hex:01"),
                 json!({ "direction": "in", "kind": "event", "event": "said", "position": "@a.1", "data": "base64:AQ==" }),
             ),
             (
-                Entry::Position("@a.2"),
+                TranscriptEntry::Position("@a.2"),
                 Some(r#"phx_history {"at":"@a.2"}"#),
                 json!({ "direction": "in", "kind": "history", "event": "phx_history", "data": { "at": "@a.2" } }),
             ),
             (
-                Entry::Gap("@a.3"),
+                TranscriptEntry::Gap("@a.3"),
                 Some(r#"phx_history {"state":"gap","at":"@a.3"}"#),
                 json!({ "direction": "in", "kind": "history", "event": "phx_history", "data": { "state": "gap", "at": "@a.3" } }),
             ),
             (
-                Entry::Reply("say", "ok", &payload, rtt),
+                TranscriptEntry::Reply("say", "ok", &payload, rtt),
                 Some(r#"say ok {"a":1} 1.500 ms"#),
                 json!({ "direction": "in", "kind": "reply", "event": "say", "status": "ok", "rtt_ms": 1.5, "data": { "a": 1 } }),
             ),
             (
-                Entry::PresenceJoined("ada"),
+                TranscriptEntry::PresenceJoined("ada"),
                 Some("+ ada"),
                 json!({ "direction": "in", "kind": "presence", "event": "join", "data": "ada" }),
             ),
             (
-                Entry::PresenceLeft("ada"),
+                TranscriptEntry::PresenceLeft("ada"),
                 Some("- ada"),
                 json!({ "direction": "in", "kind": "presence", "event": "leave", "data": "ada" }),
             ),
         ] {
-            assert_eq!(Transcript { form: Form::Plain }.line(entry).as_deref(), line);
-            let told = Transcript { form: Form::Json }.line(entry).expect("a line");
+            assert_eq!(EventFormatter { form: OutputFormat::Plain }.line(entry).as_deref(), line);
+            let told = EventFormatter { form: OutputFormat::Json }.line(entry).expect("a line");
             let mut told: Value = serde_json::from_str(&told).expect("JSON");
             assert!(told.as_object_mut().expect("an object").remove("time").is_some());
             assert_eq!(told, record);

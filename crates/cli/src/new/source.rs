@@ -10,14 +10,14 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use url::Url;
 
-type Failure = Box<dyn std::error::Error>;
+use crate::exit::BoxError;
 
 /// The crate that projects depend on, relative to a checkout.
 const CRATE: &str = "crates/wingbeat";
 
 /// The source of the dependency on Wingbeat.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum DependencySource {
     /// The registry.
     Published,
     /// The crate's folder in a checkout.
@@ -26,9 +26,9 @@ pub(super) enum Source {
     Repository { url: String, revision: Option<String> },
 }
 
-impl Source {
+impl DependencySource {
     /// The source for `--path`: a checkout.
-    pub(super) fn checkout(checkout: &Path) -> Result<Self, Failure> {
+    pub(super) fn checkout(checkout: &Path) -> Result<Self, BoxError> {
         let folder = checkout.join(CRATE);
         if !folder.join("Cargo.toml").is_file() {
             return Err(format!("--path {}: this folder is not a checkout of Wingbeat", checkout.display()).into());
@@ -40,7 +40,7 @@ impl Source {
     }
 
     /// The source for `--git`: a URL, or the folder of a local repository.
-    pub(super) fn repository(url: &str) -> Result<Self, Failure> {
+    pub(super) fn repository(url: &str) -> Result<Self, BoxError> {
         if url.contains("://") {
             return Ok(Self::Repository { url: url.to_owned(), revision: None });
         }
@@ -55,7 +55,7 @@ impl Source {
     }
 
     /// The source of this `program`.
-    pub(super) fn of_program(program: &Path) -> Result<Self, Failure> {
+    pub(super) fn of_program(program: &Path) -> Result<Self, BoxError> {
         if let Some(source) = installed(program) {
             return Ok(source);
         }
@@ -90,20 +90,22 @@ struct Installed {
 }
 
 /// The source from which cargo installed `program`. `None` if cargo did not install it.
-fn installed(program: &Path) -> Option<Source> {
+fn installed(program: &Path) -> Option<DependencySource> {
     let notes = fs::read(program.parent()?.parent()?.join(".crates2.json")).ok()?;
     let notes: Installed = serde_json::from_slice(&notes).ok()?;
     let package = notes.installs.keys().find(|package| package.starts_with(concat!(env!("CARGO_PKG_NAME"), " ")))?;
     let (_, source) = package.strip_suffix(')')?.split_once('(')?;
     match source.split_once('+')? {
-        ("registry" | "sparse", _) => Some(Source::Published),
+        ("registry" | "sparse", _) => Some(DependencySource::Published),
         ("git", place) => {
             let (url, commit) = place.rsplit_once('#')?;
             // The query names a branch or tag. The commit is more precise.
             let url = url.split('?').next().unwrap_or(url);
-            Some(Source::Repository { url: without_password(url), revision: Some(commit.to_owned()) })
+            Some(DependencySource::Repository { url: without_password(url), revision: Some(commit.to_owned()) })
         }
-        ("path", folder) => Source::checkout(Url::parse(folder).ok()?.to_file_path().ok()?.ancestors().nth(2)?).ok(),
+        ("path", folder) => {
+            DependencySource::checkout(Url::parse(folder).ok()?.to_file_path().ok()?.ancestors().nth(2)?).ok()
+        }
         _ => None,
     }
 }
@@ -123,7 +125,7 @@ mod tests {
     use super::*;
 
     /// The source that `installed` finds after cargo has installed `package`.
-    fn source_of(package: &str) -> Option<Source> {
+    fn source_of(package: &str) -> Option<DependencySource> {
         let root = std::env::temp_dir().join(format!("wingbeat-source-{}", std::process::id()));
         fs::create_dir_all(&root).unwrap();
         let notes =
@@ -153,7 +155,7 @@ mod tests {
         }
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
         let found = source_of(&format!("wingbeat-cli 0.1.0 (path+{})", own_url()));
-        assert_eq!(found, Some(Source::checkout(checkout).unwrap()));
+        assert_eq!(found, Some(DependencySource::checkout(checkout).unwrap()));
         // cargo escapes characters such as spaces.
         let escaped = own_url().as_str().replace("/crates/", "/cr%61tes/");
         assert_eq!(source_of(&format!("wingbeat-cli 0.1.0 (path+{escaped})")), found);
@@ -162,21 +164,26 @@ mod tests {
 
     #[test]
     fn a_program_of_unknown_source_is_an_error() {
-        let error = Source::of_program(Path::new("/nowhere/bin/wingbeat")).unwrap_err().to_string();
+        let error = DependencySource::of_program(Path::new("/nowhere/bin/wingbeat")).unwrap_err().to_string();
         assert!(error.contains("--git URL") && error.contains("--path DIR"), "{error}");
     }
 
     #[test]
     fn a_repository_is_a_url_or_a_folder() {
-        let folder = Source::repository(env!("CARGO_MANIFEST_DIR")).unwrap().to_toml("");
+        let folder = DependencySource::repository(env!("CARGO_MANIFEST_DIR")).unwrap().to_toml("");
         assert_eq!(folder, format!("{{ git = \"{}\" }}", own_url()));
-        assert_eq!(Source::repository("https://a.test/w").unwrap().to_toml(""), r#"{ git = "https://a.test/w" }"#);
-        assert!(Source::repository("git@a.test:w").unwrap_err().to_string().contains("expected a URL such as"));
+        assert_eq!(
+            DependencySource::repository("https://a.test/w").unwrap().to_toml(""),
+            r#"{ git = "https://a.test/w" }"#
+        );
+        assert!(
+            DependencySource::repository("git@a.test:w").unwrap_err().to_string().contains("expected a URL such as")
+        );
     }
 
     #[test]
     fn a_folder_may_have_any_name() {
-        let toml = Source::Folder("/a \"b\"\\c".into()).to_toml(", features = [\"x\"]");
+        let toml = DependencySource::Folder("/a \"b\"\\c".into()).to_toml(", features = [\"x\"]");
         assert_eq!(toml, r#"{ path = "/a \"b\"\\c", features = ["x"] }"#);
     }
 }

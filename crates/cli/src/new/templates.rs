@@ -44,14 +44,14 @@ const TYPESCRIPT: Templates = &[
 
 /// A kind of project.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ProjectKind {
     /// A page in JavaScript, without a build step.
     Plain,
     /// A page in TypeScript, which Vite builds.
     TypeScript,
 }
 
-impl Kind {
+impl ProjectKind {
     /// Path and template of each file, with only the lines for this kind.
     pub(super) fn templates(self) -> impl Iterator<Item = (&'static str, String)> {
         let (templates, own, other) = match self {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use serde_json::Value;
 
-use super::{Failure, parse, read};
+use super::{BoxError, parse, read};
 use crate::output;
 use crate::seconds::timeout_seconds;
 use crate::secret::Secret;
@@ -24,7 +24,7 @@ pub(super) struct Jwt {
 }
 
 impl Jwt {
-    pub(super) fn run(self) -> Result<ExitCode, Failure> {
+    pub(super) fn run(self) -> Result<ExitCode, BoxError> {
         let secret = self.jwt_secret.as_ref().and_then(|Secret(all)| all.rsplit(',').find(|secret| !secret.is_empty()));
         let secret = secret.ok_or("there is no secret: please set WINGBEAT_JWT_SECRET, or give --jwt-secret")?;
         let text = if self.claims == "-" { read("-".as_ref())? } else { self.claims };

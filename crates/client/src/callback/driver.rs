@@ -15,9 +15,9 @@ use wingbeat_websocket::{CloseCode, Message, Received};
 use super::Client;
 use super::context::{ClientContext, RunningCallback};
 use super::end::{Disconnected, End, Next, Reason};
-use super::handle::{Command, Handle};
+use super::handle::{Handle, HandleCommand};
 use super::options::{Options, Target};
-use crate::attempts::Attempts;
+use crate::attempts::ConnectAttempts;
 use crate::error::{ClientSendError, ConnectError};
 use crate::uri::parse_uri;
 use crate::websocket::end::{EndCause, WebSocketEnd};
@@ -28,12 +28,12 @@ const MAX_WAITING_COMMANDS: usize = 64;
 /// The number of infos that are delivered before the socket is polled again.
 const MAX_INFOS_AT_ONCE: usize = 64;
 
-struct Driver<C: Client> {
+struct CallbackDriver<C: Client> {
     id: u64,
     client: C,
     target: Target,
     options: Options,
-    commands: mpsc::Receiver<Command>,
+    commands: mpsc::Receiver<HandleCommand>,
     infos: mpsc::Receiver<C::Info>,
     /// Notified when the first connection is open.
     connected: Option<oneshot::Sender<()>>,
@@ -59,7 +59,7 @@ pub(super) fn spawn<C: Client>(
     let (info_sender, infos) = mpsc::channel(options.max_waiting_infos.max(1));
     let (end_sender, end) = watch::channel(None);
     let (connected, is_connected) = oneshot::channel();
-    let driver = Driver {
+    let driver = CallbackDriver {
         id,
         client,
         target,
@@ -75,7 +75,7 @@ pub(super) fn spawn<C: Client>(
     (Handle { id, commands: command_sender, infos: info_sender, end, runtime }, is_connected)
 }
 
-impl<C: Client> Driver<C> {
+impl<C: Client> CallbackDriver<C> {
     async fn run(mut self, ended: watch::Sender<Option<End>>) {
         let end = match AssertUnwindSafe(self.run_connections()).catch_unwind().await {
             Ok(reason) => End::Stopped(reason),
@@ -93,7 +93,7 @@ impl<C: Client> Driver<C> {
 
     /// Connects, and reconnects after each loss, until the client ends.
     async fn run_connections(&mut self) -> Reason {
-        let (mut attempt, mut attempts) = (0, Attempts::default());
+        let (mut attempt, mut attempts) = (0, ConnectAttempts::default());
         loop {
             let (reason, is_close_requested) = match self.connect().await {
                 Ok(mut socket) => {
@@ -211,17 +211,17 @@ impl<C: Client> Driver<C> {
         socket.state.close(code, reason);
     }
 
-    fn handle_command(&mut self, command: Command, socket: &mut WebSocket, pending: &mut PendingSends) {
+    fn handle_command(&mut self, command: HandleCommand, socket: &mut WebSocket, pending: &mut PendingSends) {
         let state = &mut socket.state;
         let (sent, answer) = match command {
-            Command::Send(messages, answer) => {
+            HandleCommand::Send(messages, answer) => {
                 let feed =
                     |message: &wingbeat_websocket::OwnedMessage| state.feed(message.as_message(), Compression::Auto);
                 (messages.iter().try_for_each(feed), answer)
             }
-            Command::Ping(payload, answer) => (state.feed_ping(&payload), answer),
-            Command::Close(code, reason) => return self.close(code, &reason, socket),
-            Command::Stop => {
+            HandleCommand::Ping(payload, answer) => (state.feed_ping(&payload), answer),
+            HandleCommand::Close(code, reason) => return self.close(code, &reason, socket),
+            HandleCommand::Stop => {
                 self.is_stopped = true;
                 return self.close(CloseCode::GOING_AWAY, "", socket);
             }
@@ -263,14 +263,16 @@ struct StopRequest {
 }
 
 /// Refuses to send while there is no connection. Returns when the application closes or stops the client.
-async fn wait_for_stop(commands: &mut mpsc::Receiver<Command>) -> StopRequest {
+async fn wait_for_stop(commands: &mut mpsc::Receiver<HandleCommand>) -> StopRequest {
     let stop =
         |is_final| StopRequest { closed: WebSocketEnd::new(EndCause::Local, None, CloseCode::ABNORMAL), is_final };
     while let Some(command) = commands.recv().await {
         match command {
-            Command::Send(_, answer) | Command::Ping(_, answer) => _ = answer.send(Err(ClientSendError::Opening)),
-            Command::Close(..) => return stop(false),
-            Command::Stop => return stop(true),
+            HandleCommand::Send(_, answer) | HandleCommand::Ping(_, answer) => {
+                _ = answer.send(Err(ClientSendError::Opening));
+            }
+            HandleCommand::Close(..) => return stop(false),
+            HandleCommand::Stop => return stop(true),
         }
     }
     std::future::pending().await

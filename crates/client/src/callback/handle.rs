@@ -12,7 +12,7 @@ use super::end::End;
 use crate::error::ClientSendError;
 
 /// A request from a handle to the client's task.
-pub(super) enum Command {
+pub(super) enum HandleCommand {
     /// Sends the messages without others between them. The answer comes when the last one is written.
     Send(Vec<OwnedMessage>, oneshot::Sender<Result<(), ClientSendError>>),
     Ping(Vec<u8>, oneshot::Sender<Result<(), ClientSendError>>),
@@ -25,7 +25,7 @@ pub(super) enum Command {
 /// [`linked`](Self::linked).
 pub struct Handle<I> {
     pub(super) id: u64,
-    pub(super) commands: mpsc::Sender<Command>,
+    pub(super) commands: mpsc::Sender<HandleCommand>,
     pub(super) infos: mpsc::Sender<I>,
     pub(super) end: watch::Receiver<Option<End>>,
     /// The runtime of the client. The handle may be used or dropped on a thread that has none.
@@ -52,7 +52,7 @@ impl<I> Handle<I> {
     /// The same as [`send`](Self::send). After [`ClientSendError::Full`] the messages that fit are still sent.
     pub async fn send_all(&self, messages: impl IntoIterator<Item = OwnedMessage>) -> Result<(), ClientSendError> {
         let messages = messages.into_iter().collect();
-        self.request(|answer| Command::Send(messages, answer)).await
+        self.request(|answer| HandleCommand::Send(messages, answer)).await
     }
 
     /// Sends a Ping, and waits until it is written. The answer arrives in [`handle_pong`](super::Client::handle_pong).
@@ -61,12 +61,12 @@ impl<I> Handle<I> {
     /// The same as [`send`](Self::send), and [`ClientSendError::ControlTooLong`] if the payload has more than 125
     /// bytes.
     pub async fn ping(&self, payload: &[u8]) -> Result<(), ClientSendError> {
-        self.request(|answer| Command::Ping(payload.to_vec(), answer)).await
+        self.request(|answer| HandleCommand::Ping(payload.to_vec(), answer)).await
     }
 
     async fn request(
         &self,
-        command: impl FnOnce(oneshot::Sender<Result<(), ClientSendError>>) -> Command,
+        command: impl FnOnce(oneshot::Sender<Result<(), ClientSendError>>) -> HandleCommand,
     ) -> Result<(), ClientSendError> {
         if RunningCallback::is(self.id) {
             return Err(ClientSendError::CallingSelf);
@@ -93,15 +93,15 @@ impl<I> Handle<I> {
     /// [`handle_disconnect`](super::Client::handle_disconnect) decides whether the client reconnects; by default it
     /// ends, also if the server had already begun to close. A client that waits to reconnect ends at once.
     pub fn close(&self, code: CloseCode, reason: &str) {
-        self.post_command(Command::Close(code, reason.to_owned()));
+        self.post_command(HandleCommand::Close(code, reason.to_owned()));
     }
 
     /// Ends the client: closes the connection with 1001, and does not call `handle_disconnect`.
     pub fn stop(&self) {
-        self.post_command(Command::Stop);
+        self.post_command(HandleCommand::Stop);
     }
 
-    fn post_command(&self, command: Command) {
+    fn post_command(&self, command: HandleCommand) {
         if let Err(mpsc::error::TrySendError::Full(command)) = self.commands.try_send(command) {
             // The command queue is full and this method must not wait, so a new task waits for space in the queue.
             let commands = self.commands.clone();

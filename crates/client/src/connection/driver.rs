@@ -1,6 +1,6 @@
 //! The background task of a `Connection`. It connects, runs an HTTP/1.1 or HTTP/2 session on each new stream, and
-//! reconnects. Only this task sets the `Phase`. The last phase must be `Phase::Over`, even after a panic, because
-//! callers wait for that phase.
+//! reconnects. Only this task sets the `DriverPhase`. The last phase must be `DriverPhase::Over`, even after a panic,
+//! because callers wait for that phase.
 
 use std::io;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use super::error::{Lost, RequestError};
 use super::event::{Event, ObserverEvent, Protocol};
 use super::http1::Http1Session;
 use super::http2::Http2Session;
-use super::inner::{ConnectionInner, Phase};
-use super::link::Link;
+use super::inner::{ConnectionInner, DriverPhase};
+use super::link::HttpLink;
 use super::options::Protocols;
-use super::socket::Socket;
-use crate::attempts::Attempts;
+use super::socket::SharedStream;
+use crate::attempts::ConnectAttempts;
 use crate::dial::{H2, HTTP_11, dial, within};
 use crate::error::{ConnectError, Step};
 
@@ -31,11 +31,11 @@ const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 /// to see whether a reset follows.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 
-pub(super) struct Driver {
+pub(super) struct ConnectionDriver {
     inner: Arc<ConnectionInner>,
     events: broadcast::Sender<Event>,
     /// Computes the delay before each attempt to connect.
-    attempts: Attempts,
+    attempts: ConnectAttempts,
     /// The number of failures since the last success. The driver gives up when it exceeds `Retry::max_retries`.
     failures: u32,
     /// The tasks of the HTTP sessions: one for the open connection, and one for each older connection that still serves
@@ -45,15 +45,15 @@ pub(super) struct Driver {
 
 /// A newly opened connection and the future that runs HTTP on it. `report` receives the reason when the connection
 /// accepts no more requests.
-struct Opened {
-    link: Arc<Link>,
+struct OpenedLink {
+    link: Arc<HttpLink>,
     session: BoxFuture<'static, ()>,
     report: oneshot::Receiver<Lost>,
 }
 
-impl Driver {
+impl ConnectionDriver {
     pub(super) fn new(inner: Arc<ConnectionInner>, events: broadcast::Sender<Event>) -> Self {
-        Self { inner, events, attempts: Attempts::default(), failures: 0, sessions: JoinSet::new() }
+        Self { inner, events, attempts: ConnectAttempts::default(), failures: 0, sessions: JoinSet::new() }
     }
 
     /// Connects again and again until the connection is closed or no attempt is left.
@@ -66,11 +66,11 @@ impl Driver {
         };
         inner.queue.close(RequestError::Over(error.clone()));
         if inner.closing.is_cancelled() {
-            inner.phase.send_replace(Phase::Closing);
+            inner.phase.send_replace(DriverPhase::Closing);
             while self.sessions.join_next().await.is_some() {}
         }
         self.sessions.detach_all();
-        inner.phase.send_replace(Phase::Over(error));
+        inner.phase.send_replace(DriverPhase::Over(error));
         inner.notify(&ObserverEvent::Over);
     }
 
@@ -89,17 +89,17 @@ impl Driver {
     }
 
     /// Runs one connection, and waits until the next attempt is due. Returns `None` if no attempt follows.
-    async fn run_session(&mut self, Opened { link, session, report }: Opened) -> Option<()> {
+    async fn run_session(&mut self, OpenedLink { link, session, report }: OpenedLink) -> Option<()> {
         let (inner, protocol, begin) = (self.inner.clone(), link.protocol, Instant::now());
         self.attempts.handle_open();
-        inner.phase.send_replace(Phase::Up(link.clone()));
+        inner.phase.send_replace(DriverPhase::Up(link.clone()));
         tracing::debug!(host = inner.origin.host(), ?protocol, "connected");
         inner.notify(&ObserverEvent::Up(protocol));
         let _ = self.events.send(Event::Up(protocol));
         while self.sessions.try_join_next().is_some() {}
         self.sessions.spawn(session);
         let reason = report.await.ok().filter(|_| !inner.closing.is_cancelled())?;
-        inner.phase.send_replace(Phase::Waiting);
+        inner.phase.send_replace(DriverPhase::Waiting);
 
         let killed = if reason == Lost::GoAway { Vec::new() } else { link.killed() };
         let is_orderly = reason.is_orderly();
@@ -137,7 +137,7 @@ impl Driver {
     }
 
     fn handle_failure(&mut self, error: Arc<ConnectError>) -> Option<Duration> {
-        self.inner.phase.send_replace(Phase::Waiting);
+        self.inner.phase.send_replace(DriverPhase::Waiting);
         self.inner.notify(&ObserverEvent::Failed(&error));
         let retry_in = self.next_delay(Some(&error));
         tracing::debug!(host = self.inner.origin.host(), %error, ?retry_in, "no connection");
@@ -154,15 +154,15 @@ impl Driver {
     }
 }
 
-/// Fails the waiting requests and sets `Phase::Over`, so that no caller waits forever if a callback of the application
-/// panics or the runtime ends.
-impl Drop for Driver {
+/// Fails the waiting requests and sets `DriverPhase::Over`, so that no caller waits forever if a callback of the
+/// application panics or the runtime ends.
+impl Drop for ConnectionDriver {
     fn drop(&mut self) {
         self.inner.queue.close(RequestError::Over(None));
         self.inner.phase.send_if_modified(|phase| {
-            let is_over = matches!(phase, Phase::Over(_));
+            let is_over = matches!(phase, DriverPhase::Over(_));
             if !is_over {
-                *phase = Phase::Over(None);
+                *phase = DriverPhase::Over(None);
             }
             !is_over
         });
@@ -170,7 +170,7 @@ impl Drop for Driver {
 }
 
 /// Connects to the server and starts HTTP on the stream.
-async fn open(inner: &Arc<ConnectionInner>) -> Result<Opened, ConnectError> {
+async fn open(inner: &Arc<ConnectionInner>) -> Result<OpenedLink, ConnectError> {
     let (options, begin) = (&inner.options, Instant::now());
     let offered: &[&[u8]] = match options.protocols {
         Protocols::Negotiated => &[H2, HTTP_11],
@@ -185,8 +185,8 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<Opened, ConnectError> {
         return Err(ConnectError::Io { step: Step::Tls, source });
     }
     let is_http2 = options.protocols == Protocols::Http2 || agreed == Some(H2);
-    let (link, pings) = Link::new(if is_http2 { Protocol::Http2 } else { Protocol::Http1 }, dialed.peer_addr);
-    let ((socket, receipts), (reporter, report)) = (Socket::new(dialed.stream), oneshot::channel());
+    let (link, pings) = HttpLink::new(if is_http2 { Protocol::Http2 } else { Protocol::Http1 }, dialed.peer_addr);
+    let ((socket, receipts), (reporter, report)) = (SharedStream::new(dialed.stream), oneshot::channel());
     let session = if is_http2 {
         let opening = Http2Session::open(inner.clone(), link.clone(), pings, socket.clone(), receipts);
         let opening = opening.map(|opened| opened.map_err(|source| ConnectError::Io { step: Step::Handshake, source }));
@@ -201,5 +201,5 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<Opened, ConnectError> {
     if let Some(lock) = dialed.address_lock {
         lock.handle_answer();
     }
-    Ok(Opened { link, session: socket.run(inner.clone(), session).boxed(), report })
+    Ok(OpenedLink { link, session: socket.run(inner.clone(), session).boxed(), report })
 }

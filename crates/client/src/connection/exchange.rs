@@ -14,10 +14,10 @@ use wingbeat_websocket::handshake::redact::Redacted;
 
 use super::error::RequestError;
 use super::event::{ObserverEvent, Protocol, StreamId};
-use super::framing::Framing;
+use super::framing::BodyFraming;
 use super::http2::Http2Body;
-use super::job::{Reply, Ticket, cut};
-use super::upload::{Piece, PieceSender};
+use super::job::{JobReply, RequestTicket, cut};
+use super::upload::{PieceSender, UploadPiece};
 
 /// A request whose response arrives piece by piece. Unread parts block the other requests on HTTP/1.1, but not on
 /// HTTP/2.
@@ -26,21 +26,21 @@ use super::upload::{Piece, PieceSender};
 /// end cancels the request. HTTP/2 resets the stream. HTTP/1.1 has no message for that, so the connection is closed and
 /// opened again.
 pub struct Exchange {
-    ticket: Ticket,
+    ticket: RequestTicket,
     /// Passes further pieces of the request's body to the connection. `None` if no more pieces follow.
     pieces: Option<PieceSender>,
-    framing: Framing,
+    framing: BodyFraming,
     http2_body: Option<Http2Body>,
     /// When the caller began to wait for the next part.
     waits_since: Option<Instant>,
     grace: Grace,
     head: Option<Response<()>>,
-    stage: Stage,
+    stage: ResponseStage,
 }
 
 /// How far the caller has received the response.
 #[derive(Debug)]
-enum Stage {
+enum ResponseStage {
     Receiving,
     /// The last part has arrived. The end is reported once the body of the request is written.
     Uploading,
@@ -63,8 +63,8 @@ pub enum Part {
 }
 
 impl Exchange {
-    pub(super) fn new(ticket: Ticket, pieces: Option<PieceSender>, framing: Framing) -> Self {
-        let (grace, stage) = (Grace::default(), Stage::Receiving);
+    pub(super) fn new(ticket: RequestTicket, pieces: Option<PieceSender>, framing: BodyFraming) -> Self {
+        let (grace, stage) = (Grace::default(), ResponseStage::Receiving);
         Self { ticket, pieces, framing, http2_body: None, waits_since: None, grace, head: None, stage }
     }
 
@@ -85,16 +85,16 @@ impl Exchange {
     /// The request failed, the server did not respond in time, or it reported success and the body could not be
     /// written. No more parts follow.
     pub async fn recv(&mut self) -> Result<Option<Part>, RequestError> {
-        if matches!(self.stage, Stage::Receiving) {
+        if matches!(self.stage, ResponseStage::Receiving) {
             match self.recv_in_time().await.map_err(|error| self.fail(error))? {
                 Some(part) => {
                     self.handle_part(&part);
                     return Ok(Some(part));
                 }
-                None => (self.stage, self.http2_body) = (Stage::Uploading, None),
+                None => (self.stage, self.http2_body) = (ResponseStage::Uploading, None),
             }
         }
-        if matches!(self.stage, Stage::Uploading) {
+        if matches!(self.stage, ResponseStage::Uploading) {
             let is_accepted = self.head.as_ref().is_some_and(|head| head.status().is_success());
             if !is_accepted {
                 // Cancel the upload after a status other than 2xx. The server may never read the rest of the body,
@@ -107,7 +107,7 @@ impl Exchange {
                     Err(error) => return Err(self.fail(error)),
                 }
             }
-            self.stage = Stage::Ended;
+            self.stage = ResponseStage::Ended;
         }
         Ok(None)
     }
@@ -132,7 +132,7 @@ impl Exchange {
         if !matches!(part, Part::Interim(_)) {
             self.waits_since = None;
         }
-        let Ticket { id, inner, .. } = &self.ticket;
+        let RequestTicket { id, inner, .. } = &self.ticket;
         match part {
             Part::Interim(head) => self.ticket.handle_response_head(head),
             Part::Head(head) => {
@@ -158,7 +158,7 @@ impl Exchange {
             // The body has reached its `Content-Length`, so queue its end. Do not wait until the end is sent: the
             // server may refuse the body, or may read more of it only after the client has read the response. If the
             // end cannot be sent, `recv` returns the error.
-            let end = (Piece::End(None), oneshot::channel().0);
+            let end = (UploadPiece::End(None), oneshot::channel().0);
             self.pieces.take_if(|pieces| !matches!(pieces.try_send(end), Err(TrySendError::Full(_))));
         }
         let (mut body, max_bytes) = (BytesMut::new(), self.ticket.inner.options.max_body_bytes);
@@ -171,7 +171,7 @@ impl Exchange {
                 Part::Interim(_) | Part::Head(_) | Part::Trailers(_) => {}
             }
         }
-        if let Stage::Failed(error) = self.stage {
+        if let ResponseStage::Failed(error) = self.stage {
             return Err(error);
         }
         Ok(self.head.ok_or_else(cut)?.map(|()| body.freeze()))
@@ -184,7 +184,7 @@ impl Exchange {
     /// The request has failed, the body was [finished](Self::finish) or would exceed its `Content-Length`, or the
     /// server did not read in time. If the server has stopped the upload, you can still receive its response.
     pub async fn send(&mut self, data: Bytes) -> Result<(), RequestError> {
-        self.send_piece(Piece::Data(data)).await
+        self.send_piece(UploadPiece::Data(data)).await
     }
 
     /// Ends the body, with trailers if there are any, and waits until all of it is written to the socket.
@@ -198,18 +198,18 @@ impl Exchange {
     pub async fn finish(&mut self, trailers: Option<HeaderMap>) -> Result<(), RequestError> {
         let trailers = trailers.filter(|trailers| !trailers.is_empty());
         self.framing.check_end(trailers.as_ref(), self.ticket.protocol().unwrap_or(Protocol::Http1))?;
-        self.send_piece(Piece::End(trailers)).await?;
+        self.send_piece(UploadPiece::End(trailers)).await?;
         self.ticket.written().await.map_err(|error| self.handle_upload_error(error))
     }
 
-    async fn send_piece(&mut self, piece: Piece) -> Result<(), RequestError> {
-        let (pieces, is_end) = (self.pieces.as_ref().ok_or_else(body_finished)?, matches!(piece, Piece::End(_)));
+    async fn send_piece(&mut self, piece: UploadPiece) -> Result<(), RequestError> {
+        let (pieces, is_end) = (self.pieces.as_ref().ok_or_else(body_finished)?, matches!(piece, UploadPiece::End(_)));
         let (receipt, passed_on) = oneshot::channel();
         let sending = async {
             // Add the piece to `framing` only after the queue has space for it. If this future were dropped between
             // counting and queueing, `recv` could wait for bytes that are never written.
             let permit = pieces.reserve().await;
-            if let Piece::Data(data) = &piece {
+            if let UploadPiece::Data(data) = &piece {
                 self.framing.add_piece(data.len())?;
             }
             let is_taken = permit.map(|permit| permit.send((piece, receipt))).is_ok();
@@ -243,8 +243,8 @@ impl Exchange {
     fn fail(&mut self, error: RequestError) -> RequestError {
         self.ticket.cancel();
         (self.pieces, self.http2_body) = (None, None);
-        if matches!(self.stage, Stage::Receiving | Stage::Uploading) {
-            self.stage = Stage::Failed(error.clone());
+        if matches!(self.stage, ResponseStage::Receiving | ResponseStage::Uploading) {
+            self.stage = ResponseStage::Failed(error.clone());
         }
         error
     }
@@ -252,19 +252,19 @@ impl Exchange {
 
 /// Waits for the next part of a response. Over HTTP/2, the parts after the head come from `http2_body`. Cancel-safe.
 pub(super) async fn recv_part(
-    ticket: &mut Ticket,
+    ticket: &mut RequestTicket,
     http2_body: &mut Option<Http2Body>,
 ) -> Result<Option<Part>, RequestError> {
     if let Some(body) = http2_body {
         return body.recv().await;
     }
     Ok(match ticket.recv().await? {
-        Reply::Part(part) => Some(part),
-        Reply::Http2(head, body) => {
+        JobReply::Part(part) => Some(part),
+        JobReply::Http2(head, body) => {
             *http2_body = Some(body);
             Some(Part::Head(head))
         }
-        Reply::End | Reply::Upgraded(..) | Reply::NoWebSockets => None,
+        JobReply::End | JobReply::Upgraded(..) | JobReply::NoWebSockets => None,
     })
 }
 

@@ -27,7 +27,7 @@ const HEADER_ONLY: [HeaderName; 12] = [
 
 /// The length and the trailer names that the headers of a request declare, and the number of body bytes sent so far.
 #[derive(Clone, Default)]
-pub(super) struct Framing {
+pub(super) struct BodyFraming {
     /// The value of `Content-Length`.
     length_bytes: Option<u64>,
     sent_bytes: u64,
@@ -35,7 +35,7 @@ pub(super) struct Framing {
     trailer_names: Vec<HeaderName>,
 }
 
-impl Framing {
+impl BodyFraming {
     /// Reads the headers of a request, and checks a whole body against them.
     pub(super) fn new(headers: &HeaderMap, upload: &Upload) -> Result<Self, RequestError> {
         let names = headers.get_all(TRAILER).iter().filter_map(|names| names.to_str().ok());

@@ -14,12 +14,12 @@ use super::upload::Upload;
 use crate::headers::add_default_headers;
 use crate::uri::take_credentials;
 
-pub(super) struct Head {
+pub(super) struct PendingHead {
     pub(super) request: Request<()>,
-    pub(super) kind: Kind,
+    pub(super) kind: RequestKind,
 }
 
-pub(super) enum Kind {
+pub(super) enum RequestKind {
     Request,
     Tunnel,
     /// A WebSocket handshake. Holds the equivalent extended CONNECT request for HTTP/2 (RFC 8441), if the options allow
@@ -27,7 +27,7 @@ pub(super) enum Kind {
     WebSocket(Option<Box<Request<()>>>),
 }
 
-impl Head {
+impl PendingHead {
     /// Builds the request that is sent. Adds cookies and default headers, and sets the host, the URI and the body's
     /// length as `protocol` requires.
     pub(super) fn complete(
@@ -37,12 +37,12 @@ impl Head {
         upload: &Upload,
     ) -> Result<Request<()>, RequestError> {
         let mut request = match (&self.kind, protocol) {
-            (Kind::WebSocket(Some(connect)), Protocol::Http2) => {
+            (RequestKind::WebSocket(Some(connect)), Protocol::Http2) => {
                 let mut request = (**connect).clone();
                 request.extensions_mut().insert(ProtocolName::from_static(WEBSOCKET_PROTOCOL));
                 request
             }
-            (Kind::Tunnel, Protocol::Http2) if self.request.method() != Method::CONNECT => {
+            (RequestKind::Tunnel, Protocol::Http2) if self.request.method() != Method::CONNECT => {
                 return Err(RequestError::Invalid("HTTP/2 has no upgrades but CONNECT".to_owned()));
             }
             _ => self.request.clone(),
@@ -58,7 +58,7 @@ impl Head {
         }
         self.address(&mut request, host, &inner.origin, protocol)
             .map_err(|error| RequestError::Invalid(error.to_string()))?;
-        if matches!(self.kind, Kind::Request) {
+        if matches!(self.kind, RequestKind::Request) {
             add_framing(&mut request, upload, protocol)?;
         }
         Ok(request)
@@ -80,7 +80,7 @@ impl Head {
             request.headers_mut().entry(HOST).or_insert(HeaderValue::try_from(&host)?);
         }
         let uri = match self.kind {
-            Kind::Tunnel if request.method() == Method::CONNECT => Uri::builder().authority(host),
+            RequestKind::Tunnel if request.method() == Method::CONNECT => Uri::builder().authority(host),
             _ if is_http2 => Uri::builder().scheme(scheme(origin)).authority(host).path_and_query(self.path()),
             _ => Uri::builder().path_and_query(self.path()),
         };

@@ -20,13 +20,13 @@ use tokio::sync::oneshot;
 use super::error::{Lost, RequestError};
 use super::event::Protocol;
 use super::exchange::Part;
-use super::framing::{Framing, remove_chunking};
-use super::head::Kind;
+use super::framing::{BodyFraming, remove_chunking};
+use super::head::RequestKind;
 use super::http1_body::Http1Body;
 use super::inner::ConnectionInner;
-use super::job::{Job, Reply, Upgraded, send_interim};
-use super::link::{Link, OpenStream};
-use super::socket::{Receipts, Socket, is_hang_up};
+use super::job::{JobReply, RequestJob, UpgradedStream, send_interim};
+use super::link::{HttpLink, ListedStream};
+use super::socket::{Receipts, SharedStream, is_hang_up};
 use super::upload::Upload;
 
 /// The largest number of headers in a response.
@@ -34,21 +34,21 @@ const MAX_HEADERS: usize = 200;
 
 pub(super) struct Http1Session {
     pub(super) inner: Arc<ConnectionInner>,
-    pub(super) link: Arc<Link>,
-    pub(super) socket: Socket,
+    pub(super) link: Arc<HttpLink>,
+    pub(super) socket: SharedStream,
     pub(super) receipts: Receipts,
     /// An upper bound of the round-trip time; `None` if the stream is not TCP.
     pub(super) round_trip: Option<Duration>,
 }
 
 /// Why the connection takes no more requests.
-enum End {
+enum Http1End {
     /// hyper has finished with the connection, or the queue is closed. The result of `transfer` says whether there was
     /// an error.
     Closed,
     Lost(Lost),
     /// The server has accepted a WebSocket or tunnel.
-    Upgraded(Box<(Job, Response<()>)>),
+    Upgraded(Box<(RequestJob, Response<()>)>),
 }
 
 impl Http1Session {
@@ -74,13 +74,13 @@ impl Http1Session {
             }
         };
         let result = match (&end, result) {
-            (End::Lost(reason), _) => return reason.clone(),
+            (Http1End::Lost(reason), _) => return reason.clone(),
             (_, Some(result)) => result,
             (_, None) => transfer.await,
         };
         match (end, result) {
             (_, Err(error)) => lost(&error),
-            (End::Upgraded(upgraded), Ok(early)) => self.lend_socket(upgraded.0, upgraded.1, early).await,
+            (Http1End::Upgraded(upgraded), Ok(early)) => self.lend_socket(upgraded.0, upgraded.1, early).await,
             _ => {
                 let _ = self.socket.shutdown().now_or_never();
                 Lost::HungUp
@@ -88,7 +88,7 @@ impl Http1Session {
         }
     }
 
-    async fn send_requests(&self, mut sender: SendRequest<Http1Body>, mut is_done: oneshot::Receiver<()>) -> End {
+    async fn send_requests(&self, mut sender: SendRequest<Http1Body>, mut is_done: oneshot::Receiver<()>) -> Http1End {
         let limit = self.inner.options.write_timeout;
         let mut is_cancelled = false;
         loop {
@@ -97,14 +97,14 @@ impl Http1Session {
                 ready = sender.ready() => if ready.is_err() { break },
                 // hyper is not ready, because the server has not read the last bytes of a cancelled request within the
                 // write timeout.
-                () = self.socket.stalled(limit) => return End::Lost(Lost::Cancelled),
+                () = self.socket.stalled(limit) => return Http1End::Lost(Lost::Cancelled),
             }
             let job = tokio::select! {
                 biased;
                 _ = &mut is_done => None,
                 job = self.inner.queue.next() => job,
             };
-            let Some(mut job) = job else { return End::Closed };
+            let Some(mut job) = job else { return Http1End::Closed };
             let replies = job.replies.clone();
             let outcome = tokio::select! {
                 biased;
@@ -112,32 +112,32 @@ impl Http1Session {
                 () = replies.closed() => match self.socket.is_blocked() {
                     // The caller has cancelled the request while output is blocked. End the connection, or hyper would
                     // go on writing the body that it has buffered.
-                    true => Outcome::Failed(RequestError::Over(None), Lost::Cancelled),
+                    true => RequestOutcome::Failed(RequestError::Over(None), Lost::Cancelled),
                     // The caller has cancelled the request. hyper keeps the connection if the rest of the response has
                     // already arrived, and closes it otherwise.
-                    false => Outcome::Done,
+                    false => RequestOutcome::Done,
                 },
-                () = self.socket.stalled(limit) => Outcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
+                () = self.socket.stalled(limit) => RequestOutcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
             };
             match outcome {
-                Outcome::Done => is_cancelled = !job.is_answered,
-                Outcome::Unprocessed => {
+                RequestOutcome::Done => is_cancelled = !job.is_answered,
+                RequestOutcome::Unprocessed => {
                     job.rewind();
                     self.inner.queue.put_back(job);
-                    return End::Lost(Lost::HungUp);
+                    return Http1End::Lost(Lost::HungUp);
                 }
-                Outcome::Failed(error, reason) => {
+                RequestOutcome::Failed(error, reason) => {
                     job.fail(error);
-                    return End::Lost(reason);
+                    return Http1End::Lost(reason);
                 }
-                Outcome::Upgraded(response) => return End::Upgraded(Box::new((job, response))),
+                RequestOutcome::Upgraded(response) => return Http1End::Upgraded(Box::new((job, response))),
             }
         }
-        if is_cancelled { End::Lost(Lost::Cancelled) } else { End::Closed }
+        if is_cancelled { Http1End::Lost(Lost::Cancelled) } else { Http1End::Closed }
     }
 
     /// Runs one request until its response has ended and its body is written. Either can happen first.
-    async fn exchange(&self, sender: &mut SendRequest<Http1Body>, job: &mut Job) -> Outcome {
+    async fn exchange(&self, sender: &mut SendRequest<Http1Body>, job: &mut RequestJob) -> RequestOutcome {
         let ((receipt, written), report) = (oneshot::channel(), job.upload_reporter());
         let mut writing = written.map(|written| report(written.is_ok()));
         let outcome = {
@@ -156,7 +156,12 @@ impl Http1Session {
 
     /// Hands one request to hyper, and passes its response to the caller. `receipt` gets `()` when the request's body
     /// is written.
-    async fn ask(&self, sender: &mut SendRequest<Http1Body>, job: &mut Job, receipt: oneshot::Sender<()>) -> Outcome {
+    async fn ask(
+        &self,
+        sender: &mut SendRequest<Http1Body>,
+        job: &mut RequestJob,
+        receipt: oneshot::Sender<()>,
+    ) -> RequestOutcome {
         let (replies, read_bytes) = (job.replies.clone(), self.socket.read_bytes());
         let is_whole = matches!(job.upload, Upload::Whole(_));
         let (id, link, is_http10) = (job.id, &self.link, self.link.lock().is_http10);
@@ -164,7 +169,7 @@ impl Http1Session {
             if is_http10 {
                 remove_chunking(request.headers_mut(), upload)?;
             }
-            let framing = Framing::new(request.headers(), upload)?;
+            let framing = BodyFraming::new(request.headers(), upload)?;
             let upload = match upload {
                 Upload::Whole(body) => Upload::Whole(body.clone()),
                 Upload::Pieces(_) => std::mem::replace(upload, Upload::EMPTY),
@@ -177,13 +182,13 @@ impl Http1Session {
             });
             Ok((sender.try_send_request(request), link.open_stream(id)))
         });
-        let Some((response, stream)) = started else { return Outcome::Done };
+        let Some((response, stream)) = started else { return RequestOutcome::Done };
         let response = match response.await {
             Ok(response) => response,
             Err(mut error) => {
                 if let Some(unsent) = error.take_message() {
                     job.upload = unsent.into_body().upload;
-                    return Outcome::Unprocessed;
+                    return RequestOutcome::Unprocessed;
                 }
                 // A server may close an idle connection while a request is on its way (RFC 9112 §9.6). The client then
                 // sees only a TCP reset. But a server that aborts after it has read the request also causes a reset. So
@@ -192,7 +197,7 @@ impl Http1Session {
                 let is_unanswered = self.socket.read_bytes() == read_bytes;
                 if may_repeat && is_unanswered && self.socket.clone().was_reset(self.round_trip).await {
                     job.refusals += 1;
-                    return Outcome::Unprocessed;
+                    return RequestOutcome::Unprocessed;
                 }
                 return failed(&stream, error.error());
             }
@@ -201,30 +206,32 @@ impl Http1Session {
         let (head, body) = response.into_parts();
         self.link.lock().is_http10 = head.version == Version::HTTP_10;
         let is_accepted = match job.head.kind {
-            Kind::Request => false,
-            Kind::Tunnel if job.head.request.method() == Method::CONNECT => head.status.is_success(),
-            Kind::Tunnel | Kind::WebSocket(_) => head.status == StatusCode::SWITCHING_PROTOCOLS,
+            RequestKind::Request => false,
+            RequestKind::Tunnel if job.head.request.method() == Method::CONNECT => head.status.is_success(),
+            RequestKind::Tunnel | RequestKind::WebSocket(_) => head.status == StatusCode::SWITCHING_PROTOCOLS,
         };
         if is_accepted {
-            return Outcome::Upgraded(Response::from_parts(head, ()));
+            return RequestOutcome::Upgraded(Response::from_parts(head, ()));
         }
         if let Err(error) = pass_on(job, Response::from_parts(head, ()), body).await {
             return failed(&stream, &error);
         }
         drop(stream);
         job.is_answered = true;
-        let _ = job.replies.send(Reply::End).await;
-        Outcome::Done
+        let _ = job.replies.send(JobReply::End).await;
+        RequestOutcome::Done
     }
 
     /// Gives the socket to the caller of `job`, and refuses other requests until the caller is done with it.
-    async fn lend_socket(self, mut job: Job, response: Response<()>, early: Bytes) -> Lost {
+    async fn lend_socket(self, mut job: RequestJob, response: Response<()>, early: Bytes) -> Lost {
         let (end, mut ended) = oneshot::channel();
         let (stream, open_stream) = (Box::new(self.socket), self.link.open_stream(job.id));
         self.link.lock().is_taken = true;
         job.is_answered = true;
-        let _ =
-            job.replies.send(Reply::Upgraded(response, Upgraded { stream, early, open_stream, end: Some(end) })).await;
+        let _ = job
+            .replies
+            .send(JobReply::Upgraded(response, UpgradedStream { stream, early, open_stream, end: Some(end) }))
+            .await;
         drop(job);
         let next = async || match self.inner.queue.next().await {
             Some(job) => job,
@@ -250,9 +257,12 @@ impl Http1Session {
 }
 
 /// Runs hyper until it is done with the connection. Returns the bytes that it has read beyond the last response.
-async fn transfer(mut connection: Connection<TokioIo<Socket>, Http1Body>, socket: Socket) -> hyper::Result<Bytes> {
+async fn transfer(
+    mut connection: Connection<TokioIo<SharedStream>, Http1Body>,
+    socket: SharedStream,
+) -> hyper::Result<Bytes> {
     let result = poll_fn(|cx| {
-        // `Socket::was_reset` needs a socket that is not shut down.
+        // `SharedStream::was_reset` needs a socket that is not shut down.
         ready!(connection.poll_without_shutdown(cx))?;
         // After a response with `Connection: close`, hyper reports that it has finished even if its buffer still holds
         // part of the request's body. hyper writes more of the body at each poll, so keep polling while the socket is
@@ -265,7 +275,7 @@ async fn transfer(mut connection: Connection<TokioIo<Socket>, Http1Body>, socket
 }
 
 /// The result of sending one request on this connection.
-enum Outcome {
+enum RequestOutcome {
     /// The request was answered, or its caller has cancelled it.
     Done,
     /// The connection has ended before the server processed the request. The next connection sends the request again.
@@ -276,11 +286,11 @@ enum Outcome {
 
 /// Passes the head, the body and the trailers of a response to the caller. Reads the body only as fast as the caller
 /// receives it.
-async fn pass_on(job: &Job, head: Response<()>, mut body: Incoming) -> hyper::Result<()> {
-    let _ = job.replies.send(Reply::Part(Part::Head(head))).await;
+async fn pass_on(job: &RequestJob, head: Response<()>, mut body: Incoming) -> hyper::Result<()> {
+    let _ = job.replies.send(JobReply::Part(Part::Head(head))).await;
     while let Some(frame) = body.frame().await {
         if let Ok(part) = frame?.into_data().map(Part::Data).or_else(|frame| frame.into_trailers().map(Part::Trailers))
-            && job.replies.send(Reply::Part(part)).await.is_err()
+            && job.replies.send(JobReply::Part(part)).await.is_err()
         {
             // The caller has cancelled the request, and `send_requests` drops this future.
             return pending().await;
@@ -289,12 +299,12 @@ async fn pass_on(job: &Job, head: Response<()>, mut body: Incoming) -> hyper::Re
     Ok(())
 }
 
-fn failed(stream: &OpenStream, error: &hyper::Error) -> Outcome {
+fn failed(stream: &ListedStream, error: &hyper::Error) -> RequestOutcome {
     let reason = lost(error);
     if reason != Lost::Cancelled {
         stream.handle_lost();
     }
-    Outcome::Failed(RequestError::Lost(error.to_string()), reason)
+    RequestOutcome::Failed(RequestError::Lost(error.to_string()), reason)
 }
 
 fn lost(error: &hyper::Error) -> Lost {

@@ -11,13 +11,13 @@ use tokio::sync::oneshot;
 
 use super::error::RequestError;
 use super::event::Protocol;
-use super::framing::Framing;
+use super::framing::BodyFraming;
 use super::socket::Receipts;
-use super::upload::{Piece, Upload};
+use super::upload::{Upload, UploadPiece};
 
 pub(super) struct Http1Body {
     pub(super) upload: Upload,
-    framing: Framing,
+    framing: BodyFraming,
     /// The sender that reports when the whole body is written. At the end of the body it moves to the socket, which
     /// uses it after the next flush.
     receipt: Option<oneshot::Sender<()>>,
@@ -25,7 +25,7 @@ pub(super) struct Http1Body {
 }
 
 impl Http1Body {
-    pub(super) fn new(upload: Upload, framing: Framing, receipt: oneshot::Sender<()>, receipts: Receipts) -> Self {
+    pub(super) fn new(upload: Upload, framing: BodyFraming, receipt: oneshot::Sender<()>, receipts: Receipts) -> Self {
         let mut body = Self { upload, framing, receipt: Some(receipt), receipts };
         if body.upload.is_empty() || body.framing.is_complete() {
             body.handle_end();
@@ -41,16 +41,16 @@ impl Http1Body {
 
     /// `piece` is `None` if the application has dropped the request before the end of its body. The request must fail
     /// then, or the server would take the body for complete.
-    fn frame(&mut self, piece: Option<Piece>) -> Result<Option<Frame<Bytes>>, RequestError> {
+    fn frame(&mut self, piece: Option<UploadPiece>) -> Result<Option<Frame<Bytes>>, RequestError> {
         match piece.ok_or(RequestError::Over(None))? {
-            Piece::Data(data) => {
+            UploadPiece::Data(data) => {
                 self.framing.add_piece(data.len())?;
                 if self.framing.is_complete() || matches!(self.upload, Upload::Whole(_)) {
                     self.handle_end();
                 }
                 Ok(Some(Frame::data(data)))
             }
-            Piece::End(trailers) => {
+            UploadPiece::End(trailers) => {
                 // Check the trailers again, with the rules of HTTP/1.1. If an earlier HTTP/2 connection has refused
                 // this request, `Exchange::finish` has checked them only for HTTP/2.
                 self.framing.check_end(trailers.as_ref(), Protocol::Http1)?;
@@ -70,7 +70,7 @@ impl Body for Http1Body {
             return Poll::Ready(None);
         }
         let piece = match &mut self.upload {
-            Upload::Whole(body) => Some(Piece::Data(body.clone())),
+            Upload::Whole(body) => Some(UploadPiece::Data(body.clone())),
             Upload::Pieces(pieces) => ready!(pieces.poll_next(cx)),
         };
         Poll::Ready(self.frame(piece).transpose())
@@ -90,11 +90,12 @@ mod tests {
 
     #[tokio::test]
     async fn cl_gn28_a_body_without_its_end_is_an_error() {
-        for (end, is_whole) in [(Some(Piece::End(None)), true), (None, false)] {
+        for (end, is_whole) in [(Some(UploadPiece::End(None)), true), (None, false)] {
             let (upload, pieces) = Upload::in_pieces();
-            let body = Http1Body::new(upload, Framing::default(), oneshot::channel().0, mpsc::unbounded_channel().0);
+            let body =
+                Http1Body::new(upload, BodyFraming::default(), oneshot::channel().0, mpsc::unbounded_channel().0);
             let caller = async move {
-                for piece in [Piece::Data(Bytes::from_static(b"half"))].into_iter().chain(end) {
+                for piece in [UploadPiece::Data(Bytes::from_static(b"half"))].into_iter().chain(end) {
                     assert!(pieces.send((piece, oneshot::channel().0)).await.is_ok());
                 }
             };

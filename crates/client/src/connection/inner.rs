@@ -13,9 +13,9 @@ use wingbeat_websocket::handshake::WebSocketUri;
 
 use super::error::RequestError;
 use super::event::{ObserverEvent, Protocol, StreamId};
-use super::link::Link;
+use super::link::HttpLink;
 use super::options::ConnectionOptions;
-use super::queue::Queue;
+use super::queue::WaitingRequests;
 use crate::error::{ConnectError, Step};
 
 pub(super) struct ConnectionInner {
@@ -23,21 +23,21 @@ pub(super) struct ConnectionInner {
     /// The `Authorization` header for user and password in the URL.
     pub(super) authorization: Option<HeaderValue>,
     pub(super) options: ConnectionOptions,
-    pub(super) phase: watch::Sender<Phase>,
+    pub(super) phase: watch::Sender<DriverPhase>,
     /// Cancelled when the application closes the connection or drops the last handle.
     pub(super) closing: CancellationToken,
-    pub(super) queue: Queue,
+    pub(super) queue: WaitingRequests,
     last_id: AtomicU64,
 }
 
 /// The state of the connection.
 #[derive(Clone)]
-pub(super) enum Phase {
+pub(super) enum DriverPhase {
     /// Connecting; this is the current step.
     Step(Step),
     /// Waiting for the next attempt.
     Waiting,
-    Up(Arc<Link>),
+    Up(Arc<HttpLink>),
     /// Closed by the application; running requests may finish.
     Closing,
     /// Closed permanently, with the last error if no attempt was left.
@@ -46,8 +46,16 @@ pub(super) enum Phase {
 
 impl ConnectionInner {
     pub(super) fn new(origin: WebSocketUri, authorization: Option<HeaderValue>, options: ConnectionOptions) -> Self {
-        let (phase, closing) = (watch::Sender::new(Phase::Step(Step::Lookup)), CancellationToken::new());
-        Self { origin, authorization, options, phase, closing, queue: Queue::default(), last_id: AtomicU64::new(0) }
+        let (phase, closing) = (watch::Sender::new(DriverPhase::Step(Step::Lookup)), CancellationToken::new());
+        Self {
+            origin,
+            authorization,
+            options,
+            phase,
+            closing,
+            queue: WaitingRequests::default(),
+            last_id: AtomicU64::new(0),
+        }
     }
 
     pub(super) fn notify(&self, event: &ObserverEvent<'_>) {
@@ -58,7 +66,7 @@ impl ConnectionInner {
 
     pub(super) fn handle_step(&self, step: Step) {
         tracing::debug!(host = self.origin.host(), port = self.origin.port(), ?step, "connecting");
-        self.phase.send_replace(Phase::Step(step));
+        self.phase.send_replace(DriverPhase::Step(step));
         self.notify(&ObserverEvent::Step(step));
     }
 
@@ -66,8 +74,8 @@ impl ConnectionInner {
         StreamId(self.last_id.fetch_add(1, Relaxed) + 1)
     }
 
-    pub(super) fn link(&self) -> Option<Arc<Link>> {
-        if let Phase::Up(link) = &*self.phase.borrow() { Some(link.clone()) } else { None }
+    pub(super) fn link(&self) -> Option<Arc<HttpLink>> {
+        if let DriverPhase::Up(link) = &*self.phase.borrow() { Some(link.clone()) } else { None }
     }
 
     /// How many more requests the open connection can start now; 0 if no connection is open.
@@ -135,11 +143,11 @@ impl ConnectionInner {
             rtt: None,
         };
         info.state = match &*phase {
-            Phase::Step(step) => State::Connecting(*step),
-            Phase::Waiting => State::Waiting,
-            Phase::Closing => State::Closing,
-            Phase::Over(_) => State::Over,
-            Phase::Up(link) => {
+            DriverPhase::Step(step) => State::Connecting(*step),
+            DriverPhase::Waiting => State::Waiting,
+            DriverPhase::Closing => State::Closing,
+            DriverPhase::Over(_) => State::Over,
+            DriverPhase::Up(link) => {
                 let state = link.lock();
                 (info.protocol, info.peer_addr, info.streams) =
                     (Some(link.protocol), link.peer_addr, state.streams.len());

@@ -26,19 +26,19 @@ wingbeat_base::unwind_safe!(CookieJar);
 struct Jar {
     store: CookieStore,
     /// The position of each cookie in the order of creation. A new value does not make a cookie newer.
-    created: HashMap<Key, u64>,
+    created: HashMap<CookieKey, u64>,
     count: u64,
 }
 
 /// Domain, path and name of a cookie.
-type Key = [String; 3];
+type CookieKey = [String; 3];
 
-fn key(cookie: &Cookie<'_>) -> Key {
+fn key(cookie: &Cookie<'_>) -> CookieKey {
     [String::from(&cookie.domain), String::from(&cookie.path), cookie.name().to_owned()]
 }
 
 impl Jar {
-    fn handle_stored(&mut self, key: Key, action: &StoreAction) {
+    fn handle_stored(&mut self, key: CookieKey, action: &StoreAction) {
         match action {
             StoreAction::Inserted => {
                 self.count += 1;
@@ -55,7 +55,7 @@ impl Jar {
         }
     }
 
-    fn forget(&mut self, key: &Key) {
+    fn forget(&mut self, key: &CookieKey) {
         let [domain, path, name] = key;
         self.store.remove(domain, path, name);
         self.created.remove(key);

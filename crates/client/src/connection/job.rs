@@ -1,5 +1,5 @@
-//! The two ends of a request: the [`Job`] goes through the queue to a connection, and the caller keeps the [`Ticket`].
-//! A job has one owner at a time, so a request is only sent again if its connection puts it back.
+//! The two ends of a request: the [`RequestJob`] goes through the queue to a connection, and the caller keeps the
+//! [`RequestTicket`]. A job has one owner at a time, so a request is only sent again if its connection puts it back.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use wingbeat_base::grace::{Grace, deadline_after};
 use super::error::RequestError;
 use super::event::{ObserverEvent, Protocol, StreamId};
 use super::exchange::Part;
-use super::head::Head;
+use super::head::PendingHead;
 use super::http2::Http2Body;
 use super::inner::ConnectionInner;
-use super::link::OpenStream;
+use super::link::ListedStream;
 use super::upload::Upload;
 use crate::dial::Io;
 use crate::websocket::end::WebSocketEnd;
@@ -25,13 +25,13 @@ use crate::websocket::end::WebSocketEnd;
 const MAX_REPLIES: usize = 17;
 
 /// A message from the connection to the caller of a request.
-pub(super) enum Reply {
+pub(super) enum JobReply {
     Part(Part),
     /// The head of a response over HTTP/2, and its body. The caller reads the body directly from h2, so flow control
     /// stops the server while the caller does not read.
     Http2(Response<()>, Http2Body),
     /// The server has accepted a WebSocket or tunnel.
-    Upgraded(Response<()>, Upgraded),
+    Upgraded(Response<()>, UpgradedStream),
     /// The request is a WebSocket handshake, but the server or the options do not allow WebSockets over HTTP/2. Nothing
     /// was sent.
     NoWebSockets,
@@ -39,18 +39,18 @@ pub(super) enum Reply {
 }
 
 /// The byte stream of a WebSocket or tunnel.
-pub(super) struct Upgraded {
+pub(super) struct UpgradedStream {
     pub(super) stream: Box<dyn Io>,
     /// The bytes that followed the response.
     pub(super) early: Bytes,
-    pub(super) open_stream: Arc<OpenStream>,
+    pub(super) open_stream: Arc<ListedStream>,
     /// Reports the end of the WebSocket to the HTTP/1.1 connection, which ends when this sender is used or dropped.
     /// `None` over HTTP/2.
     pub(super) end: Option<oneshot::Sender<WebSocketEnd>>,
 }
 
 #[derive(Default)]
-struct Status {
+struct RequestStatus {
     /// Whether a connection has started to send the request. If not, the request waits for a connection.
     is_sent: bool,
     /// The protocol of the latest connection that started to send the request; `None` if no connection has.
@@ -60,19 +60,19 @@ struct Status {
     error: Option<RequestError>,
 }
 
-pub(super) struct Job {
+pub(super) struct RequestJob {
     pub(super) id: StreamId,
-    pub(super) head: Head,
+    pub(super) head: PendingHead,
     pub(super) upload: Upload,
-    pub(super) replies: mpsc::Sender<Reply>,
+    pub(super) replies: mpsc::Sender<JobReply>,
     /// How often the server has refused or reset the request.
     pub(super) refusals: u32,
     /// Whether the response was handed to the caller. Dropping a job before that fails the request.
     pub(super) is_answered: bool,
-    status: watch::Sender<Status>,
+    status: watch::Sender<RequestStatus>,
 }
 
-impl Job {
+impl RequestJob {
     /// Builds the final request and passes it to `send`, unless the request has already failed or was cancelled. The
     /// check and `send` run under one lock, so [`RequestError::NotUp`] always means that nothing was sent.
     pub(super) fn start<T>(
@@ -118,9 +118,9 @@ impl Job {
 
 /// Passes an interim response to the caller, or drops it if it would take the last free slot of the channel. That slot
 /// is reserved for the final response.
-pub(super) fn send_interim(replies: &mpsc::Sender<Reply>, response: Response<()>) {
+pub(super) fn send_interim(replies: &mpsc::Sender<JobReply>, response: Response<()>) {
     if replies.capacity() > 1 {
-        let _ = replies.try_send(Reply::Part(Part::Interim(response)));
+        let _ = replies.try_send(JobReply::Part(Part::Interim(response)));
     }
 }
 
@@ -128,7 +128,7 @@ pub(super) fn cut() -> RequestError {
     RequestError::Lost("it was closed before the request had ended".to_owned())
 }
 
-impl Drop for Job {
+impl Drop for RequestJob {
     fn drop(&mut self) {
         if !self.is_answered || self.status.borrow().is_written.is_none() {
             let is_sent = self.status.borrow().is_sent;
@@ -138,23 +138,24 @@ impl Drop for Job {
 }
 
 /// The caller's end of a request. Dropping it cancels the request.
-pub(super) struct Ticket {
+pub(super) struct RequestTicket {
     pub(super) id: StreamId,
     pub(super) inner: Arc<ConnectionInner>,
-    replies: mpsc::Receiver<Reply>,
-    status: watch::Sender<Status>,
+    replies: mpsc::Receiver<JobReply>,
+    status: watch::Sender<RequestStatus>,
     /// When `wait_timeout` expires. The request fails if it still waits for a connection then.
     deadline: Instant,
     /// The URL for the cookies of the response.
     cookie_url: Option<Uri>,
 }
 
-impl Ticket {
+impl RequestTicket {
     /// Puts a request into the queue.
-    pub(super) fn submit(inner: &Arc<ConnectionInner>, head: Head, upload: Upload) -> Self {
+    pub(super) fn submit(inner: &Arc<ConnectionInner>, head: PendingHead, upload: Upload) -> Self {
         let (id, cookie_url) = (inner.next_id(), head.cookie_url(inner));
         let ((sender, replies), status) = (mpsc::channel(MAX_REPLIES), watch::Sender::default());
-        let job = Job { id, head, upload, replies: sender, refusals: 0, is_answered: false, status: status.clone() };
+        let job =
+            RequestJob { id, head, upload, replies: sender, refusals: 0, is_answered: false, status: status.clone() };
         inner.queue.push(job, inner.options.max_waiting_requests, inner.free_streams());
         let deadline = deadline_after(Instant::now(), inner.options.wait_timeout);
         Self { id, inner: inner.clone(), replies, status, deadline, cookie_url }
@@ -203,7 +204,7 @@ impl Ticket {
     }
 
     /// Waits for the next reply. Those that arrived before a failure come first. Cancel-safe.
-    pub(super) async fn recv(&mut self) -> Result<Reply, RequestError> {
+    pub(super) async fn recv(&mut self) -> Result<JobReply, RequestError> {
         tokio::select! {
             biased;
             reply = self.replies.recv() => reply.ok_or_else(|| self.error().unwrap_or_else(cut)),
@@ -235,12 +236,12 @@ impl Ticket {
 
 /// Waits until the request has failed, and returns the error. If the request still waits for a connection after
 /// `deadline`, this function itself fails it with `NotUp`.
-async fn failure(status: &watch::Sender<Status>, deadline: Instant, inner: &ConnectionInner) -> RequestError {
+async fn failure(status: &watch::Sender<RequestStatus>, deadline: Instant, inner: &ConnectionInner) -> RequestError {
     let (mut changes, mut grace) = (status.subscribe(), Grace::default());
     loop {
         let is_waiting = match &*changes.borrow_and_update() {
-            Status { error: Some(error), .. } => return error.clone(),
-            Status { is_sent, .. } => !is_sent,
+            RequestStatus { error: Some(error), .. } => return error.clone(),
+            RequestStatus { is_sent, .. } => !is_sent,
         };
         tokio::select! {
             biased;
@@ -254,7 +255,7 @@ async fn failure(status: &watch::Sender<Status>, deadline: Instant, inner: &Conn
     }
 }
 
-impl Drop for Ticket {
+impl Drop for RequestTicket {
     fn drop(&mut self) {
         self.cancel();
         if self.protocol().is_some() {

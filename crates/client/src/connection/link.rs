@@ -19,7 +19,7 @@ const MAX_PING_REQUESTS: usize = 64;
 /// The callers that wait for the round-trip time.
 pub(super) type PingRequests = mpsc::Receiver<oneshot::Sender<Duration>>;
 
-pub(super) struct Link {
+pub(super) struct HttpLink {
     pub(super) protocol: Protocol,
     pub(super) peer_addr: Option<SocketAddr>,
     /// A signal that the server has answered a request on this connection. The token is cancelled when the first
@@ -28,11 +28,11 @@ pub(super) struct Link {
     /// Woken when a stream ends.
     pub(super) stream_ended: AtomicWaker,
     ping_requests: mpsc::Sender<oneshot::Sender<Duration>>,
-    state: Mutex<LinkState>,
+    state: Mutex<HttpLinkState>,
 }
 
 #[derive(Default)]
-pub(super) struct LinkState {
+pub(super) struct HttpLinkState {
     pub(super) streams: BTreeSet<StreamId>,
     /// The streams that failed because the connection was lost. They may leave `streams` before the driver reports the
     /// loss, and must still appear in that report.
@@ -47,7 +47,7 @@ pub(super) struct LinkState {
     pub(super) uploaded_at: Option<Instant>,
 }
 
-impl Link {
+impl HttpLink {
     pub(super) fn new(protocol: Protocol, peer_addr: Option<SocketAddr>) -> (Arc<Self>, PingRequests) {
         let (ping_requests, receiver) = mpsc::channel(MAX_PING_REQUESTS);
         let (answered, stream_ended) = (CancellationToken::new(), AtomicWaker::new());
@@ -57,13 +57,13 @@ impl Link {
         )
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, LinkState> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, HttpLinkState> {
         self.state.lock()
     }
 
-    pub(super) fn open_stream(self: &Arc<Self>, id: StreamId) -> Arc<OpenStream> {
+    pub(super) fn open_stream(self: &Arc<Self>, id: StreamId) -> Arc<ListedStream> {
         self.lock().streams.insert(id);
-        Arc::new(OpenStream { id, link: self.clone() })
+        Arc::new(ListedStream { id, link: self.clone() })
     }
 
     /// The streams that end with the connection, the oldest first.
@@ -80,20 +80,20 @@ impl Link {
     }
 }
 
-/// A guard that keeps a stream's ID in `LinkState::streams` until the guard is dropped.
-pub(super) struct OpenStream {
+/// A guard that keeps a stream's ID in `HttpLinkState::streams` until the guard is dropped.
+pub(super) struct ListedStream {
     id: StreamId,
-    link: Arc<Link>,
+    link: Arc<HttpLink>,
 }
 
-impl OpenStream {
+impl ListedStream {
     /// Call this when the stream ends because the connection was lost.
     pub(super) fn handle_lost(&self) {
         self.link.lock().lost.insert(self.id);
     }
 }
 
-impl Drop for OpenStream {
+impl Drop for ListedStream {
     fn drop(&mut self) {
         self.link.lock().streams.remove(&self.id);
         self.link.stream_ended.wake();

@@ -61,12 +61,12 @@ pub use self::options::{ConnectionOptions, Failure, Observer, Protocols, Retry};
 pub use self::reconnecting::ReconnectingWebSocket;
 pub use self::tunnel::Tunnel;
 
-use self::driver::Driver;
+use self::driver::ConnectionDriver;
 use self::event::MAX_EVENTS;
-use self::framing::Framing;
-use self::head::{Head, Kind, relative_path};
-use self::inner::{ConnectionInner, Phase};
-use self::job::Ticket;
+use self::framing::BodyFraming;
+use self::head::{PendingHead, RequestKind, relative_path};
+use self::inner::{ConnectionInner, DriverPhase};
+use self::job::RequestTicket;
 use self::upload::{PieceSender, Upload};
 use crate::error::ConnectError;
 pub use crate::uri::InvalidOrigin;
@@ -114,7 +114,7 @@ pub type KeptWebSocket = ReconnectingWebSocket;
 #[derive(Clone)]
 pub struct Connection {
     inner: Arc<ConnectionInner>,
-    _owner: Arc<Owner>,
+    _owner: Arc<CloseOnDrop>,
 }
 
 /// Opens a connection to the server at `url` with the default options. Use [`Connection::open`] to set options or to
@@ -138,9 +138,9 @@ pub fn connect(url: &str) -> Result<Connection, InvalidOrigin> {
 }
 
 /// Closes the connection when the last handle is dropped.
-struct Owner(Arc<ConnectionInner>);
+struct CloseOnDrop(Arc<ConnectionInner>);
 
-impl Drop for Owner {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -159,8 +159,8 @@ impl Connection {
         let (origin, authorization) = parse_origin(url)?;
         let inner = Arc::new(ConnectionInner::new(origin, authorization, options));
         let (events, receiver) = broadcast::channel(MAX_EVENTS);
-        tokio::spawn(Driver::new(inner.clone(), events).run());
-        Ok((Self { _owner: Arc::new(Owner(inner.clone())), inner }, Events(receiver)))
+        tokio::spawn(ConnectionDriver::new(inner.clone(), events).run());
+        Ok((Self { _owner: Arc::new(CloseOnDrop(inner.clone())), inner }, Events(receiver)))
     }
 
     /// Opens a connection to the Unix socket at `path`, without TLS. Requests have the host `localhost`.
@@ -300,9 +300,9 @@ impl Connection {
     /// the last error.
     pub async fn closed(&self) -> Option<Arc<ConnectError>> {
         let mut phase = self.inner.phase.subscribe();
-        let over = phase.wait_for(|phase| matches!(phase, Phase::Over(_))).await;
+        let over = phase.wait_for(|phase| matches!(phase, DriverPhase::Over(_))).await;
         match over.as_deref() {
-            Ok(Phase::Over(error)) => error.clone(),
+            Ok(DriverPhase::Over(error)) => error.clone(),
             _ => None,
         }
     }
@@ -317,8 +317,8 @@ impl Connection {
         if uri.scheme().is_none() && uri.authority().is_some() && request.method() != http::Method::CONNECT {
             return Err(relative_path());
         }
-        let framing = Framing::new(request.headers(), &upload)?;
-        let ticket = Ticket::submit(&self.inner, Head { request, kind: Kind::Request }, upload);
+        let framing = BodyFraming::new(request.headers(), &upload)?;
+        let ticket = RequestTicket::submit(&self.inner, PendingHead { request, kind: RequestKind::Request }, upload);
         ticket.sent().await?;
         Ok(Exchange::new(ticket, pieces, framing))
     }

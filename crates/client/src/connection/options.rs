@@ -189,10 +189,10 @@ pub struct Retry {
     /// request. After an error that is not [transient](ConnectError::is_transient) there is no further attempt.
     /// Default: `u32::MAX`, which is no limit.
     pub max_retries: u32,
-    decide: Option<Decide>,
+    decide: Option<RetryDecision>,
 }
 
-type Decide = Arc<dyn Fn(&Failure<'_>) -> Option<Duration> + Send + Sync>;
+type RetryDecision = Arc<dyn Fn(&Failure<'_>) -> Option<Duration> + Send + Sync>;
 
 impl Retry {
     /// Tries to reconnect up to `max_retries` times in a row, with the delays of `backoff`.

@@ -10,15 +10,15 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::error::RequestError;
 use super::event::StreamId;
-use super::job::Job;
+use super::job::RequestJob;
 
 #[derive(Default)]
-pub(super) struct Queue(Mutex<State>);
+pub(super) struct WaitingRequests(Mutex<WaitingRequestsState>);
 
 #[derive(Default)]
-struct State {
+struct WaitingRequestsState {
     /// The waiting requests, sorted by ID, which puts the oldest first.
-    jobs: VecDeque<Job>,
+    jobs: VecDeque<RequestJob>,
     /// Whether a request was added to the empty queue since the last `poll_next`, which then yields once.
     is_new: bool,
     /// The one task that waits for a request.
@@ -27,14 +27,14 @@ struct State {
     closed: Option<RequestError>,
 }
 
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl WaitingRequests {
+    fn lock(&self) -> MutexGuard<'_, WaitingRequestsState> {
         self.0.lock()
     }
 
     /// Adds a new request, or fails it if the queue is full. The queue holds `max_waiting` requests, plus one for each
     /// of the `free_streams`, because those requests are about to be sent.
-    pub(super) fn push(&self, job: Job, max_waiting: usize, free_streams: usize) {
+    pub(super) fn push(&self, job: RequestJob, max_waiting: usize, free_streams: usize) {
         let mut state = self.lock();
         if state.closed.is_none() && state.jobs.len() >= max_waiting.saturating_add(free_streams) {
             return job.fail(RequestError::TooManyWaiting(max_waiting));
@@ -43,7 +43,7 @@ impl Queue {
     }
 
     /// Puts a request that the server has not processed back into the queue, ahead of all newer requests.
-    pub(super) fn put_back(&self, job: Job) {
+    pub(super) fn put_back(&self, job: RequestJob) {
         self.lock().insert(job);
     }
 
@@ -52,7 +52,11 @@ impl Queue {
     }
 
     /// Takes the oldest request if `is_ready` says that it can be sent now. `None` if the queue is closed.
-    pub(super) fn poll_next(&self, cx: &mut Context<'_>, is_ready: impl FnOnce(&Job) -> bool) -> Poll<Option<Job>> {
+    pub(super) fn poll_next(
+        &self,
+        cx: &mut Context<'_>,
+        is_ready: impl FnOnce(&RequestJob) -> bool,
+    ) -> Poll<Option<RequestJob>> {
         let mut state = self.lock();
         if std::mem::take(&mut state.is_new) {
             // Yield once, so that the runtime polls its sockets before this task runs again. If the application has
@@ -69,7 +73,7 @@ impl Queue {
     }
 
     /// Takes the oldest request. `None` if the queue is closed. Cancel-safe.
-    pub(super) async fn next(&self) -> Option<Job> {
+    pub(super) async fn next(&self) -> Option<RequestJob> {
         poll_fn(|cx| self.poll_next(cx, |_| true)).await
     }
 
@@ -92,8 +96,8 @@ impl Queue {
     }
 }
 
-impl State {
-    fn insert(&mut self, job: Job) {
+impl WaitingRequestsState {
+    fn insert(&mut self, job: RequestJob) {
         if let Some(error) = &self.closed {
             return job.fail(error.clone());
         }

@@ -10,7 +10,7 @@ use wingbeat_websocket::handshake::redact;
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use super::inner::ConnectionInner;
-use crate::attempts::Attempts;
+use crate::attempts::ConnectAttempts;
 use crate::error::{ClientSendError, ConnectError};
 use crate::websocket::WebSocket;
 use crate::websocket::end::{EndCause, WebSocketEnd};
@@ -27,10 +27,10 @@ pub struct ReconnectingWebSocket {
     inner: Arc<ConnectionInner>,
     path: String,
     options: WebSocketOptions,
-    resume: Resume,
+    resume: ResumeCallback,
     socket: WebSocket,
     reopening: Option<Reopening>,
-    attempts: Attempts,
+    attempts: ConnectAttempts,
     /// Failures since the last received message.
     failures: u32,
     error: Option<ConnectError>,
@@ -39,19 +39,19 @@ pub struct ReconnectingWebSocket {
     is_closed: bool,
 }
 
-pub(super) type Resume = Box<dyn FnMut(&mut WebSocket, &WebSocketEnd) + Send>;
+pub(super) type ResumeCallback = Box<dyn FnMut(&mut WebSocket, &WebSocketEnd) + Send>;
 /// The future that reopens the WebSocket. It returns the result, and the new values of `attempts` and `failures`.
-type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, Attempts, u32)> + Send>>;
+type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, ConnectAttempts, u32)> + Send>>;
 
 impl ReconnectingWebSocket {
     pub(super) async fn open(
         inner: Arc<ConnectionInner>,
         path: String,
         options: WebSocketOptions,
-        resume: Resume,
+        resume: ResumeCallback,
     ) -> Result<Self, ConnectError> {
         let socket = inner.websocket(&path, &options).await?;
-        let mut attempts = Attempts::default();
+        let mut attempts = ConnectAttempts::default();
         attempts.handle_open();
         Ok(Self {
             inner,
@@ -149,9 +149,9 @@ async fn reopen(
     inner: Arc<ConnectionInner>,
     path: String,
     options: WebSocketOptions,
-    mut attempts: Attempts,
+    mut attempts: ConnectAttempts,
     mut failures: u32,
-) -> (Result<WebSocket, ConnectError>, Attempts, u32) {
+) -> (Result<WebSocket, ConnectError>, ConnectAttempts, u32) {
     let (retry, mut error) = (&inner.options.retry, None);
     let reopened = loop {
         let mut backoff = retry.backoff;

@@ -19,13 +19,13 @@ use crate::dial::Io;
 
 /// Clones share the stream, which closes with the last of them.
 #[derive(Clone)]
-pub(super) struct Socket(Arc<Mutex<State>>);
+pub(super) struct SharedStream(Arc<Mutex<SharedStreamState>>);
 
 /// A channel for callers that want to know when their output is written. After its next flush, the socket sends `()` to
 /// each oneshot sender in the channel. If the socket closes first, it drops these senders.
 pub(super) type Receipts = mpsc::UnboundedSender<oneshot::Sender<()>>;
 
-struct State {
+struct SharedStreamState {
     /// The stream to the server. `None` after `close_timeout` or `delivery_timeout` has forced it to close.
     stream: Option<Box<dyn Io>>,
     /// The tasks that wait to read and to write.
@@ -42,10 +42,10 @@ struct State {
 const READ: usize = 0;
 const WRITE: usize = 1;
 
-impl Socket {
+impl SharedStream {
     pub(super) fn new(stream: Box<dyn Io>) -> (Self, Receipts) {
         let (now, (sender, receipts)) = (Instant::now(), mpsc::unbounded_channel());
-        let state = State {
+        let state = SharedStreamState {
             stream: Some(stream),
             wakers: [None, None],
             receipts,
@@ -58,7 +58,7 @@ impl Socket {
         (Self(Arc::new(Mutex::new(state))), sender)
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, SharedStreamState> {
         self.0.lock()
     }
 
@@ -130,7 +130,7 @@ impl Socket {
     }
 }
 
-impl State {
+impl SharedStreamState {
     fn poll<T>(
         &mut self,
         direction: usize,
@@ -159,7 +159,7 @@ pub(super) fn is_hang_up(error: &io::Error) -> bool {
     is_reset(error) || error.kind() == ErrorKind::UnexpectedEof
 }
 
-impl AsyncRead for Socket {
+impl AsyncRead for SharedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (mut state, before) = (self.lock(), buffer.filled().len());
         ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer)))?;
@@ -170,7 +170,7 @@ impl AsyncRead for Socket {
     }
 }
 
-impl AsyncWrite for Socket {
+impl AsyncWrite for SharedStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }

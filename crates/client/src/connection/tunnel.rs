@@ -11,18 +11,18 @@ use http::Response;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use wingbeat_websocket::handshake::redact::Redacted;
 
-use super::job::{Ticket, Upgraded};
+use super::job::{RequestTicket, UpgradedStream};
 
 /// A byte stream through a proxy, or in another protocol than HTTP; see
 /// [`Connection::tunnel`](super::Connection::tunnel). It ends with its connection.
 pub struct Tunnel {
-    upgraded: Upgraded,
+    upgraded: UpgradedStream,
     response: Response<()>,
-    ticket: Ticket,
+    ticket: RequestTicket,
 }
 
 impl Tunnel {
-    pub(super) const fn new(ticket: Ticket, response: Response<()>, upgraded: Upgraded) -> Self {
+    pub(super) const fn new(ticket: RequestTicket, response: Response<()>, upgraded: UpgradedStream) -> Self {
         Self { upgraded, response, ticket }
     }
 

@@ -16,10 +16,10 @@ use wingbeat_websocket::handshake::{
 use super::error::RequestError;
 use super::event::ObserverEvent;
 use super::exchange::{Part, recv_part};
-use super::head::{Head, Kind, relative_path};
-use super::inner::{ConnectionInner, Phase};
-use super::job::{Reply, Ticket, Upgraded};
-use super::link::Link;
+use super::head::{PendingHead, RequestKind, relative_path};
+use super::inner::{ConnectionInner, DriverPhase};
+use super::job::{JobReply, RequestTicket, UpgradedStream};
+use super::link::HttpLink;
 use super::observed_stream::ObservedStream;
 use super::tunnel::Tunnel;
 use super::upload::Upload;
@@ -50,11 +50,12 @@ impl ConnectionInner {
             return Err(RequestError::Invalid("its head is too large".to_owned()).into());
         };
         let connect = ClientConnect::new(&uri, options.request.clone(), true);
-        let kind = Kind::WebSocket(connect.as_ref().ok().map(|connect| Box::new(connect.request().clone())));
-        let (ticket, head, upgraded) = match self.upgrade(Head { request, kind }, options.handshake_timeout).await {
-            Err(error @ ConnectError::Request(_)) => return Err(connect.err().map_or(error, ConnectError::from)),
-            upgraded => upgraded?,
-        };
+        let kind = RequestKind::WebSocket(connect.as_ref().ok().map(|connect| Box::new(connect.request().clone())));
+        let (ticket, head, upgraded) =
+            match self.upgrade(PendingHead { request, kind }, options.handshake_timeout).await {
+                Err(error @ ConnectError::Request(_)) => return Err(connect.err().map_or(error, ConnectError::from)),
+                upgraded => upgraded?,
+            };
         let answer = match upgraded.end {
             Some(_) => handshake.handle_response(head.clone())?,
             None => connect?.handle_response(head.clone())?,
@@ -66,7 +67,7 @@ impl ConnectionInner {
     }
 
     pub(super) async fn tunnel(self: &Arc<Self>, request: Request<()>) -> Result<Tunnel, ConnectError> {
-        let head = Head { request, kind: Kind::Tunnel };
+        let head = PendingHead { request, kind: RequestKind::Tunnel };
         let (ticket, response, upgraded) = self.upgrade(head, self.options.response_timeout).await?;
         Ok(Tunnel::new(ticket, response, upgraded))
     }
@@ -75,10 +76,10 @@ impl ConnectionInner {
     /// open.
     async fn upgrade(
         self: &Arc<Self>,
-        head: Head,
+        head: PendingHead,
         limit: Duration,
-    ) -> Result<(Ticket, Response<()>, Upgraded), ConnectError> {
-        let mut ticket = Ticket::submit(self, head, Upload::EMPTY);
+    ) -> Result<(RequestTicket, Response<()>, UpgradedStream), ConnectError> {
+        let mut ticket = RequestTicket::submit(self, head, Upload::EMPTY);
         let (mut link, mut deadline) = self.connected(&ticket, limit).await;
         let (head, mut http2_body) = loop {
             let reply = match timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await {
@@ -94,14 +95,14 @@ impl ConnectionInner {
                 Err(_) => None,
             };
             match reply.ok_or(ConnectError::TimedOut { step: Step::Handshake, limit })? {
-                Reply::Upgraded(head, upgraded) => {
+                JobReply::Upgraded(head, upgraded) => {
                     ticket.handle_response_head(&head);
                     return Ok((ticket, head, upgraded));
                 }
-                Reply::NoWebSockets => return Err(InvalidRequest::NoExtendedConnect.into()),
-                Reply::Part(Part::Head(head)) => break (head, None),
-                Reply::Http2(head, body) => break (head, Some(body)),
-                Reply::Part(_) | Reply::End => {}
+                JobReply::NoWebSockets => return Err(InvalidRequest::NoExtendedConnect.into()),
+                JobReply::Part(Part::Head(head)) => break (head, None),
+                JobReply::Http2(head, body) => break (head, Some(body)),
+                JobReply::Part(_) | JobReply::End => {}
             }
         };
         ticket.handle_response_head(&head);
@@ -119,28 +120,28 @@ impl ConnectionInner {
 
     /// Waits until a connection is open, or the request is sent or has failed. Returns the open connection, if any, and
     /// the deadline that is `limit` from now.
-    async fn connected(&self, ticket: &Ticket, limit: Duration) -> (Weak<Link>, Instant) {
+    async fn connected(&self, ticket: &RequestTicket, limit: Duration) -> (Weak<HttpLink>, Instant) {
         let mut phase = self.phase.subscribe();
         tokio::select! {
-            _ = phase.wait_for(|phase| matches!(phase, Phase::Up(_))) => {}
+            _ = phase.wait_for(|phase| matches!(phase, DriverPhase::Up(_))) => {}
             () = ticket.left_queue() => {}
         }
         (self.link().as_ref().map(Arc::downgrade).unwrap_or_default(), deadline_after(Instant::now(), limit))
     }
 
-    fn is_up(&self, link: &Weak<Link>) -> bool {
+    fn is_up(&self, link: &Weak<HttpLink>) -> bool {
         self.link().is_some_and(|current| link.ptr_eq(&Arc::downgrade(&current)))
     }
 
     /// Creates the WebSocket, and ties it to the connection.
     fn new_websocket(
         &self,
-        ticket: Ticket,
-        upgraded: Upgraded,
+        ticket: RequestTicket,
+        upgraded: UpgradedStream,
         accepted: Accepted,
         options: &WebSocketOptions,
     ) -> WebSocket {
-        let Upgraded { mut stream, early, open_stream, end } = upgraded;
+        let UpgradedStream { mut stream, early, open_stream, end } = upgraded;
         if let Some(observer) = &self.options.observer {
             stream = Box::new(ObservedStream::new(stream, ticket.id, observer.clone(), &early));
         }

@@ -13,11 +13,11 @@ const MAX_KEPT_BYTES: usize = 1 << 20;
 
 pub(super) enum Upload {
     Whole(Bytes),
-    Pieces(Pieces),
+    Pieces(UploadPieces),
 }
 
 #[derive(Clone)]
-pub(super) enum Piece {
+pub(super) enum UploadPiece {
     Data(Bytes),
     /// The end of the body, with its trailers.
     End(Option<HeaderMap>),
@@ -25,13 +25,13 @@ pub(super) enum Piece {
 
 /// Sends the pieces of a body from the caller to the connection. Each piece comes with a oneshot sender, the receipt,
 /// which the connection drops when it has handed the piece to hyper or h2.
-pub(super) type PieceSender = mpsc::Sender<(Piece, oneshot::Sender<()>)>;
+pub(super) type PieceSender = mpsc::Sender<(UploadPiece, oneshot::Sender<()>)>;
 
-pub(super) struct Pieces {
-    new: mpsc::Receiver<(Piece, oneshot::Sender<()>)>,
+pub(super) struct UploadPieces {
+    new: mpsc::Receiver<(UploadPiece, oneshot::Sender<()>)>,
     receipt: Option<oneshot::Sender<()>>,
     /// Copies of all pieces so far, for sending the request again. `None` once they exceed `MAX_KEPT_BYTES`.
-    kept: Option<Vec<Piece>>,
+    kept: Option<Vec<UploadPiece>>,
     kept_bytes: usize,
     /// The index of the next piece to send.
     next: usize,
@@ -42,7 +42,7 @@ impl Upload {
 
     pub(super) fn in_pieces() -> (Self, PieceSender) {
         let (sender, new) = mpsc::channel(1);
-        let pieces = Pieces { new, receipt: None, kept: Some(Vec::new()), kept_bytes: 0, next: 0 };
+        let pieces = UploadPieces { new, receipt: None, kept: Some(Vec::new()), kept_bytes: 0, next: 0 };
         (Self::Pieces(pieces), sender)
     }
 
@@ -60,9 +60,9 @@ impl Upload {
     }
 }
 
-impl Pieces {
+impl UploadPieces {
     /// The next piece; `None` if the caller has cancelled the request.
-    pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Piece>> {
+    pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<UploadPiece>> {
         if let Some(piece) = self.kept.as_ref().and_then(|kept| kept.get(self.next)) {
             self.next += 1;
             return Poll::Ready(Some(piece.clone()));
@@ -72,7 +72,8 @@ impl Pieces {
         let Some((piece, receipt)) = ready!(self.new.poll_recv(cx)) else { return Poll::Ready(None) };
         self.receipt = Some(receipt);
         if let Some(kept) = &mut self.kept {
-            self.kept_bytes += size_of::<Piece>() + if let Piece::Data(data) = &piece { data.len() } else { 0 };
+            self.kept_bytes +=
+                size_of::<UploadPiece>() + if let UploadPiece::Data(data) = &piece { data.len() } else { 0 };
             kept.push(piece.clone());
             self.next += 1;
         }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use wingbeat_base::grace::{TimedOut, timeout};
 
-type Locks = HashMap<SocketAddr, Weak<Queue>>;
+type Locks = HashMap<SocketAddr, Weak<AddressQueue>>;
 
 static LOCKS: LazyLock<Mutex<Locks>> = LazyLock::new(Mutex::default);
 
@@ -22,7 +22,7 @@ const MAX_UNUSED_LOCKS: usize = 64;
 
 /// The tasks that connect to one address.
 #[derive(Debug, Default)]
-struct Queue {
+struct AddressQueue {
     lock: Arc<AsyncMutex<()>>,
     /// The number of attempts that the server has answered.
     answered: AtomicU64,
@@ -32,7 +32,7 @@ struct Queue {
 #[derive(Debug)]
 pub(crate) struct AddressLock {
     _guard: OwnedMutexGuard<()>,
-    queue: Arc<Queue>,
+    queue: Arc<AddressQueue>,
 }
 
 impl AddressLock {
@@ -58,7 +58,7 @@ impl AddressLock {
     }
 }
 
-fn queue_of(address: SocketAddr) -> Arc<Queue> {
+fn queue_of(address: SocketAddr) -> Arc<AddressQueue> {
     let mut locks = LOCKS.lock();
     if let Some(lock) = locks.get(&address).and_then(Weak::upgrade) {
         return lock;

@@ -19,14 +19,14 @@ wingbeat_base::debug_as_sentence!(InvalidProxy);
 /// A proxy, from a URL such as `http://user:password@host:3128`. `Debug` does not print the credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proxy {
-    kind: Kind,
+    kind: ProxyKind,
     host: String,
     port: u16,
     credentials: Option<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ProxyKind {
     /// CONNECT over plain TCP.
     Http,
     /// CONNECT within TLS.
@@ -56,9 +56,9 @@ impl Proxy {
     pub fn parse(text: &str) -> Result<Self, InvalidProxy> {
         let uri: Uri = text.parse().map_err(|_| InvalidProxy("something that is not a URL"))?;
         let (kind, port) = match uri.scheme_str() {
-            Some("http") => (Kind::Http, 80),
-            Some("https") => (Kind::Https, 443),
-            Some("socks5" | "socks5h") => (Kind::Socks5, 1080),
+            Some("http") => (ProxyKind::Http, 80),
+            Some("https") => (ProxyKind::Https, 443),
+            Some("socks5" | "socks5h") => (ProxyKind::Socks5, 1080),
             _ => return Err(InvalidProxy("another scheme")),
         };
         if uri.path_and_query().is_some_and(|path| !matches!(path.as_str(), "" | "/")) {
@@ -98,7 +98,7 @@ impl Proxy {
 
     /// Whether the connection to the proxy uses TLS.
     pub(super) fn is_secure(&self) -> bool {
-        self.kind == Kind::Https
+        self.kind == ProxyKind::Https
     }
 
     /// Asks the proxy at the other end of `stream` to connect to `host` and `port`. Afterwards the stream reaches that
@@ -111,11 +111,13 @@ impl Proxy {
     ) -> Result<Box<dyn Io>, ConnectError> {
         let refused = |reason| ConnectError::Proxy { proxy: format!("{}:{}", self.host, self.port), reason };
         match self.kind {
-            Kind::Http | Kind::Https => self.http_connect(stream, host, port).await.map_err(|error| match error {
-                ConnectFailure::Io(source) => ConnectError::Io { step: Step::Proxy, source },
-                ConnectFailure::Refusal(reason) => refused(reason),
-            }),
-            Kind::Socks5 => {
+            ProxyKind::Http | ProxyKind::Https => {
+                self.http_connect(stream, host, port).await.map_err(|error| match error {
+                    ConnectFailure::Io(source) => ConnectError::Io { step: Step::Proxy, source },
+                    ConnectFailure::Refusal(reason) => refused(reason),
+                })
+            }
+            ProxyKind::Socks5 => {
                 let target = (host, port);
                 let connected = match &self.credentials {
                     Some((name, password)) => {
@@ -215,10 +217,10 @@ mod tests {
     fn cl_gn47_gn49_proxies_are_named_by_urls() {
         let credentials = |name: &str, password: &str| Some((name.to_owned(), password.to_owned()));
         for (text, kind, host, port, expected) in [
-            ("http://proxy", Kind::Http, "proxy", 80, None),
-            ("http://proxy:3128/", Kind::Http, "proxy", 3128, None),
-            ("https://a%40b:p%3Aw@proxy", Kind::Https, "proxy", 443, credentials("a@b", "p:w")),
-            ("socks5://user@[::1]:1081", Kind::Socks5, "::1", 1081, credentials("user", "")),
+            ("http://proxy", ProxyKind::Http, "proxy", 80, None),
+            ("http://proxy:3128/", ProxyKind::Http, "proxy", 3128, None),
+            ("https://a%40b:p%3Aw@proxy", ProxyKind::Https, "proxy", 443, credentials("a@b", "p:w")),
+            ("socks5://user@[::1]:1081", ProxyKind::Socks5, "::1", 1081, credentials("user", "")),
         ] {
             let proxy = Proxy::parse(text).unwrap();
             assert_eq!(proxy, Proxy { kind, host: host.to_owned(), port, credentials: expected }, "{text}");

@@ -37,7 +37,7 @@ wingbeat_base::debug_as_sentence!(TlsOptionsError);
 /// ```
 #[derive(Clone)]
 pub struct TlsOptions {
-    trust: Trust,
+    trust: TrustedAuthorities,
     identity: Option<Arc<Identity>>,
     server_name: Option<ServerName<'static>>,
     /// The cached rustls configuration for `trust` and `identity`, with its TLS sessions. Options with other settings
@@ -48,7 +48,7 @@ pub struct TlsOptions {
 }
 
 #[derive(Clone)]
-enum Trust {
+enum TrustedAuthorities {
     System,
     Private(Arc<RootCertStore>),
     /// Accepts every certificate.
@@ -84,7 +84,7 @@ impl TlsOptions {
     /// Trusts the authorities of the operating system. This is the default.
     #[must_use]
     pub const fn system() -> Self {
-        Self { trust: Trust::System, identity: None, server_name: None, config: None }
+        Self { trust: TrustedAuthorities::System, identity: None, server_name: None, config: None }
     }
 
     /// Trusts only the authorities in `pem`. It may be UTF-8 or UTF-16, and its line ends may be CRLF, missing, or
@@ -97,7 +97,7 @@ impl TlsOptions {
         for certificate in certificates(pem)? {
             roots.add(certificate)?;
         }
-        Ok(Self { trust: Trust::Private(Arc::new(roots)), config: Some(Arc::default()), ..self })
+        Ok(Self { trust: TrustedAuthorities::Private(Arc::new(roots)), config: Some(Arc::default()), ..self })
     }
 
     /// Sets the client certificate for servers that ask for one: the certificate chain, starting with the client's own
@@ -129,13 +129,13 @@ impl TlsOptions {
     /// logs a warning. For tests only.
     #[must_use]
     pub fn danger_accept_any_certificate(self) -> Self {
-        Self { trust: Trust::AcceptAny, config: Some(Arc::default()), ..self }
+        Self { trust: TrustedAuthorities::AcceptAny, config: Some(Arc::default()), ..self }
     }
 
     /// Uses a configuration of rustls, except its ALPN protocols, which this crate sets.
     #[must_use]
     pub const fn from_rustls(config: Arc<ClientConfig>) -> Self {
-        Self { trust: Trust::Custom(config), identity: None, server_name: None, config: None }
+        Self { trust: TrustedAuthorities::Custom(config), identity: None, server_name: None, config: None }
     }
 
     /// Runs the TLS handshake on `stream` with `host`, and offers the ALPN `protocols` in order of preference.
@@ -152,7 +152,7 @@ impl TlsOptions {
             Some(name) => name.clone(),
             None => ServerName::try_from(host.to_owned()).map_err(invalid)?,
         };
-        if matches!(self.trust, Trust::AcceptAny) {
+        if matches!(self.trust, TrustedAuthorities::AcceptAny) {
             tracing::warn!(host, "the server's certificate is not verified, as the application asks");
         }
         TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(add_hint)
@@ -163,13 +163,17 @@ impl TlsOptions {
         let provider = || Arc::new(ring::default_provider());
         let cell = self.config.as_deref().unwrap_or(&DEFAULT);
         match &self.trust {
-            Trust::Custom(config) => Ok((**config).clone()),
-            Trust::System => keep_success(cell, || self.new_config(system_verifier().map_err(io::Error::other)?)),
-            Trust::Private(roots) => keep_success(cell, || {
+            TrustedAuthorities::Custom(config) => Ok((**config).clone()),
+            TrustedAuthorities::System => {
+                keep_success(cell, || self.new_config(system_verifier().map_err(io::Error::other)?))
+            }
+            TrustedAuthorities::Private(roots) => keep_success(cell, || {
                 let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build();
                 self.new_config(verifier.map_err(|error| invalid_options(rustls::Error::General(error.to_string())))?)
             }),
-            Trust::AcceptAny => keep_success(cell, || self.new_config(Arc::new(AcceptAnyCertificate(provider())))),
+            TrustedAuthorities::AcceptAny => {
+                keep_success(cell, || self.new_config(Arc::new(AcceptAnyCertificate(provider()))))
+            }
         }
     }
 
@@ -192,10 +196,10 @@ impl Default for TlsOptions {
 impl fmt::Debug for TlsOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let roots = match self.trust {
-            Trust::System => "the system's",
-            Trust::Private(_) => "private",
-            Trust::AcceptAny => "anybody",
-            Trust::Custom(_) => "as configured",
+            TrustedAuthorities::System => "the system's",
+            TrustedAuthorities::Private(_) => "private",
+            TrustedAuthorities::AcceptAny => "anybody",
+            TrustedAuthorities::Custom(_) => "as configured",
         };
         let mut options = f.debug_struct("TlsOptions");
         options.field("authorities", &roots).field("server_name", &self.server_name);

@@ -21,7 +21,7 @@ const ALIGNMENT: usize = 64;
 const KEPT_OUTPUT_BYTES: usize = 64 << 10;
 
 /// Received bytes.
-pub(crate) struct Input {
+pub(crate) struct InputBuffer {
     pub(super) bytes: Vec<u8>,
     /// The number of bytes at the front that the protocol has processed.
     pub(super) processed: usize,
@@ -30,7 +30,7 @@ pub(crate) struct Input {
     pub(super) needs_more: bool,
 }
 
-impl Input {
+impl InputBuffer {
     pub(super) fn new(early: &[u8]) -> Self {
         let mut bytes = early.to_vec();
         bytes.resize(early.len().max(MIN_READ_BYTES), 0);
@@ -62,7 +62,7 @@ impl Input {
 
 /// Bytes to send.
 #[derive(Default)]
-pub(super) struct Output {
+pub(super) struct OutputBuffer {
     pub(super) bytes: Vec<u8>,
     written: usize,
     /// The number of bytes that were written or discarded before the first one in `bytes`.
@@ -78,7 +78,7 @@ pub(super) struct Output {
     write_error: Option<ErrorKind>,
 }
 
-impl Output {
+impl OutputBuffer {
     pub(super) fn waiting_bytes(&self) -> usize {
         self.bytes.len() - self.written
     }

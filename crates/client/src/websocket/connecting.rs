@@ -8,7 +8,7 @@ use wingbeat_base::grace::{deadline_after, timeout_at};
 use wingbeat_websocket::handshake::{ClientHandshake, WebSocketUri, redact};
 
 use super::WebSocket;
-use super::opening::{self, Opening};
+use super::opening::{self, OpeningResponse};
 use super::options::{ConnectOptions, WebSocketOptions};
 use crate::dial::{self, HTTP_11, Io, dial};
 use crate::error::{ConnectError, Step};
@@ -109,8 +109,8 @@ impl WebSocket {
         let deadline = deadline_after(Instant::now(), options.handshake_timeout);
         let asking = opening::exchange(&mut stream, handshake);
         match dial::within(Step::Handshake, options.handshake_timeout, asking).await? {
-            Opening::Accepted(accepted, rest) => Ok(Self::new(stream, accepted, &rest, options)),
-            Opening::Refused(response, mut body) => {
+            OpeningResponse::Accepted(accepted, rest) => Ok(Self::new(stream, accepted, &rest, options)),
+            OpeningResponse::Refused(response, mut body) => {
                 let _ = timeout_at(deadline, opening::read_body(&mut stream, &response, &mut body)).await;
                 Err(opening::refusal(response, body))
             }

@@ -42,13 +42,13 @@ pub(super) struct Deadlines {
     has_caught_up: bool,
     close_timeout: Duration,
     delivery_timeout: Duration,
-    closing: Option<Closing>,
+    closing: Option<ClosingHandshake>,
     grace: Grace,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 /// The state of the closing handshake.
-struct Closing {
+struct ClosingHandshake {
     started_at: Instant,
     /// When the server last read or sent something.
     last_progress: Instant,
@@ -67,7 +67,7 @@ const MIN_BLOCKED_FLUSH: Duration = Duration::from_millis(100);
 
 /// A deadline that has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Due {
+pub(super) enum DueDeadline {
     /// Send a Ping.
     Ping,
     /// The server did not respond to a Ping.
@@ -107,14 +107,14 @@ impl Deadlines {
 
     /// Call this when input has arrived. Returns a deadline that has passed although the server is sending, such as the
     /// write timeout or the time for the client's own Ping.
-    pub(super) fn handle_input(&mut self) -> Option<Due> {
+    pub(super) fn handle_input(&mut self) -> Option<DueDeadline> {
         let now = Instant::now();
         (self.last_activity, self.unanswered_since) = (now, None);
         if let Some(closing) = self.closing.as_mut().filter(|closing| closing.counts_input) {
             closing.last_progress = now;
         }
         let end = self.end().filter(|(at, _)| self.grace.is_over(*at, now)).map(|(_, due)| due);
-        end.or_else(|| self.is_silent_at(now).then_some(Due::Ping))
+        end.or_else(|| self.is_silent_at(now).then_some(DueDeadline::Ping))
     }
 
     /// Whether a Ping is due because the client has sent nothing.
@@ -200,7 +200,7 @@ impl Deadlines {
     /// Call this when the closing handshake has begun. Then no more Pings are sent.
     pub(super) fn handle_closing(&mut self) {
         let now = Instant::now();
-        self.closing.get_or_insert(Closing { started_at: now, last_progress: now, counts_input: true });
+        self.closing.get_or_insert(ClosingHandshake { started_at: now, last_progress: now, counts_input: true });
     }
 
     /// Call this after the server's Close frame or a protocol error. Further input then no longer extends the deadline
@@ -229,7 +229,7 @@ impl Deadlines {
     }
 
     /// Waits until the next deadline passes.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Due> {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<DueDeadline> {
         loop {
             let Some((deadline, due)) = self.next() else { return Poll::Pending };
             let at = self.grace.end(deadline);
@@ -240,7 +240,7 @@ impl Deadlines {
             ready!(timer.as_mut().poll(cx));
             // The timer may have fired for a deadline that has moved since.
             let now = Instant::now();
-            if at <= now && (due == Due::Ping || self.grace.is_over(deadline, now)) {
+            if at <= now && (due == DueDeadline::Ping || self.grace.is_over(deadline, now)) {
                 return Poll::Ready(due);
             }
         }
@@ -248,8 +248,8 @@ impl Deadlines {
 
     /// The earliest write or close deadline, and its kind. The connection ends at that time unless the server makes
     /// progress.
-    fn end(&self) -> Option<(Instant, Due)> {
-        let stalled = self.blocked_since.map(|since| (deadline_after(since, self.write_timeout), Due::Stalled));
+    fn end(&self) -> Option<(Instant, DueDeadline)> {
+        let stalled = self.blocked_since.map(|since| (deadline_after(since, self.write_timeout), DueDeadline::Stalled));
         let close = self.closing.as_ref().map(|closing| {
             let limit = deadline_after(closing.started_at, self.delivery_timeout);
             // While output is blocked, the write timeout applies instead.
@@ -257,20 +257,20 @@ impl Deadlines {
                 .blocked_since
                 .is_none()
                 .then(|| deadline_after(closing.last_progress, self.silence_limit(self.close_timeout)));
-            (still.map_or(limit, |still| still.min(limit)), Due::Close)
+            (still.map_or(limit, |still| still.min(limit)), DueDeadline::Close)
         });
         [close, stalled].into_iter().flatten().min_by_key(|(at, _)| *at)
     }
 
-    fn next(&self) -> Option<(Instant, Due)> {
+    fn next(&self) -> Option<(Instant, DueDeadline)> {
         let Some(PingOptions { interval, timeout, .. }) = self.ping_options() else { return self.end() };
         Some(match self.unanswered_since {
-            None => (deadline_after(self.last_sent.min(self.last_activity), interval), Due::Ping),
+            None => (deadline_after(self.last_sent.min(self.last_activity), interval), DueDeadline::Ping),
             Some(pinged_at) => {
                 // The client may have sent the Ping only because it had sent nothing itself. The server still gets the
                 // whole `interval` after its last activity before `timeout` starts.
                 let since = pinged_at.max(deadline_after(self.last_activity, interval));
-                (deadline_after(since, self.silence_limit(timeout)), Due::Silent)
+                (deadline_after(since, self.silence_limit(timeout)), DueDeadline::Silent)
             }
         })
     }

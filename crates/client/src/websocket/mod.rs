@@ -23,14 +23,14 @@ use wingbeat_websocket::deflate::{Compression, DeflateParams};
 use wingbeat_websocket::handshake::{Accepted, redact};
 use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received, Role};
 
-use self::buffer::{Input, Output};
+use self::buffer::{InputBuffer, OutputBuffer};
 pub use self::connecting::ConnectEvent;
 use self::deadlines::Deadlines;
 use self::end::WebSocketEnd;
 use self::options::WebSocketOptions;
 use self::protocol_state::{CloseState, ProtocolState};
 use self::shared_connection::SharedConnection;
-use self::unread::Unread;
+use self::unread::UnreadMessages;
 use crate::dial::Io;
 use crate::error::ClientSendError;
 use crate::random::random;
@@ -78,8 +78,8 @@ use crate::random::random;
 /// [`closed`](Self::closed).
 pub struct WebSocket {
     stream: Box<dyn Io>,
-    pub(crate) input: Input,
-    unread: Unread,
+    pub(crate) input: InputBuffer,
+    unread: UnreadMessages,
     /// Whether the application has asked for input since the last flush. If so, its own reads answer the server's
     /// Pings, and a flush need not read ahead.
     is_reading: bool,
@@ -117,15 +117,15 @@ impl WebSocket {
         let state = ProtocolState {
             protocol,
             deflate: accepted.deflate.map(|_| options.request.deflate.unwrap_or_default()),
-            output: Output::default(),
+            output: OutputBuffer::default(),
             deadlines: Deadlines::new(options),
             close_state: CloseState::default(),
             max_output_bytes: options.max_output_bytes,
         };
         Self {
             stream,
-            input: Input::new(early),
-            unread: Unread::default(),
+            input: InputBuffer::new(early),
+            unread: UnreadMessages::default(),
             is_reading: false,
             has_input_ended: false,
             is_shut_down: false,

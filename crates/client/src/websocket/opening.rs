@@ -19,7 +19,7 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 const TLS_ALERT: [u8; 2] = [21, 3];
 
 /// The response of the server.
-pub(crate) enum Opening {
+pub(crate) enum OpeningResponse {
     /// The WebSocket is open. The bytes after the response are its first frames.
     Accepted(Accepted, Vec<u8>),
     /// An ordinary HTTP response, and the part of its body that has arrived.
@@ -27,7 +27,10 @@ pub(crate) enum Opening {
 }
 
 /// Sends the request and waits for the answer.
-pub(crate) async fn exchange(stream: &mut dyn Io, handshake: &ClientHandshake) -> Result<Opening, ConnectError> {
+pub(crate) async fn exchange(
+    stream: &mut dyn Io,
+    handshake: &ClientHandshake,
+) -> Result<OpeningResponse, ConnectError> {
     let failed = |source| ConnectError::Io { step: Step::Handshake, source };
     // A server may answer and close the connection without reading the request. Its response still counts, so a write
     // error is only returned if there is none.
@@ -55,8 +58,8 @@ pub(crate) async fn exchange(stream: &mut dyn Io, handshake: &ClientHandshake) -
         if let Some((answer, used)) = handshake.handle_input(&input)? {
             let rest = input.split_off(used);
             return Ok(match answer {
-                Answer::Accepted(accepted) => Opening::Accepted(accepted, rest),
-                Answer::Refused(response) => Opening::Refused(response, rest),
+                Answer::Accepted(accepted) => OpeningResponse::Accepted(accepted, rest),
+                Answer::Refused(response) => OpeningResponse::Refused(response, rest),
             });
         }
     }

@@ -9,9 +9,9 @@ use tokio::io::AsyncWrite as _;
 use tokio::task::coop::has_budget_remaining;
 use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
 
-use super::deadlines::Due;
+use super::deadlines::DueDeadline;
 use super::protocol_state::ProtocolState;
-use super::unread::Unread;
+use super::unread::UnreadMessages;
 use super::{Progress, WebSocket};
 use crate::error::ClientSendError;
 use crate::websocket::end::EndCause;
@@ -29,7 +29,7 @@ impl WebSocket {
         // Send a Ping if one is due. A slow application can take minutes to receive the messages of one read, and the
         // server may close a connection on which the client sends nothing for that long.
         if self.closed.is_none() && self.state.deadlines.has_been_silent() {
-            self.handle_due(Due::Ping);
+            self.handle_due(DueDeadline::Ping);
             self.write(cx);
             self.leave_flush();
         }
@@ -200,7 +200,7 @@ impl WebSocket {
         Poll::Ready(())
     }
 
-    fn handle_due(&mut self, due: Due) {
+    fn handle_due(&mut self, due: DueDeadline) {
         if let Some(cause) = self.state.handle_due(due) {
             self.end(cause);
         }
@@ -240,7 +240,7 @@ impl WebSocket {
     /// Tries once to write a Close frame, and ends the connection without waiting for the server. Discards the messages
     /// that the owner has not received yet.
     pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
-        self.unread = Unread::default();
+        self.unread = UnreadMessages::default();
         if self.closed.is_none() {
             self.close_without_waiting(code, reason);
             self.end(EndCause::Local);

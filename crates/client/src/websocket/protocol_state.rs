@@ -10,8 +10,8 @@ use std::time::Duration;
 use wingbeat_websocket::deflate::{Compression, DeflateConfig};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Message, Received};
 
-use super::buffer::{Input, Output};
-use super::deadlines::{Deadlines, Due};
+use super::buffer::{InputBuffer, OutputBuffer};
+use super::deadlines::{Deadlines, DueDeadline};
 use super::deflate_pools::with_pool;
 use crate::error::ClientSendError;
 use crate::websocket::end::{EndCause, WebSocketEnd};
@@ -20,7 +20,7 @@ pub(crate) struct ProtocolState {
     pub(super) protocol: Connection,
     /// `None` if compression was not negotiated.
     pub(super) deflate: Option<DeflateConfig>,
-    pub(super) output: Output,
+    pub(super) output: OutputBuffer,
     pub(super) deadlines: Deadlines,
     pub(super) close_state: CloseState,
     pub(super) max_output_bytes: usize,
@@ -44,9 +44,9 @@ pub(super) struct CloseState {
 impl ProtocolState {
     /// The next received message or control frame, borrowed from the input buffer.
     #[inline]
-    pub(crate) fn take<'a>(&mut self, input: &'a mut Input) -> Option<Received<'a>> {
+    pub(crate) fn take<'a>(&mut self, input: &'a mut InputBuffer) -> Option<Received<'a>> {
         // Borrow the fields separately: the return value keeps borrowing `bytes` while the other fields change.
-        let Input { bytes, processed, filled, needs_more } = input;
+        let InputBuffer { bytes, processed, filled, needs_more } = input;
         if *needs_more {
             return None;
         }
@@ -187,17 +187,17 @@ impl ProtocolState {
     }
 
     /// Handles a deadline that has passed. Returns the cause if it ends the connection.
-    pub(super) fn handle_due(&mut self, due: Due) -> Option<EndCause> {
+    pub(super) fn handle_due(&mut self, due: DueDeadline) -> Option<EndCause> {
         match due {
-            Due::Ping => {
+            DueDeadline::Ping => {
                 let payload = self.deadlines.ping();
                 // This cannot fail: the payload is short, and no Ping is due after a Close.
                 let _ = self.protocol.send_ping(&payload, &mut self.output.bytes);
                 None
             }
-            Due::Silent => Some(EndCause::Silent),
-            Due::Stalled => Some(EndCause::Stalled),
-            Due::Close => Some(EndCause::Lost),
+            DueDeadline::Silent => Some(EndCause::Silent),
+            DueDeadline::Stalled => Some(EndCause::Stalled),
+            DueDeadline::Close => Some(EndCause::Lost),
         }
     }
 

@@ -14,13 +14,13 @@ const OVERHEAD_BYTES: usize = 64;
 const MAX_CONTROL_FRAMES: usize = 64;
 
 #[derive(Default)]
-pub(super) struct Unread {
+pub(super) struct UnreadMessages {
     entries: VecDeque<Received<'static>>,
     bytes: usize,
     control_frames: usize,
 }
 
-impl Unread {
+impl UnreadMessages {
     pub(super) fn push(&mut self, received: Received<'_>) {
         if is_ping_or_pong(&received) {
             if self.control_frames == MAX_CONTROL_FRAMES {

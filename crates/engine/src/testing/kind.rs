@@ -8,7 +8,7 @@ use super::skip::find_also_in_or_skip;
 use super::system::unprivileged_command;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(super) enum ServerKind {
     Nats,
     Redis,
     Sentinel,
@@ -16,7 +16,7 @@ pub(super) enum Kind {
     PgBouncer,
 }
 
-impl Kind {
+impl ServerKind {
     /// Finds the program, or skips the test.
     pub(super) fn find(self) -> Option<PathBuf> {
         let (program, folder) = match self {

@@ -10,7 +10,7 @@ use tracing::Level;
 use wingbeat_base::OutageCauses;
 use wingbeat_channels::pubsub::Adapter;
 
-use super::{Node, Server};
+use super::{AdapterNode, Server};
 
 /// Captures what this process logs.
 #[derive(Clone, Debug, Default)]
@@ -56,13 +56,13 @@ pub async fn an_outage_is_two_lines_without_credentials<A: Adapter>(
     let lines = CapturedLog::default();
     let writer = lines.clone();
     tracing_subscriber::fmt().with_max_level(Level::TRACE).with_ansi(false).with_writer(move || writer.clone()).init();
-    let node = Node::start(connect());
+    let node = AdapterNode::start(connect());
     assert_eq!(lines.warnings(), [""; 0]);
     let killed_at = Instant::now();
     server.kill();
     node.connected(false).await;
     // The first attempt of this node fails, and the other node has tried again by then.
-    let late = Node::start(connect());
+    let late = AdapterNode::start(connect());
     server.start();
     for node in [&node, &late] {
         node.connected(true).await;
@@ -75,7 +75,7 @@ pub async fn an_outage_is_two_lines_without_credentials<A: Adapter>(
     let counts = [count("cannot be reached"), count("is connected again"), warnings.len()];
     assert_eq!(counts, [causes, 2, causes + 2], "{warnings:#?}");
 
-    let refused = Node::start(refused);
+    let refused = AdapterNode::start(refused);
     assert!(!refused.adapter.is_connected());
     let later = lines.warnings().split_off(warnings.len());
     assert!(later.len() == 1 && later[0].contains("refuses this node"), "{later:#?}");

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter, LogBounds, LogLimits, SharedLog};
 use wingbeat_channels::{History, Payload};
 
-use super::{Node, Server, TIMEOUT};
+use super::{AdapterNode, Server, TIMEOUT};
 
 fn limits(max_bytes: usize) -> LogLimits {
     LogLimits::new(Duration::from_secs(3_600), max_bytes)
@@ -41,7 +41,7 @@ async fn read(log: &Arc<dyn SharedLog>, mut after: u64, last: u64) -> Vec<(u64, 
 /// # Panics
 /// If an entry is lost, duplicated or out of order.
 pub async fn a_log_keeps_its_order<A: Adapter>(connect: impl Fn() -> A) {
-    let (one, other) = (Node::start(connect()), Node::start(connect()));
+    let (one, other) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
     let [log, others] = [&one, &other].map(|node| node.adapter.log(limits(2 << 20)).expect("it has a log"));
     assert_eq!(bounds(&log).await, (1, 0), "a new log is empty");
     let entry = |n: u64| Bytes::from(format!("entry {n}"));
@@ -81,7 +81,8 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     const INBOXES: usize = 300;
     let start = async |max_bytes| {
         let history = History::new().with_max_age(Duration::from_secs(86_400)).with_max_bytes(max_bytes);
-        let node = Node::start_with(connect(), |endpoint| endpoint.with_history("log:*", history.with_max_messages(2)));
+        let node =
+            AdapterNode::start_with(connect(), |endpoint| endpoint.with_history("log:*", history.with_max_messages(2)));
         timeout(TIMEOUT, node.handle.ready()).await.expect("a node that gets ready");
         node
     };
@@ -110,7 +111,7 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     let kept = (0..INBOXES).filter(|inbox| new.handle.history(format!("log:{inbox}")).len() == 1);
     assert_eq!(kept.count(), INBOXES);
 
-    let reader = Node::start(connect());
+    let reader = AdapterNode::start(connect());
     let log = reader.adapter.log(LogLimits::new(Duration::from_secs(90_000), 1 << 30)).expect("it has a log");
     let (first, last) = bounds(&log).await;
     assert!(first > INBOXES as u64, "the log still has the entries from {first}");
@@ -128,7 +129,7 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
 /// # Panics
 /// If an entry is lost although the files are there, or if the shared log does not show that it lost its entries.
 pub async fn a_log_outlives_a_restart<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
-    let node = Node::start(connect());
+    let node = AdapterNode::start(connect());
     let log = node.adapter.log(limits(1 << 20)).expect("it has a log");
     for n in 1..=10 {
         append(&log, n, format!("entry {n}")).await;

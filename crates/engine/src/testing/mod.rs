@@ -34,13 +34,13 @@ use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, Subscription,
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An endpoint and its adapter.
-struct Node<A> {
+struct AdapterNode<A> {
     adapter: Arc<A>,
     handle: EndpointHandle,
     running: Running,
 }
 
-impl<A: Adapter> Node<A> {
+impl<A: Adapter> AdapterNode<A> {
     fn start(adapter: A) -> Self {
         Self::start_with(adapter, |endpoint| endpoint)
     }

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError};
 use wingbeat_channels::{EndpointHandle, Subscription};
 
-use super::{Node, Server, TIMEOUT};
+use super::{AdapterNode, Server, TIMEOUT};
 
 const TOPIC: &str = "outage:1";
 
@@ -25,7 +25,7 @@ pub(super) async fn recv(subscription: &mut Subscription) -> u64 {
 /// # Panics
 /// If a node stops serving, does not report that other nodes miss its broadcasts, or does not reconnect.
 pub async fn a_node_serves_alone_and_comes_back<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
-    let (one, other) = (Node::start(connect()), Node::start(connect()));
+    let (one, other) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
     let mut subscriptions = [one.subscribe(TOPIC).await, other.subscribe(TOPIC).await];
     broadcast(&one.handle, 1).expect("a broadcast");
     for subscription in &mut subscriptions {
@@ -40,7 +40,7 @@ pub async fn a_node_serves_alone_and_comes_back<A: Adapter>(server: &mut Server,
     assert_eq!(recv(&mut subscriptions[0]).await, 2, "its own node hears the broadcast");
     timeout(TIMEOUT, one.adapter.flush()).await.expect("nothing can be flushed, so nothing is waited for");
     // A node that starts without a broker also serves.
-    let late = Node::start(connect());
+    let late = AdapterNode::start(connect());
     assert!(!late.adapter.is_connected());
     broadcast(&late.handle, 3).expect_err("nobody else can hear it");
 

@@ -13,7 +13,7 @@ use wingbeat_channels::{
 };
 
 use super::outage::recv;
-use super::{Node, Server, TIMEOUT};
+use super::{AdapterNode, Server, TIMEOUT};
 use crate::Routing;
 
 const TOPIC: &str = "routed:1";
@@ -23,12 +23,12 @@ const TOPIC: &str = "routed:1";
 /// # Panics
 /// If a node misses a broadcast of its topics, receives one twice, or receives another topic.
 pub async fn a_node_receives_only_its_topics<A: Adapter>(connect: impl Fn(Routing) -> A) {
-    let [one, other] = [Routing::ByTopic; 2].map(|routing| Node::start(connect(routing)));
+    let [one, other] = [Routing::ByTopic; 2].map(|routing| AdapterNode::start(connect(routing)));
     nothing_is_lost_after_a_join(&one, &other);
     a_topic_without_users_is_not_received(&one, &other).await;
     a_leave_and_a_join_keep_the_subscription(&one, &other).await;
     an_answer_does_not_overtake_its_subscription(&one, &other).await;
-    let [all, switching] = [Routing::AllNodes, Routing::Switching].map(|routing| Node::start(connect(routing)));
+    let [all, switching] = [Routing::AllNodes, Routing::Switching].map(|routing| AdapterNode::start(connect(routing)));
     let nodes = [&all, &switching, &one, &other];
     timeout(TIMEOUT, async {
         while nodes.iter().any(|node| node.handle.stats().nodes < 4) {
@@ -44,7 +44,7 @@ pub async fn a_node_receives_only_its_topics<A: Adapter>(connect: impl Fn(Routin
 
 /// One node subscribes to the topic of an answer, and at once broadcasts the request. Many requests run at once, so
 /// that a subscription has to wait for earlier ones.
-async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &Node<A>, answering: &Node<A>) {
+async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &AdapterNode<A>, answering: &AdapterNode<A>) {
     const QUESTIONS: u64 = 500;
     let mut questions = answering.subscribe("questions").await;
     let answer = async {
@@ -73,7 +73,7 @@ async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &Node<
 /// # Panics
 /// If a broadcast overtakes another.
 pub async fn topics_keep_their_order_with_other_broadcasts<A: Adapter>(connect: impl Fn() -> A) {
-    let (sender, receiver) = (Node::start(connect()), Node::start(connect()));
+    let (sender, receiver) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
     let mut subscription = receiver.subscribe(TOPIC).await;
     for n in 0..500 {
         if n % 3 == 0 {
@@ -93,7 +93,7 @@ pub async fn topics_keep_their_order_with_other_broadcasts<A: Adapter>(connect: 
 /// # Panics
 /// If a join waits during the outage, or a topic is missing when the node says that it is connected.
 pub async fn topics_are_subscribed_again<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
-    let (sender, receiver) = (Node::start(connect()), Node::start(connect()));
+    let (sender, receiver) = (AdapterNode::start(connect()), AdapterNode::start(connect()));
     let topics = Vec::from_iter((0..2_500).map(|number| format!("routed:{number}")));
     let (early, late) = topics.split_at(2_400);
     let mut subscriptions = Vec::from_iter(early.iter().map(|topic| receiver.handle.subscribe(topic.as_str())));
@@ -123,8 +123,8 @@ pub async fn topics_are_subscribed_again<A: Adapter>(server: &mut Server, connec
     }
 }
 
-fn nothing_is_lost_after_a_join<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
-    let mut client = Client::connect(receiver.running.local_addr());
+fn nothing_is_lost_after_a_join<A: Adapter>(sender: &AdapterNode<A>, receiver: &AdapterNode<A>) {
+    let mut client = ShortMessageClient::connect(receiver.running.local_addr());
     for n in 0..50 {
         let topic = format!("routed:{{{n}}}. *>ż");
         client.send(&json!(["1", "1", topic, "phx_join", {}]));
@@ -134,7 +134,7 @@ fn nothing_is_lost_after_a_join<A: Adapter>(sender: &Node<A>, receiver: &Node<A>
     }
 }
 
-async fn a_topic_without_users_is_not_received<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
+async fn a_topic_without_users_is_not_received<A: Adapter>(sender: &AdapterNode<A>, receiver: &AdapterNode<A>) {
     // Only the adapter unsubscribes. The endpoint keeps its subscriber, which would receive any broadcast that the
     // adapter still delivers.
     let mut subscription = receiver.subscribe(TOPIC).await;
@@ -150,7 +150,7 @@ async fn a_topic_without_users_is_not_received<A: Adapter>(sender: &Node<A>, rec
     receiver.adapter.unsubscribe(TOPIC);
 }
 
-async fn a_leave_and_a_join_keep_the_subscription<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
+async fn a_leave_and_a_join_keep_the_subscription<A: Adapter>(sender: &AdapterNode<A>, receiver: &AdapterNode<A>) {
     for n in 0..100 {
         for _ in 0..n % 5 {
             drop(receiver.handle.subscribe(TOPIC));
@@ -161,7 +161,7 @@ async fn a_leave_and_a_join_keep_the_subscription<A: Adapter>(sender: &Node<A>, 
     }
 }
 
-async fn both_hear_each_broadcast_once<A: Adapter>(nodes: [&Node<A>; 2]) {
+async fn both_hear_each_broadcast_once<A: Adapter>(nodes: [&AdapterNode<A>; 2]) {
     // Each pair has its own topic, so that no broadcast of the pair before is still on its way.
     let topic = format!("routed:{}:{}", nodes[0].adapter.node_name(), nodes[1].adapter.node_name());
     let mut subscriptions = [nodes[0].subscribe(&topic).await, nodes[1].subscribe(&topic).await];
@@ -180,7 +180,7 @@ impl Socket for AnySocket {
     type State = ();
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Member>("routed:*");
+        routes.channel::<SilentChannel>("routed:*");
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
@@ -188,9 +188,9 @@ impl Socket for AnySocket {
     }
 }
 
-struct Member;
+struct SilentChannel;
 
-impl Channel for Member {
+impl Channel for SilentChannel {
     type Socket = AnySocket;
     type In = RawEvent;
 
@@ -204,9 +204,9 @@ impl Channel for Member {
 }
 
 /// A client for messages of less than 126 bytes.
-struct Client(TcpStream);
+struct ShortMessageClient(TcpStream);
 
-impl Client {
+impl ShortMessageClient {
     fn connect(address: SocketAddr) -> Self {
         let mut client = Self(TcpStream::connect(address).expect("the node listens"));
         client.0.set_read_timeout(Some(TIMEOUT)).expect("a timeout");

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
 use super::HeldPort;
-use super::kind::Kind;
+use super::kind::ServerKind;
 use super::system::has_running_thread;
 
 /// A server that a test has started. Dropping it kills the server and removes its files.
@@ -18,7 +18,7 @@ use super::system::has_running_thread;
 /// `SKIPPED_TESTS` names, or else on standard error. If the variable `CI` is not empty, it panics instead.
 #[derive(Debug)]
 pub struct Server {
-    kind: Kind,
+    kind: ServerKind,
     program: PathBuf,
     port: HeldPort,
     other_ports: Vec<HeldPort>,
@@ -32,39 +32,39 @@ impl Server {
     /// port. Returns `None` if it is not installed.
     #[must_use]
     pub fn nats(config: &str) -> Option<Self> {
-        Self::new(Kind::Nats, config)
+        Self::new(ServerKind::Nats, config)
     }
 
     /// Starts `redis-server`, which writes each change to a file at once, with these additional lines of configuration,
     /// in which `PORT` stands for its port. Returns `None` if it is not installed.
     #[must_use]
     pub fn redis(config: &str) -> Option<Self> {
-        Self::new(Kind::Redis, config)
+        Self::new(ServerKind::Redis, config)
     }
 
-    /// Starts `redis-server` as a Sentinel, with these additional lines of configuration, in which `PORT` stands for its
-    /// port. Returns `None` if it is not installed.
+    /// Starts `redis-server` as a Sentinel, with these additional lines of configuration, in which `PORT` stands for
+    /// its port. Returns `None` if it is not installed.
     #[must_use]
     pub fn sentinel(config: &str) -> Option<Self> {
-        Self::new(Kind::Sentinel, config)
+        Self::new(ServerKind::Sentinel, config)
     }
 
     /// Starts PostgreSQL with these additional lines of configuration, in which `PORT` stands for its port. The
     /// superuser `postgres` needs no password. Returns `None` if it is not installed.
     #[must_use]
     pub fn postgres(config: &str) -> Option<Self> {
-        Self::new(Kind::Postgres, config)
+        Self::new(ServerKind::Postgres, config)
     }
 
-    /// Starts PgBouncer in transaction mode, for the user `postgres` and all databases of this PostgreSQL. Returns `None`
-    /// if it is not installed.
+    /// Starts PgBouncer in transaction mode, for the user `postgres` and all databases of this PostgreSQL. Returns
+    /// `None` if it is not installed.
     #[must_use]
     pub fn pgbouncer(postgres: &Self) -> Option<Self> {
         let port = postgres.port.address().port();
-        Self::new(Kind::PgBouncer, &format!("[databases]\n* = host=127.0.0.1 port={port}"))
+        Self::new(ServerKind::PgBouncer, &format!("[databases]\n* = host=127.0.0.1 port={port}"))
     }
 
-    fn new(kind: Kind, config: &str) -> Option<Self> {
+    fn new(kind: ServerKind, config: &str) -> Option<Self> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
 
         let program = kind.find()?;
@@ -102,7 +102,7 @@ impl Server {
     /// Kills the server, as a crash would. Its files stay.
     pub fn kill(&mut self) {
         let Some(child) = &mut self.child else { return };
-        if matches!(self.kind, Kind::Postgres) {
+        if matches!(self.kind, ServerKind::Postgres) {
             // After `KILL`, PostgreSQL's other processes and its shared memory would stay. `QUIT` ends them without
             // writing anything, so the next start recovers as from a crash. `CONT` wakes a server that a test has
             // paused.
@@ -153,8 +153,10 @@ impl Server {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("the server can be started");
         let output: Box<dyn Read + Send> = match self.kind {
-            Kind::Nats | Kind::Postgres | Kind::PgBouncer => Box::new(child.stderr.take().expect("its log is piped")),
-            Kind::Redis | Kind::Sentinel => Box::new(child.stdout.take().expect("its log is piped")),
+            ServerKind::Nats | ServerKind::Postgres | ServerKind::PgBouncer => {
+                Box::new(child.stderr.take().expect("its log is piped"))
+            }
+            ServerKind::Redis | ServerKind::Sentinel => Box::new(child.stdout.take().expect("its log is piped")),
         };
         self.child = Some(child);
         let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);

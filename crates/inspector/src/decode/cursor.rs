@@ -4,9 +4,9 @@
 
 /// The remaining bytes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cursor<'a>(pub(super) &'a [u8]);
+pub(super) struct ByteCursor<'a>(pub(super) &'a [u8]);
 
-impl<'a> Cursor<'a> {
+impl<'a> ByteCursor<'a> {
     pub(super) fn is_empty(self) -> bool {
         self.0.is_empty()
     }
@@ -67,15 +67,15 @@ mod tests {
             (b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", 10, Some(u64::MAX)),
             (b"\x80", 4, None),
         ] {
-            assert_eq!(Cursor(bytes).varint(max_bytes), number, "{bytes:?}");
+            assert_eq!(ByteCursor(bytes).varint(max_bytes), number, "{bytes:?}");
         }
-        assert_eq!(Cursor(&[1, 0, 2]).number(3), Some(65538));
-        assert_eq!(Cursor(&[1, 0]).number(3), None);
+        assert_eq!(ByteCursor(&[1, 0, 2]).number(3), Some(65538));
+        assert_eq!(ByteCursor(&[1, 0]).number(3), None);
     }
 
     #[test]
     fn up_to_a_byte() {
-        let mut input = Cursor(b"ab\ncd");
+        let mut input = ByteCursor(b"ab\ncd");
         assert_eq!((input.until(b'\n'), input.until(b'\n'), input.until(b'\n')), (&b"ab"[..], &b"cd"[..], &b""[..]));
     }
 }

@@ -8,7 +8,7 @@ use super::MAX_DECODED_BYTES;
 use crate::record::{Message, Side};
 
 /// A JSON object.
-pub(super) type Object = Map<String, Value>;
+pub(super) type JsonObject = Map<String, Value>;
 
 /// A message to decode, with its sender.
 #[derive(Clone, Copy, Debug)]
@@ -37,7 +37,7 @@ impl<'a> RawMessage<'a> {
     }
 
     /// The message as a JSON object, whether it was sent as text or binary data.
-    pub(super) fn object(self) -> Option<Object> {
+    pub(super) fn object(self) -> Option<JsonObject> {
         serde_json::from_slice(self.bytes).ok()
     }
 }
@@ -68,7 +68,7 @@ pub(super) fn name(value: Option<&Value>) -> Option<String> {
 }
 
 /// The field with this name, if it is text.
-pub(super) fn text<'o>(object: &'o Object, key: &str) -> Option<&'o str> {
+pub(super) fn text<'o>(object: &'o JsonObject, key: &str) -> Option<&'o str> {
     object.get(key)?.as_str()
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::queue::Step;
+use super::queue::FaultStep;
 
 /// What the matching rules do with a message.
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub(super) struct Effects {
     pub(super) bytes_per_second: Option<usize>,
     pub(super) hold: Option<Duration>,
     pub(super) injected: Vec<String>,
-    pub(super) end: Option<Step>,
+    pub(super) end: Option<FaultStep>,
 }
 
 impl Effects {

@@ -67,7 +67,7 @@ use parking_lot::{Mutex, RwLock};
 use wingbeat_websocket::deflate::DeflatePool;
 
 pub use self::parser::{RuleError, RulesError};
-pub(crate) use self::queue::Step;
+pub(crate) use self::queue::FaultStep;
 pub use self::rule::Rule;
 pub(crate) use self::shaper::Shaper;
 use crate::record::Side;
@@ -129,9 +129,9 @@ impl fmt::Display for Rules {
 
 /// The rules of a proxy. They can be replaced while it runs. Clones share them.
 #[derive(Clone, Default)]
-pub struct Faults(Arc<Inner>);
+pub struct Faults(Arc<SharedFaults>);
 
-struct Inner {
+struct SharedFaults {
     rules: RwLock<Arc<Rules>>,
     /// The number of connections so far. It is mixed into the seed, so that each connection has its own sequence of
     /// random numbers.
@@ -139,7 +139,7 @@ struct Inner {
     pool: Arc<Mutex<DeflatePool>>,
 }
 
-impl Default for Inner {
+impl Default for SharedFaults {
     fn default() -> Self {
         let pool = Arc::new(Mutex::new(deflate_pool()));
         Self { rules: RwLock::default(), connections: AtomicU64::new(0), pool }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use regex::bytes::{Regex, RegexBuilder};
 use wingbeat_websocket::{CloseCode, Opcode};
 
-use super::rule::{Action, Conditions, MESSAGES, Rule, bit};
+use super::rule::{Conditions, MESSAGES, Rule, RuleAction, bit};
 use crate::record::Side;
 
 /// The largest compiled regular expression, in bytes.
@@ -44,7 +44,7 @@ pub struct RulesError {
 }
 
 /// A part of a rule.
-enum Token<'t> {
+enum RuleToken<'t> {
     Word(&'t str),
     /// `"..."`, without the quotes.
     Text(String),
@@ -55,7 +55,7 @@ enum Token<'t> {
 struct Tokens<'t>(&'t str);
 
 impl<'t> Tokens<'t> {
-    fn next(&mut self) -> Result<Option<Token<'t>>, RuleError> {
+    fn next(&mut self) -> Result<Option<RuleToken<'t>>, RuleError> {
         self.0 = self.0.trim_start();
         let end = self.0.find(char::is_whitespace).unwrap_or(self.0.len());
         match self.0.chars().next() {
@@ -64,12 +64,12 @@ impl<'t> Tokens<'t> {
             Some(_) => {
                 let (word, rest) = self.0.split_at(end);
                 self.0 = rest;
-                Ok(Some(Token::Word(word)))
+                Ok(Some(RuleToken::Word(word)))
             }
         }
     }
 
-    fn quoted(&mut self, quote: char) -> Result<Token<'t>, RuleError> {
+    fn quoted(&mut self, quote: char) -> Result<RuleToken<'t>, RuleError> {
         let all = self.0;
         let mut text = String::new();
         let mut chars = all.char_indices().skip(1);
@@ -84,7 +84,7 @@ impl<'t> Tokens<'t> {
                 },
                 _ if char == quote => {
                     self.0 = &all[at + 1..];
-                    return if quote == '"' { Ok(Token::Text(text)) } else { self.regex(&text) };
+                    return if quote == '"' { Ok(RuleToken::Text(text)) } else { self.regex(&text) };
                 }
                 char => text.push(char),
             }
@@ -92,15 +92,15 @@ impl<'t> Tokens<'t> {
         Err(RuleError { expected: "a closing quote or slash", found: format!("`{all}`") })
     }
 
-    fn regex(&mut self, source: &str) -> Result<Token<'t>, RuleError> {
+    fn regex(&mut self, source: &str) -> Result<RuleToken<'t>, RuleError> {
         let ignores_case = self.0.strip_prefix('i');
         self.0 = ignores_case.unwrap_or(self.0);
-        regex(source, ignores_case.is_some()).map(Token::Regex)
+        regex(source, ignores_case.is_some()).map(RuleToken::Regex)
     }
 
     /// Reads the next word and parses it.
     fn word<T>(&mut self, expected: &'static str, read: impl FnOnce(&str) -> Option<T>) -> Result<T, RuleError> {
-        let (Token::Word(word), _) = self.need(expected)? else {
+        let (RuleToken::Word(word), _) = self.need(expected)? else {
             return Err(RuleError { expected, found: "a text".to_owned() });
         };
         read(word).ok_or_else(|| RuleError { expected, found: format!("`{word}`") })
@@ -109,22 +109,22 @@ impl<'t> Tokens<'t> {
     fn text(&mut self) -> Result<String, RuleError> {
         let expected = "a text in quotes";
         match self.need(expected)? {
-            (Token::Text(text), _) => Ok(text),
-            (Token::Word(_) | Token::Regex(_), found) => Err(RuleError { expected, found }),
+            (RuleToken::Text(text), _) => Ok(text),
+            (RuleToken::Word(_) | RuleToken::Regex(_), found) => Err(RuleError { expected, found }),
         }
     }
 
     fn pattern(&mut self) -> Result<Regex, RuleError> {
         let expected = "\"a text\" or /a regex/";
         match self.need(expected)? {
-            (Token::Text(text), _) => regex(&regex::escape(&text), false),
-            (Token::Regex(regex), _) => Ok(regex),
-            (Token::Word(_), found) => Err(RuleError { expected, found }),
+            (RuleToken::Text(text), _) => regex(&regex::escape(&text), false),
+            (RuleToken::Regex(regex), _) => Ok(regex),
+            (RuleToken::Word(_), found) => Err(RuleError { expected, found }),
         }
     }
 
     /// The next token, and its original text.
-    fn need(&mut self, expected: &'static str) -> Result<(Token<'t>, String), RuleError> {
+    fn need(&mut self, expected: &'static str) -> Result<(RuleToken<'t>, String), RuleError> {
         let before = self.0.trim_start();
         let token = self.next()?.ok_or_else(|| RuleError { expected, found: "the end of the rule".to_owned() })?;
         Ok((token, format!("`{}`", &before[..before.len() - self.0.len()])))
@@ -156,13 +156,13 @@ impl FromStr for Rule {
         let mut conditions = Conditions { from: None, opcodes: 0, pattern: None, share: 1.0, every: 1 };
         while let Some(token) = tokens.next()? {
             match token {
-                Token::Text(text) => conditions.pattern = Some(regex(&regex::escape(&text), false)?),
-                Token::Regex(regex) => conditions.pattern = Some(regex),
-                Token::Word("every") => {
+                RuleToken::Text(text) => conditions.pattern = Some(regex(&regex::escape(&text), false)?),
+                RuleToken::Regex(regex) => conditions.pattern = Some(regex),
+                RuleToken::Word("every") => {
                     conditions.every =
                         tokens.word("a number from 1 on", |word| word.parse().ok().filter(|every| *every > 0))?;
                 }
-                Token::Word(word) => condition(word, &mut conditions)
+                RuleToken::Word(word) => condition(word, &mut conditions)
                     .ok_or_else(|| RuleError { expected: CONDITION, found: format!("`{word}`") })?,
             }
         }
@@ -177,36 +177,36 @@ impl FromStr for Rule {
     }
 }
 
-fn action(tokens: &mut Tokens<'_>) -> Result<Action, RuleError> {
+fn action(tokens: &mut Tokens<'_>) -> Result<RuleAction, RuleError> {
     let name = tokens.word(ACTION, |word| Some(word.to_owned()))?;
     Ok(match name.as_str() {
-        "drop" => Action::Drop,
+        "drop" => RuleAction::Drop,
         "delay" => {
             let (from, to) = tokens.word(TIME, |word| match word.split_once("..") {
                 None => time(word).map(|time| (time, time)),
                 Some((from, to)) => Some((time(from)?, time(to)?)),
             })?;
-            Action::Delay(from.min(to), from.max(to))
+            RuleAction::Delay(from.min(to), from.max(to))
         }
-        "duplicate" => Action::Duplicate,
-        "reorder" => Action::Reorder,
-        "replace" => Action::Replace(tokens.pattern()?, tokens.text()?),
-        "inject" => Action::Inject(tokens.text()?),
-        "fragment" => Action::Fragment(tokens.word(SIZE, size)?),
-        "throttle" => Action::Throttle(tokens.word(SIZE, size)?),
+        "duplicate" => RuleAction::Duplicate,
+        "reorder" => RuleAction::Reorder,
+        "replace" => RuleAction::Replace(tokens.pattern()?, tokens.text()?),
+        "inject" => RuleAction::Inject(tokens.text()?),
+        "fragment" => RuleAction::Fragment(tokens.word(SIZE, size)?),
+        "throttle" => RuleAction::Throttle(tokens.word(SIZE, size)?),
         "hold" if tokens.has_next(|next| next.is_ascii_digit()) && !is_share(tokens.0) => {
-            Action::Hold(tokens.word(TIME, time)?)
+            RuleAction::Hold(tokens.word(TIME, time)?)
         }
-        "hold" => Action::Hold(DEFAULT_HOLD),
+        "hold" => RuleAction::Hold(DEFAULT_HOLD),
         "close" => {
             let code = tokens.word("a close code that may be sent, such as 1012", |word| {
                 word.parse().ok().and_then(CloseCode::new)
             })?;
             let reason = if tokens.has_next(|next| next == '"') { tokens.text()? } else { String::new() };
-            Action::Close(code, reason)
+            RuleAction::Close(code, reason)
         }
-        "cut" => Action::Cut,
-        "half-open" => Action::HalfOpen,
+        "cut" => RuleAction::Cut,
+        "half-open" => RuleAction::HalfOpen,
         _ => return Err(RuleError { expected: ACTION, found: format!("`{name}`") }),
     })
 }
@@ -285,7 +285,9 @@ mod tests {
             assert_eq!(rule.to_string(), text);
         }
         let rule: Rule = "delay 1.5s..100ms 50% close".parse().unwrap();
-        assert!(matches!(rule.action, Action::Delay(from, to) if from.as_millis() == 100 && to.as_millis() == 1500));
+        assert!(
+            matches!(rule.action, RuleAction::Delay(from, to) if from.as_millis() == 100 && to.as_millis() == 1500)
+        );
         assert_eq!((rule.conditions.share, rule.conditions.opcodes), (0.5, 1 << 8));
     }
 

@@ -15,7 +15,7 @@ use crate::{Decision, Held};
 const THROTTLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// One action that the proxy performs in one direction of a connection, as a result of the fault rules.
-pub(crate) enum Step {
+pub(crate) enum FaultStep {
     /// Forward these bytes.
     Pass(Vec<u8>, Origin),
     /// Drop these bytes.
@@ -28,7 +28,7 @@ pub(crate) enum Step {
     Stall,
 }
 
-impl Step {
+impl FaultStep {
     /// The memory of the queued step in bytes: its content plus a fixed overhead.
     const fn bytes(&self) -> usize {
         size_of::<QueuedStep>()
@@ -41,7 +41,7 @@ impl Step {
 
 /// A step that waits for its time and for earlier steps.
 pub(super) struct QueuedStep {
-    pub(super) step: Step,
+    pub(super) step: FaultStep,
     pub(super) due: Instant,
     /// The rate for throttled messages.
     pub(super) bytes_per_second: Option<usize>,
@@ -52,14 +52,14 @@ pub(super) struct QueuedStep {
 }
 
 impl QueuedStep {
-    pub(super) const fn new(step: Step, due: Instant) -> Self {
+    pub(super) const fn new(step: FaultStep, due: Instant) -> Self {
         Self { step, due, bytes_per_second: None, is_reordered: false, held: None }
     }
 }
 
 /// The steps in order.
 #[derive(Default)]
-pub(super) struct Queue {
+pub(super) struct StepQueue {
     steps: VecDeque<QueuedStep>,
     /// Pings and Pongs, which overtake delayed steps.
     control: VecDeque<QueuedStep>,
@@ -73,7 +73,7 @@ pub(super) struct Queue {
     has_changed: bool,
 }
 
-impl Queue {
+impl StepQueue {
     /// Appends a step.
     pub(super) fn push(&mut self, queued: QueuedStep) {
         self.has_reordered |= queued.is_reordered;
@@ -122,14 +122,14 @@ impl Queue {
 
     /// Returns the next step, if one is due. `is_between`: the bytes forwarded so far end with a complete frame, so a
     /// control frame may follow.
-    pub(super) fn take(&mut self, now: Instant, is_between: bool) -> Option<Step> {
+    pub(super) fn take(&mut self, now: Instant, is_between: bool) -> Option<FaultStep> {
         if is_between && self.control.front().is_some_and(|queued| queued.due <= now) {
             let step = self.control.pop_front()?.step;
             self.bytes -= step.bytes();
             return Some(step);
         }
         let queued = self.steps.front_mut().filter(|queued| queued.due <= now)?;
-        if let (Some(bytes_per_second), Step::Pass(bytes, origin)) = (queued.bytes_per_second, &mut queued.step) {
+        if let (Some(bytes_per_second), FaultStep::Pass(bytes, origin)) = (queued.bytes_per_second, &mut queued.step) {
             if let Some(free_at) = self.free_at.filter(|free_at| *free_at > now) {
                 queued.due = free_at;
                 return None;
@@ -143,7 +143,7 @@ impl Queue {
                 let piece = std::mem::replace(bytes, rest);
                 queued.due = free_at;
                 self.bytes -= count;
-                return Some(Step::Pass(piece, *origin));
+                return Some(FaultStep::Pass(piece, *origin));
             }
         }
         let queued = self.steps.pop_front()?;
@@ -189,9 +189,9 @@ impl Queue {
         self.bytes -= queued.step.bytes();
         match (decision, &mut queued.step) {
             (Decision::Pass, _) => {}
-            (Decision::Replace(payload), step) => *step = Step::Pass(encode(&held, payload), Origin::Edited),
-            (Decision::Drop, Step::Pass(bytes, _)) => queued.step = Step::Drop(std::mem::take(bytes)),
-            (Decision::Drop, Step::Drop(_) | Step::Close(..) | Step::Cut | Step::Stall) => {}
+            (Decision::Replace(payload), step) => *step = FaultStep::Pass(encode(&held, payload), Origin::Edited),
+            (Decision::Drop, FaultStep::Pass(bytes, _)) => queued.step = FaultStep::Drop(std::mem::take(bytes)),
+            (Decision::Drop, FaultStep::Drop(_) | FaultStep::Close(..) | FaultStep::Cut | FaultStep::Stall) => {}
         }
         self.bytes += queued.step.bytes();
     }

@@ -13,13 +13,13 @@ use crate::record::Side;
 pub struct Rule {
     /// The original text.
     pub(super) text: String,
-    pub(super) action: Action,
+    pub(super) action: RuleAction,
     pub(super) conditions: Conditions,
 }
 
 /// The action of a rule.
 #[derive(Clone, Debug)]
-pub(super) enum Action {
+pub(super) enum RuleAction {
     Drop,
     /// The shortest and the longest delay.
     Delay(Duration, Duration),
@@ -70,7 +70,7 @@ impl fmt::Display for Rule {
     }
 }
 
-impl Action {
+impl RuleAction {
     /// Whether the action can also be applied to control frames.
     pub(super) const fn supports_control_frames(&self) -> bool {
         match self {

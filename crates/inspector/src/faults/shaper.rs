@@ -17,8 +17,8 @@ use wingbeat_websocket::{FrameFinder, MessageKind, Opcode};
 use super::Rules;
 use super::effects::Effects;
 use super::message_codec::{DecodedMessage, MAX_MESSAGE_BYTES, MessageCodec};
-use super::queue::{Queue, QueuedStep, Step};
-use super::rule::Action;
+use super::queue::{FaultStep, QueuedStep, StepQueue};
+use super::rule::RuleAction;
 use crate::record::{Origin, Side};
 use crate::{Decision, Held};
 
@@ -41,8 +41,8 @@ pub(crate) struct Shaper {
     finder: FrameFinder,
     /// The received part of the current frame.
     frame: Vec<u8>,
-    message: Option<IncompleteMessage>,
-    queue: Queue,
+    message: Option<CollectedMessage>,
+    queue: StepQueue,
     /// The id of the last held message. Ids are even for the client's messages and odd for the server's, so each id is
     /// unique in its connection.
     last_held_id: u64,
@@ -54,7 +54,7 @@ pub(crate) struct Shaper {
 }
 
 /// A message whose last frame has not arrived.
-struct IncompleteMessage {
+struct CollectedMessage {
     is_compressed: bool,
     /// The message's frames so far. They are only collected if the complete message is needed.
     wire: Vec<u8>,
@@ -64,7 +64,7 @@ struct IncompleteMessage {
 }
 
 /// The header of a frame.
-struct Head {
+struct FrameHead {
     fin: bool,
     reserved: u8,
     opcode: u8,
@@ -89,7 +89,7 @@ impl Shaper {
             finder: FrameFinder::default().with_max_payload_bytes(MAX_CONTROL_BYTES),
             frame: Vec::new(),
             message: None,
-            queue: Queue::default(),
+            queue: StepQueue::default(),
             last_held_id: from as u64,
             recompresses: false,
             has_failed: false,
@@ -97,7 +97,7 @@ impl Shaper {
     }
 
     /// The next step, if one is due. `is_between` tells whether the output so far ends with a complete frame.
-    pub(crate) fn take(&mut self, now: Instant, is_between: bool) -> Option<Step> {
+    pub(crate) fn take(&mut self, now: Instant, is_between: bool) -> Option<FaultStep> {
         self.queue.take(now, is_between)
     }
 
@@ -137,7 +137,7 @@ impl Shaper {
             let mut head = None;
             let used = self.finder.find_next(input, |frame| {
                 let payload = if frame.opcode & 8 != 0 { frame.payload.to_vec() } else { Vec::new() };
-                head = Some(Head { fin: frame.fin, reserved: frame.reserved, opcode: frame.opcode, payload });
+                head = Some(FrameHead { fin: frame.fin, reserved: frame.reserved, opcode: frame.opcode, payload });
             });
             self.frame.extend_from_slice(&input[..used]);
             input = &input[used..];
@@ -169,10 +169,10 @@ impl Shaper {
 
     fn pass(&mut self, now: Instant, wire: Vec<u8>) {
         self.queue.release_reordered(now);
-        self.queue.push(QueuedStep::new(Step::Pass(wire, Origin::Wire), now));
+        self.queue.push(QueuedStep::new(FaultStep::Pass(wire, Origin::Wire), now));
     }
 
-    fn handle_frame(&mut self, now: Instant, head: &Head, wire: Vec<u8>) {
+    fn handle_frame(&mut self, now: Instant, head: &FrameHead, wire: Vec<u8>) {
         if head.opcode & 8 != 0 {
             return self.handle_control(now, head, wire);
         }
@@ -186,7 +186,7 @@ impl Shaper {
         if is_whole {
             message.wire.extend_from_slice(&wire);
         } else if head.fin && head.opcode != 0 {
-            self.queue.push_message(QueuedStep::new(Step::Pass(wire, Origin::Wire), now));
+            self.queue.push_message(QueuedStep::new(FaultStep::Pass(wire, Origin::Wire), now));
         } else {
             self.pass(now, wire);
         }
@@ -202,14 +202,14 @@ impl Shaper {
     }
 
     /// Selects the rules that may match a message, from its first frame.
-    fn select_rules(&mut self, head: &Head) -> IncompleteMessage {
+    fn select_rules(&mut self, head: &FrameHead) -> CollectedMessage {
         let rules = self.rules.clone();
         let touching = rules.rules.iter().enumerate().filter(|(index, rule)| {
             rule.can_match(self.from, head.opcode)
                 && (rule.conditions.pattern.is_some() || self.passes_sampling(*index))
         });
         let rules = touching.map(|(index, _)| index).collect();
-        IncompleteMessage { is_compressed: head.reserved & 4 != 0, wire: Vec::new(), rules }
+        CollectedMessage { is_compressed: head.reserved & 4 != 0, wire: Vec::new(), rules }
     }
 
     /// Checks the conditions `10%` and `every` of a rule for a message that matches its other conditions.
@@ -225,7 +225,7 @@ impl Shaper {
         self.match_counts[index].is_multiple_of(every)
     }
 
-    fn handle_control(&mut self, now: Instant, head: &Head, wire: Vec<u8>) {
+    fn handle_control(&mut self, now: Instant, head: &FrameHead, wire: Vec<u8>) {
         let rules = self.select_rules(head).rules;
         let effects =
             self.effects(&rules, &mut DecodedMessage { kind: MessageKind::Binary, payload: head.payload.clone() });
@@ -235,7 +235,7 @@ impl Shaper {
         let copy = effects.is_duplicated.then(|| wire.clone());
         for (wire, origin) in [(Some(wire), Origin::Wire), (copy, Origin::Injected)] {
             let Some(wire) = wire else { continue };
-            let queued = QueuedStep::new(Step::Pass(wire, origin), now + effects.delay);
+            let queued = QueuedStep::new(FaultStep::Pass(wire, origin), now + effects.delay);
             if head.opcode == Opcode::Close as u8 {
                 self.queue.release_reordered(now);
                 self.queue.push(queued);
@@ -245,8 +245,8 @@ impl Shaper {
         }
     }
 
-    fn handle_message(&mut self, now: Instant, message: IncompleteMessage, mut decoded: DecodedMessage) {
-        let IncompleteMessage { is_compressed, wire, rules } = message;
+    fn handle_message(&mut self, now: Instant, message: CollectedMessage, mut decoded: DecodedMessage) {
+        let CollectedMessage { is_compressed, wire, rules } = message;
         let mut effects = self.effects(&rules, &mut decoded);
         // Only one message at a time can wait to be overtaken. If one already waits, this message overtakes it and does
         // not wait itself.
@@ -266,7 +266,7 @@ impl Shaper {
         let copy = effects.is_duplicated.then(|| self.codec.write(&decoded, compresses));
         let is_changed = effects.is_edited || effects.fragment_bytes.is_some();
         let origin = if is_changed { Origin::Edited } else { Origin::Wire };
-        let mut queued = QueuedStep::new(Step::Pass(wire, origin), now + effects.delay);
+        let mut queued = QueuedStep::new(FaultStep::Pass(wire, origin), now + effects.delay);
         (queued.bytes_per_second, queued.is_reordered) = (effects.bytes_per_second, effects.is_reordered);
         if effects.is_reordered {
             queued.due += MAX_REORDER_DELAY;
@@ -279,7 +279,7 @@ impl Shaper {
         }
         self.queue.push_message(queued);
         if let Some(copy) = copy {
-            self.queue.push(QueuedStep::new(Step::Pass(copy, Origin::Injected), now));
+            self.queue.push(QueuedStep::new(FaultStep::Pass(copy, Origin::Injected), now));
         }
         self.inject(now, effects.injected);
     }
@@ -288,14 +288,14 @@ impl Shaper {
     fn inject(&mut self, now: Instant, texts: Vec<String>) {
         for text in texts {
             let wire = self.codec.write(&DecodedMessage { kind: MessageKind::Text, payload: text.into_bytes() }, false);
-            self.queue.push(QueuedStep::new(Step::Pass(wire, Origin::Injected), now));
+            self.queue.push(QueuedStep::new(FaultStep::Pass(wire, Origin::Injected), now));
         }
     }
 
     /// Drops a frame or message. Then queues the texts of `inject`, and the step of `close`, `cut` or `half-open`, if
     /// these rules matched.
     fn drop_and_replace(&mut self, now: Instant, wire: Vec<u8>, effects: Effects) {
-        self.queue.push(QueuedStep::new(Step::Drop(wire), now));
+        self.queue.push(QueuedStep::new(FaultStep::Drop(wire), now));
         self.inject(now, effects.injected);
         if let Some(end) = effects.end {
             self.queue.release_reordered(now);
@@ -315,11 +315,11 @@ impl Shaper {
                 continue;
             }
             match &rule.action {
-                Action::Drop => effects.is_dropped = true,
-                Action::Delay(from, to) => effects.delay += *from + (*to - *from).mul_f64(self.random.fraction()),
-                Action::Duplicate => effects.is_duplicated = true,
-                Action::Reorder => effects.is_reordered = true,
-                Action::Replace(pattern, with) => {
+                RuleAction::Drop => effects.is_dropped = true,
+                RuleAction::Delay(from, to) => effects.delay += *from + (*to - *from).mul_f64(self.random.fraction()),
+                RuleAction::Duplicate => effects.is_duplicated = true,
+                RuleAction::Reorder => effects.is_reordered = true,
+                RuleAction::Replace(pattern, with) => {
                     let mut replaced = pattern.replace_all(&decoded.payload, with.as_bytes()).into_owned();
                     if decoded.kind == MessageKind::Text {
                         // Repair the UTF-8, because the pattern may have replaced only some bytes of a character.
@@ -328,13 +328,13 @@ impl Shaper {
                     effects.is_edited |= replaced != decoded.payload;
                     decoded.payload = replaced;
                 }
-                Action::Inject(text) => effects.injected.push(text.clone()),
-                Action::Fragment(max_bytes) => effects.fragment_bytes = Some(*max_bytes),
-                Action::Throttle(bytes_per_second) => effects.bytes_per_second = Some(*bytes_per_second),
-                Action::Hold(time) => effects.hold = Some(*time),
-                Action::Close(code, reason) => effects.end = Some(Step::Close(*code, reason.clone())),
-                Action::Cut => effects.end = Some(Step::Cut),
-                Action::HalfOpen => effects.end = Some(Step::Stall),
+                RuleAction::Inject(text) => effects.injected.push(text.clone()),
+                RuleAction::Fragment(max_bytes) => effects.fragment_bytes = Some(*max_bytes),
+                RuleAction::Throttle(bytes_per_second) => effects.bytes_per_second = Some(*bytes_per_second),
+                RuleAction::Hold(time) => effects.hold = Some(*time),
+                RuleAction::Close(code, reason) => effects.end = Some(FaultStep::Close(*code, reason.clone())),
+                RuleAction::Cut => effects.end = Some(FaultStep::Cut),
+                RuleAction::HalfOpen => effects.end = Some(FaultStep::Stall),
             }
         }
         effects

@@ -36,14 +36,14 @@ impl Passage {
     }
 
     /// All steps that are due at a time, except dropped messages.
-    fn take(&mut self, milliseconds: u64) -> Vec<Step> {
+    fn take(&mut self, milliseconds: u64) -> Vec<FaultStep> {
         let now = self.at(milliseconds);
         let mut steps = Vec::new();
         while let Some(step) = self.shaper.take(now, self.finder.is_between()) {
             match &step {
-                Step::Pass(bytes, _) => self.finder.find_all(bytes, |_| {}),
-                Step::Drop(_) => continue,
-                Step::Close(..) | Step::Cut | Step::Stall => {}
+                FaultStep::Pass(bytes, _) => self.finder.find_all(bytes, |_| {}),
+                FaultStep::Drop(_) => continue,
+                FaultStep::Close(..) | FaultStep::Cut | FaultStep::Stall => {}
             }
             steps.push(step);
         }
@@ -51,7 +51,7 @@ impl Passage {
     }
 
     fn bytes(&mut self, milliseconds: u64) -> Vec<u8> {
-        let bytes = |step| if let Step::Pass(bytes, _) = step { bytes } else { Vec::new() };
+        let bytes = |step| if let FaultStep::Pass(bytes, _) = step { bytes } else { Vec::new() };
         self.take(milliseconds).into_iter().flat_map(bytes).collect()
     }
 
@@ -60,13 +60,13 @@ impl Passage {
         let mut heard = Vec::new();
         for step in self.take(milliseconds) {
             match step {
-                Step::Pass(bytes, _) => FrameFinder::default().find_all(&bytes, |frame| {
+                FaultStep::Pass(bytes, _) => FrameFinder::default().find_all(&bytes, |frame| {
                     heard.push(String::from_utf8_lossy(frame.payload).into_owned());
                 }),
-                Step::Drop(_) => {}
-                Step::Close(code, reason) => heard.push(format!("CLOSE {code} {reason}")),
-                Step::Cut => heard.push("CUT".to_owned()),
-                Step::Stall => heard.push("STALL".to_owned()),
+                FaultStep::Drop(_) => {}
+                FaultStep::Close(code, reason) => heard.push(format!("CLOSE {code} {reason}")),
+                FaultStep::Cut => heard.push("CUT".to_owned()),
+                FaultStep::Stall => heard.push("STALL".to_owned()),
             }
         }
         heard
@@ -228,7 +228,7 @@ fn cl_in15_somebody_decides_about_what_is_held() {
         passage.shaper.decide(passage.at(5), held.id, decision);
     }
     let steps = passage.take(5);
-    assert!(matches!(&steps[..], [Step::Pass(b, Origin::Edited), Step::Pass(c, Origin::Wire)]
+    assert!(matches!(&steps[..], [FaultStep::Pass(b, Origin::Edited), FaultStep::Pass(c, Origin::Wire)]
         if b == b"\x81\x01B" && c == b"\x81\x01c"));
     assert_eq!(passage.shaper.take_held().unwrap().len(), 1);
     assert_eq!(passage.heard(30_000), ["d"]);

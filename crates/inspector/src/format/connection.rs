@@ -11,7 +11,7 @@ use crate::record::{Connection, End, Handshake, Side, Tally, Timestamp};
 /// The data of a connection other than its handshake.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct State {
+pub(super) struct ConnectionJson {
     /// The address of the client.
     #[serde(skip_serializing_if = "is_default")]
     client: Option<SocketAddr>,
@@ -23,10 +23,10 @@ pub(super) struct State {
     topics: Vec<String>,
     /// The counters of the client at the time of writing, if they are known.
     #[serde(skip_serializing_if = "is_default")]
-    from_client: Figures,
+    from_client: TallyJson,
     /// The counters of the server.
     #[serde(skip_serializing_if = "is_default")]
-    from_server: Figures,
+    from_server: TallyJson,
     /// The number of frames that were recorded and are not in this file.
     #[serde(skip_serializing_if = "is_default")]
     forgotten_frames: u64,
@@ -35,21 +35,21 @@ pub(super) struct State {
     faults: Vec<String>,
     /// How the connection ended. `None` if it was still open when the file was written.
     #[serde(skip_serializing_if = "is_default")]
-    end: Option<Ending>,
+    end: Option<EndJson>,
 }
 
-/// A connection's `State` together with its number, for formats that store the number nowhere else.
+/// A connection's `ConnectionJson` together with its number, for formats that store the number nowhere else.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Numbered {
+pub(super) struct NumberedConnection {
     pub(super) id: u64,
     #[serde(flatten)]
-    pub(super) state: State,
+    pub(super) state: ConnectionJson,
 }
 
 /// The form of a [`Tally`] in files: the frames, messages and bytes of one side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-struct Figures {
+struct TallyJson {
     frames: u64,
     messages: u64,
     wire_bytes: u64,
@@ -57,7 +57,7 @@ struct Figures {
 
 /// How a connection ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Ending {
+pub(super) struct EndJson {
     /// The time in seconds since 1970.
     pub(super) time: f64,
     /// The close code.
@@ -76,10 +76,10 @@ pub(super) struct Ending {
     cause: Option<String>,
 }
 
-impl State {
+impl ConnectionJson {
     pub(super) fn new(connection: &Connection) -> Self {
         let figures =
-            |tally: &Tally| Figures { frames: tally.frames, messages: tally.messages, wire_bytes: tally.wire_bytes };
+            |tally: &Tally| TallyJson { frames: tally.frames, messages: tally.messages, wire_bytes: tally.wire_bytes };
         Self {
             client: connection.client,
             socket_id: connection.socket_id.clone(),
@@ -88,13 +88,13 @@ impl State {
             from_server: figures(&connection.from_server),
             forgotten_frames: connection.forgotten_frames,
             faults: connection.handshake.faults.clone(),
-            end: connection.end.as_ref().map(Ending::new),
+            end: connection.end.as_ref().map(EndJson::new),
         }
     }
 
     /// Creates the connection with this number and handshake.
     pub(super) fn connection(self, id: u64, opened_at: Timestamp, handshake: Handshake) -> Connection {
-        let tally = |figures: Figures| Tally {
+        let tally = |figures: TallyJson| Tally {
             frames: figures.frames,
             messages: figures.messages,
             wire_bytes: figures.wire_bytes,
@@ -110,12 +110,12 @@ impl State {
             from_client: tally(self.from_client),
             from_server: tally(self.from_server),
             forgotten_frames: self.forgotten_frames,
-            end: self.end.map(Ending::end),
+            end: self.end.map(EndJson::end),
         }
     }
 }
 
-impl Ending {
+impl EndJson {
     pub(super) fn new(end: &End) -> Self {
         Self {
             time: end.at.seconds(),

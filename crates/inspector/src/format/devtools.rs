@@ -14,15 +14,15 @@ use serde::Deserialize;
 
 use super::{
     ReadError, Recording,
-    connection::Ending,
+    connection::EndJson,
     date,
-    har::{self, HarEntry, Message},
+    har::{self, HarEntry, HarMessage},
     objects::leniently,
 };
 use crate::record::{End, Entry, Timestamp};
 
 #[derive(Deserialize)]
-struct Event {
+struct DevtoolsEvent {
     #[serde(default)]
     method: String,
     #[serde(default)]
@@ -32,22 +32,22 @@ struct Event {
 /// The parameters of all events. Each event has some of them.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Params {
+struct DevtoolsParams {
     request_id: String,
     url: Option<String>,
     /// Seconds since an arbitrary time.
     timestamp: f64,
     /// The time of `timestamp` in seconds since 1970.
     wall_time: Option<f64>,
-    request: Option<Headed>,
-    response: Option<Headed>,
+    request: Option<HeadOrFrame>,
+    response: Option<HeadOrFrame>,
     error_message: Option<String>,
 }
 
 /// The field `request` or `response` of an event. It holds either the head of a handshake or a frame.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Headed {
+struct HeadOrFrame {
     status: Option<f64>,
     headers: HashMap<String, String>,
     opcode: Option<f64>,
@@ -73,7 +73,7 @@ pub(super) fn read_events(text: &str) -> Result<Recording, ReadError> {
     Ok(Recording { entries: entries(events)?, cut_in_line })
 }
 
-fn entries(events: Vec<Option<(String, Params)>>) -> Result<Vec<Entry>, ReadError> {
+fn entries(events: Vec<Option<(String, DevtoolsParams)>>) -> Result<Vec<Entry>, ReadError> {
     let mut connections: Vec<EventConnection> = Vec::new();
     let mut places: HashMap<String, usize> = HashMap::new();
     for (name, params) in events.into_iter().flatten() {
@@ -87,8 +87,8 @@ fn entries(events: Vec<Option<(String, Params)>>) -> Result<Vec<Entry>, ReadErro
 }
 
 /// The name and parameters of an event about a WebSocket; `None` for other events.
-fn event(json: &str) -> Result<Option<(String, Params)>, String> {
-    let event: Event = serde_json::from_str(json).map_err(|error| error.to_string())?;
+fn event(json: &str) -> Result<Option<(String, DevtoolsParams)>, String> {
+    let event: DevtoolsEvent = serde_json::from_str(json).map_err(|error| error.to_string())?;
     let Some(name) = event.method.strip_prefix("Network.webSocket") else { return Ok(None) };
     let params = event.params.as_ref().map_or("{}", |params| params.get());
     let params = serde_json::from_str(params).map_err(|error| error.to_string())?;
@@ -96,7 +96,7 @@ fn event(json: &str) -> Result<Option<(String, Params)>, String> {
 }
 
 impl EventConnection {
-    fn handle_event(&mut self, name: &str, params: Params) {
+    fn handle_event(&mut self, name: &str, params: DevtoolsParams) {
         let at = params.timestamp + self.offset;
         let entry = &mut self.entry;
         match name {
@@ -115,17 +115,17 @@ impl EventConnection {
             "FrameSent" | "FrameReceived" => {
                 let frame = params.response.unwrap_or_default();
                 let direction = if name == "FrameSent" { "send" } else { "receive" };
-                let message = Message::from_browser(direction, at, frame.opcode, frame.payload_data);
+                let message = HarMessage::from_browser(direction, at, frame.opcode, frame.payload_data);
                 entry.messages.get_or_insert_default().push(message);
             }
             "FrameError" => {
-                let message = Message::from_browser("error", at, None, params.error_message);
+                let message = HarMessage::from_browser("error", at, None, params.error_message);
                 entry.messages.get_or_insert_default().push(message);
             }
             "Closed" => {
                 let cause = Some("the browser does not tell the code".to_owned());
                 let end = End { at: Timestamp::of_number(at), code: 1005, cause, ..End::default() };
-                entry.close = Some(Ending::new(&end));
+                entry.close = Some(EndJson::new(&end));
             }
             _ => {}
         }

@@ -39,22 +39,22 @@ impl From<SideName> for Side {
     }
 }
 
-/// The basic data of a frame, which each file format stores in its own way. [`Details`] has the rest.
+/// The basic data of a frame, which each file format stores in its own way. [`FrameJsonDetails`] has the rest.
 #[derive(Clone, Debug)]
-pub(super) struct Outline {
+pub(super) struct FrameOutline {
     pub(super) connection: u64,
     pub(super) at: Timestamp,
     pub(super) from: Side,
     pub(super) opcode: u8,
-    /// The kind of the message that ends with this frame, if one does. A kind in [`Details`] overrides it.
+    /// The kind of the message that ends with this frame, if one does. A kind in [`FrameJsonDetails`] overrides it.
     pub(super) message: Option<MessageKind>,
     pub(super) content: Bytes,
 }
 
-/// The data of a frame beyond its `Outline`. A field is left out of the file if it has its usual value.
+/// The data of a frame beyond its `FrameOutline`. A field is left out of the file if it has its usual value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Details<'f> {
+pub(super) struct FrameJsonDetails<'f> {
     /// Its number in its connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) number: Option<u64>,
@@ -110,7 +110,7 @@ pub(super) struct Details<'f> {
     origin: Option<Cow<'f, str>>,
 }
 
-impl<'f> Details<'f> {
+impl<'f> FrameJsonDetails<'f> {
     /// The details of `frame`, without its content. `opcode` and `taken` (the kind of the message that the frame ends)
     /// are what a reader of the file assumes, so the frame's own values are stored only if they differ.
     pub(super) fn new(frame: &'f Frame, opcode: u8, taken: Option<MessageKind>) -> Self {
@@ -140,8 +140,8 @@ impl<'f> Details<'f> {
     }
 
     /// Creates the frame with this number. Fails if its data is inconsistent.
-    pub(super) fn frame(self, number: u64, outline: Outline) -> Result<Frame, String> {
-        let Outline { connection, at, from, opcode, message, content } = outline;
+    pub(super) fn frame(self, number: u64, outline: FrameOutline) -> Result<Frame, String> {
+        let FrameOutline { connection, at, from, opcode, message, content } = outline;
         let content = self.base64.as_deref().map_or(Ok(content), decoded)?;
         let payload = match (self.withheld, &self.payload) {
             (Some(true), _) => None,

@@ -24,7 +24,7 @@ pub mod transcript;
 
 use serde::{Deserialize, de::IgnoredAny};
 
-use self::objects::{Broken, Object, Objects};
+use self::objects::{JsonScanError, LocatedJson, Objects};
 use crate::record::Entry;
 
 /// The largest file that is read, in bytes: 512 MiB. Its content needs several times as much memory.
@@ -93,19 +93,23 @@ pub fn read_recording(bytes: &[u8]) -> Result<Recording, ReadError> {
     let first = match Objects::new(&text).next() {
         None => return Ok(Recording::default()),
         Some(Ok(first)) => first.json,
-        Some(Err(Broken::Cut { line })) => return har::read_incomplete(&text).ok_or_else(|| cut_off(line)),
-        Some(Err(Broken::Wrong { .. })) if !text.trim_start().trim_start_matches('[').trim_start().starts_with('{') => {
+        Some(Err(JsonScanError::Cut { line })) => return har::read_incomplete(&text).ok_or_else(|| cut_off(line)),
+        Some(Err(JsonScanError::Wrong { .. }))
+            if !text.trim_start().trim_start_matches('[').trim_start().starts_with('{') =>
+        {
             return unknown(&format!("`{}..`", text.trim_start().chars().take(20).collect::<String>().escape_debug()));
         }
-        Some(Err(Broken::Wrong { line, what })) => return Err(ReadError::Line { line, what }),
+        Some(Err(JsonScanError::Wrong { line, what })) => return Err(ReadError::Line { line, what }),
     };
     match serde_json::from_str(first) {
-        Ok(First { kind: Some(_), .. }) => {
+        Ok(FormatProbe { kind: Some(_), .. }) => {
             of_objects(&text, ndjson::entry).map(|(entries, cut_in_line)| Recording { entries, cut_in_line })
         }
-        Ok(First { method: Some(_), .. }) => devtools::read_events(&text),
-        Ok(First { log: Some(_), .. }) => har::read(first).map(|entries| Recording { entries, cut_in_line: None }),
-        Ok(First { .. }) => unknown("JSON without `kind`, `method` or `log`"),
+        Ok(FormatProbe { method: Some(_), .. }) => devtools::read_events(&text),
+        Ok(FormatProbe { log: Some(_), .. }) => {
+            har::read(first).map(|entries| Recording { entries, cut_in_line: None })
+        }
+        Ok(FormatProbe { .. }) => unknown("JSON without `kind`, `method` or `log`"),
         Err(_) => unknown(&format!("`{}..`", first.chars().take(20).collect::<String>().escape_debug())),
     }
 }
@@ -115,12 +119,12 @@ fn of_objects<T>(text: &str, read: impl Fn(&str) -> Result<T, String>) -> Result
     let (mut objects, mut cut_in_line) = (Vec::new(), None);
     for object in Objects::new(text) {
         match object {
-            Ok(Object { json, line }) => {
+            Ok(LocatedJson { json, line }) => {
                 objects.push(read(json).map_err(|what| ReadError::Line { line, what })?);
             }
-            Err(Broken::Cut { line }) if objects.is_empty() => return Err(cut_off(line)),
-            Err(Broken::Cut { line }) => cut_in_line = Some(line),
-            Err(Broken::Wrong { line, what }) => return Err(ReadError::Line { line, what }),
+            Err(JsonScanError::Cut { line }) if objects.is_empty() => return Err(cut_off(line)),
+            Err(JsonScanError::Cut { line }) => cut_in_line = Some(line),
+            Err(JsonScanError::Wrong { line, what }) => return Err(ReadError::Line { line, what }),
         }
     }
     Ok((objects, cut_in_line))
@@ -141,7 +145,7 @@ fn cut_off(line: usize) -> ReadError {
 
 /// The fields of a file's first JSON object by which the file's format is recognised.
 #[derive(Deserialize)]
-struct First {
+struct FormatProbe {
     kind: Option<IgnoredAny>,
     method: Option<IgnoredAny>,
     log: Option<IgnoredAny>,

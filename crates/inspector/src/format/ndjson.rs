@@ -35,8 +35,8 @@ use wingbeat_websocket::MessageKind;
 
 use super::{
     ReadError,
-    connection::{Ending, State},
-    frame::{Details, Outline, SideName},
+    connection::{ConnectionJson, EndJson},
+    frame::{FrameJsonDetails, FrameOutline, SideName},
     is_default,
     objects::leniently,
 };
@@ -68,14 +68,14 @@ struct Line<T> {
 
 /// The fields that every line has.
 #[derive(Deserialize)]
-struct Head<'l> {
+struct NdjsonHead<'l> {
     #[serde(borrow)]
     kind: Cow<'l, str>,
     connection: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Open {
+struct OpenLine {
     time: f64,
     #[serde(default, skip_serializing_if = "is_default")]
     url: String,
@@ -92,7 +92,7 @@ struct Open {
     #[serde(default, skip_serializing_if = "is_default")]
     body: String,
     #[serde(flatten)]
-    state: State,
+    state: ConnectionJson,
 }
 
 /// A frame.
@@ -105,7 +105,7 @@ struct FrameLine<'f> {
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<Cow<'f, str>>,
     #[serde(flatten)]
-    details: Details<'f>,
+    details: FrameJsonDetails<'f>,
 }
 
 /// A violation of the protocol that belongs to no frame.
@@ -135,14 +135,14 @@ pub fn line(entry: &Entry) -> String {
             let rest = Violation { time: at.seconds(), from: (*from).into(), what: what.into() };
             json(&Line { kind: "violation", connection, rest })
         }
-        Entry::End { end, .. } => json(&Line { kind: "end", connection, rest: Ending::new(end) }),
+        Entry::End { end, .. } => json(&Line { kind: "end", connection, rest: EndJson::new(end) }),
     }
 }
 
 fn open(connection: &Connection) -> String {
     let Handshake { url, method, version, request, status, response, body, faults: _ } = connection.handshake.clone();
-    let (time, state) = (connection.opened_at.seconds(), State::new(connection));
-    let rest = Open { time, url, method, version, request, status, response, body, state };
+    let (time, state) = (connection.opened_at.seconds(), ConnectionJson::new(connection));
+    let rest = OpenLine { time, url, method, version, request, status, response, body, state };
     json(&Line { kind: "open", connection: connection.id, rest })
 }
 
@@ -161,10 +161,10 @@ pub fn entry(line: &str) -> Result<Entry, String> {
 }
 
 fn parse_entry(line: &str) -> Result<Entry, String> {
-    let Head { kind, connection } = parse(line)?;
+    let NdjsonHead { kind, connection } = parse(line)?;
     match &*kind {
         "open" => {
-            let Open { time, url, method, version, request, status, response, body, state } = parse(line)?;
+            let OpenLine { time, url, method, version, request, status, response, body, state } = parse(line)?;
             let handshake = Handshake { url, method, version, request, status, response, body, faults: Vec::new() };
             let opened_at = Timestamp::of_number(time);
             Ok(Entry::Open(Box::new(state.connection(connection, opened_at, handshake))))
@@ -174,7 +174,7 @@ fn parse_entry(line: &str) -> Result<Entry, String> {
             let (at, from, what) = (Timestamp::of_number(time), from.into(), what.into_owned());
             Ok(Entry::Violation { connection, at, from, what })
         }
-        "end" => Ok(Entry::End { connection, end: parse::<Ending>(line)?.end() }),
+        "end" => Ok(Entry::End { connection, end: parse::<EndJson>(line)?.end() }),
         kind => {
             let known = KINDS.into_iter().chain([RESERVED]).find(|(name, _)| *name == kind);
             let (_, opcode) = known.ok_or_else(|| {
@@ -191,7 +191,7 @@ fn parse<'l, T: Deserialize<'l>>(line: &'l str) -> Result<T, String> {
 
 impl<'f> FrameLine<'f> {
     fn new(frame: &'f Frame, opcode: u8) -> Self {
-        let mut details = Details::new(frame, opcode, complete_message_kind(opcode, frame.fin));
+        let mut details = FrameJsonDetails::new(frame, opcode, complete_message_kind(opcode, frame.fin));
         let (mut code, mut data) = (None, None);
         let content = frame.content().map_or(&b""[..], |content| content);
         let (is_text, text) = match (&frame.message, frame.opcode, content) {
@@ -218,7 +218,7 @@ impl<'f> FrameLine<'f> {
         let number = details.number.ok_or("expected the `number` of the frame, found none")?;
         let data = data.unwrap_or_default().into_owned().into_bytes();
         let code = code.map_or_else(Vec::new, |code| code.to_be_bytes().to_vec());
-        let outline = Outline {
+        let outline = FrameOutline {
             connection,
             at: Timestamp::of_number(time),
             from: from.into(),

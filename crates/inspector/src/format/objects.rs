@@ -19,7 +19,7 @@ pub(super) struct Objects<'t> {
 
 /// A JSON value. In a recording it is an object.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Object<'t> {
+pub(super) struct LocatedJson<'t> {
     pub(super) json: &'t str,
     /// The line in which it begins, counted from 1.
     pub(super) line: usize,
@@ -27,7 +27,7 @@ pub(super) struct Object<'t> {
 
 /// Why the next JSON value of a file cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Broken {
+pub(super) enum JsonScanError {
     /// The file ends within the value that begins in this line.
     Cut { line: usize },
     /// The text is not valid JSON.
@@ -47,7 +47,7 @@ impl<'t> Objects<'t> {
 }
 
 impl<'t> Iterator for Objects<'t> {
-    type Item = Result<Object<'t>, Broken>;
+    type Item = Result<LocatedJson<'t>, JsonScanError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         // Skip the characters between objects: whitespace, the brackets and commas of a list, and the separators of a
@@ -65,15 +65,15 @@ impl<'t> Iterator for Objects<'t> {
         Some(match value {
             Ok(value) => {
                 self.skip(end);
-                Ok(Object { json: value.get(), line })
+                Ok(LocatedJson { json: value.get(), line })
             }
             Err(error) => {
                 self.text = "";
                 Err(if error.is_eof() {
-                    Broken::Cut { line }
+                    JsonScanError::Cut { line }
                 } else {
                     let at = line + error.line().saturating_sub(1);
-                    Broken::Wrong { line: at, what: error.to_string() }
+                    JsonScanError::Wrong { line: at, what: error.to_string() }
                 })
             }
         })
@@ -120,7 +120,7 @@ fn with_integers(json: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn lines(text: &str) -> Vec<Result<(usize, &str), Broken>> {
+    fn lines(text: &str) -> Vec<Result<(usize, &str), JsonScanError>> {
         Objects::new(text).map(|object| object.map(|object| (object.line, object.json))).collect()
     }
 
@@ -129,8 +129,8 @@ mod tests {
         for text in ["{\"a\":1}\r\n\r\n{\n}\n", "[{\"a\":1},\n\n{\n}]\n", "\u{1e}{\"a\":1}\n\n\u{1e}{\n}\n"] {
             assert_eq!(lines(text), [Ok((1, "{\"a\":1}")), Ok((3, "{\n}"))], "{text:?}");
         }
-        assert_eq!(lines("\n{}\n{\"a\":"), [Ok((2, "{}")), Err(Broken::Cut { line: 3 })]);
-        assert!(matches!(&lines("{}\n{\n!")[..], [Ok(_), Err(Broken::Wrong { line: 3, .. })]));
+        assert_eq!(lines("\n{}\n{\"a\":"), [Ok((2, "{}")), Err(JsonScanError::Cut { line: 3 })]);
+        assert!(matches!(&lines("{}\n{\n!")[..], [Ok(_), Err(JsonScanError::Wrong { line: 3, .. })]));
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub enum Access {
 }
 
 /// The properties of a request that [`Access`] checks.
-pub(super) struct Visitor<'r> {
+pub(super) struct AccessRequest<'r> {
     pub(super) peer: Option<SocketAddr>,
     /// The host in the request.
     pub(super) host: Option<&'r str>,
@@ -32,7 +32,7 @@ pub(super) struct Visitor<'r> {
 
 impl Access {
     /// Whether this visitor may load the page.
-    pub(super) fn allows_page(&self, visitor: &Visitor<'_>) -> bool {
+    pub(super) fn allows_page(&self, visitor: &AccessRequest<'_>) -> bool {
         match self {
             // Check the host too, against DNS rebinding: another website can make its own name point to this machine,
             // but its requests then contain that name.
@@ -47,7 +47,7 @@ impl Access {
     }
 
     /// Whether this visitor with this `token` may see the recording.
-    pub(super) fn allows_data(&self, visitor: &Visitor<'_>, token: Option<&str>) -> bool {
+    pub(super) fn allows_data(&self, visitor: &AccessRequest<'_>, token: Option<&str>) -> bool {
         let knows = match self {
             Self::Loopback => true,
             Self::Token(expected) => {
@@ -92,14 +92,14 @@ mod tests {
             ("127.0.0.1:5", None, false, false),
             ("10.0.0.1:5", Some("localhost:4000"), false, false),
         ] {
-            let visitor = Visitor { peer: peer.parse().ok(), host, is_forwarded };
+            let visitor = AccessRequest { peer: peer.parse().ok(), host, is_forwarded };
             assert_eq!(Access::Loopback.allows_data(&visitor, None), expected, "{peer} {host:?}");
         }
     }
 
     #[test]
     fn whoever_knows_the_token() {
-        let visitor = Visitor { peer: None, host: None, is_forwarded: true };
+        let visitor = AccessRequest { peer: None, host: None, is_forwarded: true };
         let access = Access::Token("abc".into());
         assert!(access.allows_data(&visitor, Some("abc")));
         for token in [None, Some(""), Some("ab"), Some("abcd"), Some("ABC")] {

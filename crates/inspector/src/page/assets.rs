@@ -9,7 +9,7 @@ use http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use http::{HeaderValue, Method, Response, StatusCode};
 use wingbeat_transport::{Answer, Mount, Request, Server};
 
-use super::access::Visitor;
+use super::access::AccessRequest;
 use super::{PATH, PageContext};
 
 /// The content security policy: only files of this server, no inline scripts, and no embedding in other pages.
@@ -96,7 +96,7 @@ impl File {
         let headers = &request.head.headers;
         // Over HTTP/2 the target contains the host (RFC 9113 §8.3.1).
         let authority = request.head.uri.authority().map(http::uri::Authority::as_str);
-        let visitor = Visitor {
+        let visitor = AccessRequest {
             peer: request.peer_addr,
             host: authority.or_else(|| headers.get(HOST)?.to_str().ok()),
             is_forwarded: headers.keys().any(|name| {

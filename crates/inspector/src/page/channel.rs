@@ -12,10 +12,10 @@ use wingbeat_channels::{
     Channel, Context, Joined, Level, Outcome, Payload, Refusal, Reply, SocketRef, Topic, TopicCount,
 };
 
-use super::request::Request;
-use super::request_handler::{Failure, RequestHandler};
+use super::request::InspectorRequest;
+use super::request_handler::{PageError, RequestHandler};
 use super::socket::InspectorSocket;
-use super::{PageContext, Source, json};
+use super::{PageContext, RecordingSource, json};
 use crate::query::Query;
 use crate::view::Watcher;
 
@@ -40,7 +40,7 @@ type Cx<A> = Context<InspectorChannel<A>>;
 
 impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
     type Socket = InspectorSocket<A>;
-    type In = Request;
+    type In = InspectorRequest;
 
     const LOG_JOIN: Option<Level> = None;
     const LOG_HANDLE_IN: Option<Level> = None;
@@ -58,13 +58,13 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
         Ok(Joined::with(channel, welcome))
     }
 
-    async fn handle_in(&mut self, request: Request, cx: &mut Cx<A>) -> Outcome {
+    async fn handle_in(&mut self, request: InspectorRequest, cx: &mut Cx<A>) -> Outcome {
         let answer = match request {
-            Request::Next { max } => {
+            InspectorRequest::Next { max } => {
                 self.reply_with_rows(max.min(MAX_ROWS), cx.socket_ref());
                 return Outcome::NoReply;
             }
-            Request::Watch { query, connection } => match Query::parse(&query) {
+            InspectorRequest::Watch { query, connection } => match Query::parse(&query) {
                 Ok(query) => {
                     let watcher = Watcher::new(&cx.socket().context.recorder, query, connection);
                     self.watching = Arc::new(Mutex::new(watcher));
@@ -73,16 +73,16 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
                 }
                 Err(error) => return Outcome::error(json!({ "message": error.to_string(), "at": error.at })),
             },
-            Request::Kick { connection, topic } => self.kick(connection, Some(&topic), cx),
-            Request::Disconnect { connection } => self.kick(connection, None, cx),
+            InspectorRequest::Kick { connection, topic } => self.kick(connection, Some(&topic), cx),
+            InspectorRequest::Disconnect { connection } => self.kick(connection, None, cx),
             request => {
-                if let (Request::Connections {}, Some(tap)) = (&request, &cx.socket().context.tap) {
+                if let (InspectorRequest::Connections {}, Some(tap)) = (&request, &cx.socket().context.tap) {
                     tap.refresh(cx.endpoint()).await;
                 }
                 let node_data = NodeData::of(&request, cx).await;
                 let handler = self.handler.clone();
                 let answer = tokio::task::spawn_blocking(move || handler.lock().answer(request));
-                let answer = answer.await.unwrap_or_else(|_| Err(Failure::new("the inspector failed; see its log")));
+                let answer = answer.await.unwrap_or_else(|_| Err(PageError::new("the inspector failed; see its log")));
                 answer.map(|answer| node_data.add_to(answer))
             }
         };
@@ -104,10 +104,14 @@ enum NodeData {
 }
 
 impl NodeData {
-    async fn of<A: Send + Sync + 'static>(request: &Request, cx: &Cx<A>) -> Self {
+    async fn of<A: Send + Sync + 'static>(request: &InspectorRequest, cx: &Cx<A>) -> Self {
         match (&cx.socket().context.source, request) {
-            (Source::Server, Request::Connection { .. }) => Self::Name(cx.endpoint().node_name().to_owned()),
-            (Source::Server, Request::Topics {}) => Self::Topics(cx.endpoint().list_all_nodes().await),
+            (RecordingSource::Server, InspectorRequest::Connection { .. }) => {
+                Self::Name(cx.endpoint().node_name().to_owned())
+            }
+            (RecordingSource::Server, InspectorRequest::Topics {}) => {
+                Self::Topics(cx.endpoint().list_all_nodes().await)
+            }
             _ => Self::None,
         }
     }
@@ -150,21 +154,21 @@ impl<A: Send + Sync + 'static> InspectorChannel<A> {
     }
 
     /// Ends a client's channel, or all its connections.
-    fn kick(&self, connection: u64, topic: Option<&str>, cx: &Cx<A>) -> Result<Value, Failure> {
+    fn kick(&self, connection: u64, topic: Option<&str>, cx: &Cx<A>) -> Result<Value, PageError> {
         let context = &cx.socket().context;
         let known =
-            context.recorder.connection(connection).ok_or_else(|| Failure::new("there is no such connection"))?;
-        let Source::Server = context.source else {
-            return Err(Failure::new("only the inspector of a server can do this"));
+            context.recorder.connection(connection).ok_or_else(|| PageError::new("there is no such connection"))?;
+        let RecordingSource::Server = context.source else {
+            return Err(PageError::new("only the inspector of a server can do this"));
         };
         let Some(id) = &known.socket_id else {
-            return Err(Failure::new("this client has no socket id, so only this connection can be closed"));
+            return Err(PageError::new("this client has no socket id, so only this connection can be closed"));
         };
         let done = match topic {
             Some(topic) => cx.endpoint().kick(id, topic),
             None => cx.endpoint().disconnect(id),
         };
-        done.map(|()| json!({})).map_err(Failure::new)
+        done.map(|()| json!({})).map_err(PageError::new)
     }
 }
 
@@ -188,9 +192,9 @@ async fn rows(mut watcher: OwnedMutexGuard<Watcher>, max: usize) -> Value {
 
 fn welcome(context: &PageContext) -> Value {
     let (source, is_proxy) = match context.source {
-        Source::Server => ("server", false),
-        Source::Proxy(_) => ("proxy", true),
-        Source::File => ("file", false),
+        RecordingSource::Server => ("server", false),
+        RecordingSource::Proxy(_) => ("proxy", true),
+        RecordingSource::File => ("file", false),
     };
     let is_live = source != "file";
     json!({

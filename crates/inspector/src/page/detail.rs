@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::request_handler::Failure;
+use super::request_handler::PageError;
 use crate::Recorder;
 use crate::decode::{Decoded, Protocol, View, changes};
 use crate::record::{Connection, Frame};
@@ -18,11 +18,11 @@ const NEIGHBOURS: u64 = 2_000;
 /// The most fragments in the list.
 const MAX_FRAGMENTS: usize = 1_000;
 
-pub(super) fn of_frame(recorder: &Recorder, connection: u64, number: u64) -> Result<Value, Failure> {
-    let known = recorder.connection(connection).ok_or_else(|| Failure::new("there is no such connection"))?;
+pub(super) fn of_frame(recorder: &Recorder, connection: u64, number: u64) -> Result<Value, PageError> {
+    let known = recorder.connection(connection).ok_or_else(|| PageError::new("there is no such connection"))?;
     let frame = recorder.frame(connection, number).ok_or_else(|| {
         let first = known.forgotten_frames + 1;
-        Failure::new(format!("frame {number} is not kept any more; the oldest frame has the number {first}"))
+        PageError::new(format!("frame {number} is not kept any more; the oldest frame has the number {first}"))
     })?;
     let near = Neighbours::new(recorder, &known, &frame);
     let decoded = meaning(near.protocol, &frame);

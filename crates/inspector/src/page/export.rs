@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::request::Format;
-use super::request_handler::Failure;
+use super::request::ExportFormat;
+use super::request_handler::PageError;
 use crate::decode::Protocol;
 use crate::query::{Candidate, Query};
 use crate::record::Entry;
@@ -22,17 +22,24 @@ pub(super) struct Export {
 
 impl Export {
     /// Exports the frames that match `query`. If `only` is set, only those of that connection.
-    pub(super) fn new(recorder: &Recorder, kind: Format, query: &str, only: Option<u64>) -> Result<Self, Failure> {
-        let query = Query::parse(query).map_err(Failure::new)?;
+    pub(super) fn new(
+        recorder: &Recorder,
+        kind: ExportFormat,
+        query: &str,
+        only: Option<u64>,
+    ) -> Result<Self, PageError> {
+        let query = Query::parse(query).map_err(PageError::new)?;
         let entries = wanted(recorder, &query, only);
         let mut text = Vec::new();
         let (name, mime, written) = match kind {
-            Format::Har => ("recording.har", "application/json", format::har::write(&entries, &mut text)),
-            Format::Ndjson => ("recording.ndjson", "application/x-ndjson", format::ndjson::write(&entries, &mut text)),
-            Format::Text => ("recording.txt", "text/plain", format::transcript::write(&entries, &mut text)),
+            ExportFormat::Har => ("recording.har", "application/json", format::har::write(&entries, &mut text)),
+            ExportFormat::Ndjson => {
+                ("recording.ndjson", "application/x-ndjson", format::ndjson::write(&entries, &mut text))
+            }
+            ExportFormat::Text => ("recording.txt", "text/plain", format::transcript::write(&entries, &mut text)),
         };
-        written.map_err(Failure::new)?;
-        Ok(Self { name, mime, text: String::from_utf8(text).map_err(Failure::new)? })
+        written.map_err(PageError::new)?;
+        Ok(Self { name, mime, text: String::from_utf8(text).map_err(PageError::new)? })
     }
 
     /// The piece that begins at `start`, and whether it is the last one.

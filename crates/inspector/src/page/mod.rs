@@ -47,12 +47,12 @@ pub struct Inspector {
     recorder: Recorder,
     access: Access,
     title: String,
-    source: Source,
+    source: RecordingSource,
 }
 
 /// The source of the shown recording.
 #[derive(Clone, Debug)]
-enum Source {
+enum RecordingSource {
     /// The endpoint in which the page is mounted.
     Server,
     /// A proxy with these rules.
@@ -66,7 +66,7 @@ struct PageContext {
     recorder: Recorder,
     access: Access,
     title: String,
-    source: Source,
+    source: RecordingSource,
     /// The observer that records the endpoint's connections, if the page shows its own server.
     tap: Option<Tap>,
 }
@@ -80,22 +80,22 @@ impl Inspector {
     /// payloads.
     #[must_use]
     pub fn of_server(options: RecorderOptions) -> Self {
-        Self::new(Recorder::new(options), Source::Server, "this server")
+        Self::new(Recorder::new(options), RecordingSource::Server, "this server")
     }
 
     /// Shows the recording of a [proxy](crate::proxy), and can change its rules.
     #[must_use]
     pub fn of_proxy(recorder: Recorder, faults: Faults) -> Self {
-        Self::new(recorder, Source::Proxy(faults), "a proxy")
+        Self::new(recorder, RecordingSource::Proxy(faults), "a proxy")
     }
 
     /// Shows a [loaded](Recorder::load) recording.
     #[must_use]
     pub fn of_recording(recorder: Recorder) -> Self {
-        Self::new(recorder, Source::File, "a recording")
+        Self::new(recorder, RecordingSource::File, "a recording")
     }
 
-    fn new(recorder: Recorder, source: Source, title: &str) -> Self {
+    fn new(recorder: Recorder, source: RecordingSource, title: &str) -> Self {
         Self { recorder, access: Access::Loopback, title: title.to_owned(), source }
     }
 
@@ -125,7 +125,7 @@ impl Inspector {
     #[must_use]
     pub fn mount<A: Send + Sync + 'static>(self, endpoint: Endpoint<A>) -> Endpoint<A> {
         let Self { recorder, access, title, source } = self;
-        let tap = matches!(source, Source::Server).then(|| Tap::new(recorder.clone(), Some(PATH)));
+        let tap = matches!(source, RecordingSource::Server).then(|| Tap::new(recorder.clone(), Some(PATH)));
         let context = Arc::new(PageContext { recorder, access, title, source, tap: tap.clone() });
         let mut options = MountOptions::new()
             .with_value(context.clone())

@@ -10,9 +10,9 @@ const MAX_KEYS: usize = 10_000;
 
 /// The presences of one topic: metas by key.
 #[derive(Debug, Default)]
-pub(super) struct Presences(BTreeMap<String, Vec<Value>>);
+pub(super) struct TopicPresences(BTreeMap<String, Vec<Value>>);
 
-impl Presences {
+impl TopicPresences {
     /// Processes an event. Ignores other events, and parts of the payload with an unexpected type.
     pub(super) fn handle_event(&mut self, event: &str, payload: &Value) {
         match event {
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn who_is_there() {
-        let mut presences = Presences::default();
+        let mut presences = TopicPresences::default();
         let meta = |phx_ref: &str| json!({ "metas": [{ "phx_ref": phx_ref }] });
         presences.handle_event("presence_state", &json!({ "ada": meta("1"), "bob": meta("2") }));
         let diff = json!({ "joins": { "ada": meta("3") }, "leaves": { "ada": meta("1"), "bob": meta("2") } });

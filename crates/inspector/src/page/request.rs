@@ -9,7 +9,7 @@ use crate::record::Side;
 /// A request of a page. Each gets a reply.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(super) enum Request {
+pub(super) enum InspectorRequest {
     /// Returns all connections.
     Connections {},
     /// Returns one connection with its handshake.
@@ -33,15 +33,15 @@ pub(super) enum Request {
     /// Sends a message as if it came from one side.
     Send {
         connection: u64,
-        from: From,
-        kind: Kind,
+        from: SendingSide,
+        kind: SentKind,
         text: Option<String>,
         base64: Option<String>,
     },
     /// Sends raw bytes.
     SendRaw {
         connection: u64,
-        from: From,
+        from: SendingSide,
         hex: String,
     },
     Close {
@@ -64,7 +64,7 @@ pub(super) enum Request {
     },
     /// Returns a piece of the exported file. `next` is the value from the previous piece.
     Export {
-        format: Format,
+        format: ExportFormat,
         query: String,
         connection: Option<u64>,
         next: Option<usize>,
@@ -82,7 +82,7 @@ pub(super) enum Request {
     Decide {
         connection: u64,
         held: u64,
-        decision: Verdict,
+        decision: HoldVerdict,
         text: Option<String>,
         base64: Option<String>,
     },
@@ -90,39 +90,39 @@ pub(super) enum Request {
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum From {
+pub(super) enum SendingSide {
     Client,
     Server,
 }
 
-impl std::convert::From<From> for Side {
-    fn from(from: From) -> Self {
+impl From<SendingSide> for Side {
+    fn from(from: SendingSide) -> Self {
         match from {
-            From::Client => Self::Client,
-            From::Server => Self::Server,
+            SendingSide::Client => Self::Client,
+            SendingSide::Server => Self::Server,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
+pub(super) enum SentKind {
     Text,
     Binary,
 }
 
-impl std::convert::From<Kind> for MessageKind {
-    fn from(kind: Kind) -> Self {
+impl From<SentKind> for MessageKind {
+    fn from(kind: SentKind) -> Self {
         match kind {
-            Kind::Text => Self::Text,
-            Kind::Binary => Self::Binary,
+            SentKind::Text => Self::Text,
+            SentKind::Binary => Self::Binary,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Format {
+pub(super) enum ExportFormat {
     Har,
     Ndjson,
     Text,
@@ -130,7 +130,7 @@ pub(super) enum Format {
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Verdict {
+pub(super) enum HoldVerdict {
     Pass,
     Replace,
     Drop,

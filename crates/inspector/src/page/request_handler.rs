@@ -9,29 +9,29 @@ use serde_json::{Value, json};
 use wingbeat_websocket::CloseCode;
 
 use super::export::Export;
-use super::request::{Kind, Request, Verdict};
+use super::request::{HoldVerdict, InspectorRequest, SentKind};
 use super::traffic::Traffic;
-use super::{PageContext, Source, detail, json};
+use super::{PageContext, RecordingSource, detail, json};
 use crate::faults::Rules;
 use crate::{Decision, RemoteError, format};
 
 /// An error message for the page.
 #[derive(Debug)]
-pub(super) struct Failure(String);
+pub(super) struct PageError(String);
 
-impl Failure {
+impl PageError {
     pub(super) fn new(why: impl fmt::Display) -> Self {
         Self(why.to_string())
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for PageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl From<RemoteError> for Failure {
+impl From<RemoteError> for PageError {
     fn from(error: RemoteError) -> Self {
         Self::new(error)
     }
@@ -49,57 +49,63 @@ impl RequestHandler {
         Self { context, traffic: None, export: None }
     }
 
-    pub(super) fn answer(&mut self, request: Request) -> Result<Value, Failure> {
+    pub(super) fn answer(&mut self, request: InspectorRequest) -> Result<Value, PageError> {
         let recorder = &self.context.recorder;
         let done = |()| json!({});
         match request {
-            Request::Connections {} => Ok(self.connections()),
-            Request::Connection { id } => {
-                let connection = recorder.connection(id).ok_or_else(|| Failure::new("there is no such connection"))?;
+            InspectorRequest::Connections {} => Ok(self.connections()),
+            InspectorRequest::Connection { id } => {
+                let connection =
+                    recorder.connection(id).ok_or_else(|| PageError::new("there is no such connection"))?;
                 Ok(json::with_handshake(&connection, recorder.is_live(id)))
             }
-            Request::Frame { connection, number } => detail::of_frame(recorder, connection, number),
-            Request::Send { connection, from, kind, text, base64 } => {
+            InspectorRequest::Frame { connection, number } => detail::of_frame(recorder, connection, number),
+            InspectorRequest::Send { connection, from, kind, text, base64 } => {
                 let payload = payload(kind, text, base64)?;
                 let sent = recorder.with_remote(connection, |remote| remote.send(from.into(), kind.into(), &payload));
                 Ok(sent.map(done)?)
             }
-            Request::SendRaw { connection, from, hex } => {
+            InspectorRequest::SendRaw { connection, from, hex } => {
                 let bytes = bytes_of(&hex)?;
                 Ok(recorder.with_remote(connection, |remote| remote.send_raw(from.into(), &bytes)).map(done)?)
             }
-            Request::Close { connection, code, reason } => {
+            InspectorRequest::Close { connection, code, reason } => {
                 let refused =
-                    || Failure::new(format!("{code} is not a close code to send: 1000-1003, 1007-1014, 3000-4999"));
+                    || PageError::new(format!("{code} is not a close code to send: 1000-1003, 1007-1014, 3000-4999"));
                 let code = CloseCode::new(code).ok_or_else(refused)?;
                 Ok(recorder.with_remote(connection, |remote| remote.close(code, &reason)).map(done)?)
             }
-            Request::Topics {} => Ok(self.traffic().topics()),
-            Request::Statistics { connection } => Ok(match connection {
+            InspectorRequest::Topics {} => Ok(self.traffic().topics()),
+            InspectorRequest::Statistics { connection } => Ok(match connection {
                 None => self.traffic().statistics(),
                 only => Traffic::new(recorder, only).updated().statistics(),
             }),
-            Request::Export { format, query, connection, next } => self.export(format, &query, connection, next),
-            Request::Import { text } => {
-                let entries = format::read(text.as_bytes()).map_err(Failure::new)?;
+            InspectorRequest::Export { format, query, connection, next } => {
+                self.export(format, &query, connection, next)
+            }
+            InspectorRequest::Import { text } => {
+                let entries = format::read(text.as_bytes()).map_err(PageError::new)?;
                 Ok(json!({ "connections": recorder.load(entries) }))
             }
-            Request::Clear {} => {
+            InspectorRequest::Clear {} => {
                 recorder.clear();
                 Ok(json!({}))
             }
-            Request::Faults {} => self.rules(None),
-            Request::SetFaults { rules } => self.rules(Some(&rules)),
-            Request::Held {} => Ok(self.held()),
-            Request::Decide { connection, held, decision, text, base64 } => {
+            InspectorRequest::Faults {} => self.rules(None),
+            InspectorRequest::SetFaults { rules } => self.rules(Some(&rules)),
+            InspectorRequest::Held {} => Ok(self.held()),
+            InspectorRequest::Decide { connection, held, decision, text, base64 } => {
                 let decision = match decision {
-                    Verdict::Pass => Decision::Pass,
-                    Verdict::Drop => Decision::Drop,
-                    Verdict::Replace => Decision::Replace(payload(Kind::Binary, text, base64)?),
+                    HoldVerdict::Pass => Decision::Pass,
+                    HoldVerdict::Drop => Decision::Drop,
+                    HoldVerdict::Replace => Decision::Replace(payload(SentKind::Binary, text, base64)?),
                 };
                 Ok(recorder.with_remote(connection, |remote| remote.decide(held, decision)).map(done)?)
             }
-            Request::Next { .. } | Request::Watch { .. } | Request::Kick { .. } | Request::Disconnect { .. } => {
+            InspectorRequest::Next { .. }
+            | InspectorRequest::Watch { .. }
+            | InspectorRequest::Kick { .. }
+            | InspectorRequest::Disconnect { .. } => {
                 unreachable!("answered by the channel")
             }
         }
@@ -127,14 +133,14 @@ impl RequestHandler {
 
     fn export(
         &mut self,
-        format: super::request::Format,
+        format: super::request::ExportFormat,
         query: &str,
         connection: Option<u64>,
         next: Option<usize>,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Value, PageError> {
         let export = match (self.export.take(), next) {
             (Some(export), Some(_)) => export,
-            (None, Some(_)) => return Err(Failure::new("this export was already downloaded; please export again")),
+            (None, Some(_)) => return Err(PageError::new("this export was already downloaded; please export again")),
             (_, None) => Export::new(&self.context.recorder, format, query, connection)?,
         };
         let (answer, is_over) = export.piece(next.unwrap_or(0));
@@ -142,12 +148,12 @@ impl RequestHandler {
         Ok(answer)
     }
 
-    fn rules(&self, new: Option<&[String]>) -> Result<Value, Failure> {
-        let Source::Proxy(faults) = &self.context.source else {
-            return Err(Failure::new("only a proxy can apply fault rules"));
+    fn rules(&self, new: Option<&[String]>) -> Result<Value, PageError> {
+        let RecordingSource::Proxy(faults) = &self.context.source else {
+            return Err(PageError::new("only a proxy can apply fault rules"));
         };
         if let Some(rules) = new {
-            faults.set(rules.join("\n").parse::<Rules>().map_err(Failure::new)?);
+            faults.set(rules.join("\n").parse::<Rules>().map_err(PageError::new)?);
         }
         let rules = faults.rules().to_string();
         Ok(json!({ "rules": rules.lines().collect::<Vec<_>>() }))
@@ -164,24 +170,24 @@ impl RequestHandler {
     }
 }
 
-fn payload(kind: Kind, text: Option<String>, base64: Option<String>) -> Result<Vec<u8>, Failure> {
+fn payload(kind: SentKind, text: Option<String>, base64: Option<String>) -> Result<Vec<u8>, PageError> {
     match (text, base64) {
         (Some(text), None) => Ok(text.into_bytes()),
         (None, Some(base64)) => {
-            STANDARD.decode(base64).map_err(|error| Failure::new(format!("expected base64: {error}")))
+            STANDARD.decode(base64).map_err(|error| PageError::new(format!("expected base64: {error}")))
         }
-        _ => Err(Failure::new(format!("a {kind:?} message is either text or base64").to_lowercase())),
+        _ => Err(PageError::new(format!("a {kind:?} message is either text or base64").to_lowercase())),
     }
 }
 
 /// Parses pairs of hexadecimal digits. Spaces are ignored.
-fn bytes_of(hex: &str) -> Result<Vec<u8>, Failure> {
+fn bytes_of(hex: &str) -> Result<Vec<u8>, PageError> {
     let digits: Vec<_> = hex.chars().filter(|letter| !letter.is_whitespace()).collect();
     let digit = |letter: char| {
-        letter.to_digit(16).ok_or_else(|| Failure::new(format!("expected hexadecimal digits, found `{letter}`")))
+        letter.to_digit(16).ok_or_else(|| PageError::new(format!("expected hexadecimal digits, found `{letter}`")))
     };
     if digits.len() % 2 == 1 {
-        return Err(Failure::new("expected two hexadecimal digits for each byte, found one for the last"));
+        return Err(PageError::new("expected two hexadecimal digits for each byte, found one for the last"));
     }
     digits.chunks(2).map(|pair| Ok((digit(pair[0])? * 16 + digit(pair[1])?) as u8)).collect()
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use wingbeat_channels::{ConnectInfo, Params, Refusal, Routes, Socket};
 
 use super::PageContext;
-use super::access::Visitor;
+use super::access::AccessRequest;
 use super::channel::InspectorChannel;
 
 /// A connected page. `A` is the state type of the application's endpoint. The inspector does not use it.
@@ -28,7 +28,7 @@ impl<A: Send + Sync + 'static> Socket for InspectorSocket<A> {
             return Err(Refusal::reason("mount this socket with Inspector::mount"));
         };
         let uri = cx.uri();
-        let visitor = Visitor {
+        let visitor = AccessRequest {
             peer: cx.peer_addr(),
             host: uri.authority().map(http::uri::Authority::as_str),
             is_forwarded: cx.proxy_headers().next().is_some(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::presences::Presences;
+use super::presences::TopicPresences;
 use crate::decode::{Exchange, Latencies, Protocol, Statistics};
 use crate::record::{Connection, Entry, Frame, Side, Tally, Timestamp};
 use crate::view::meaning;
@@ -38,7 +38,7 @@ struct TopicStatistics {
     messages: u64,
     /// The second (since 1970) and its number of messages, for the last two seconds that had messages.
     seconds: [(u64, u64); 2],
-    presences: Presences,
+    presences: TopicPresences,
 }
 
 impl Traffic {

@@ -18,12 +18,12 @@ const MAX_WAITING_BYTES: usize = 16 << 20;
 
 /// The commands for one connection. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Commands(Arc<Mutex<Queue>>);
+pub(super) struct ProxyCommands(Arc<Mutex<ProxyCommandQueue>>);
 
 #[derive(Default)]
-struct Queue {
+struct ProxyCommandQueue {
     /// The waiting commands, by the side that they pretend to come from: first the client, then the server.
-    waiting: [VecDeque<Command>; 2],
+    waiting: [VecDeque<InjectedBytes>; 2],
     waiting_bytes: usize,
     /// Held messages, by their sender.
     held: [Vec<Held>; 2],
@@ -38,7 +38,7 @@ struct Queue {
 }
 
 /// Bytes to insert.
-pub(super) enum Command {
+pub(super) enum InjectedBytes {
     /// A message. It must not be inserted between the fragments of another one (RFC 6455 §5.4).
     Message(Vec<u8>),
     /// Raw bytes, which can be inserted between any two frames.
@@ -47,7 +47,7 @@ pub(super) enum Command {
     Close(Vec<u8>),
 }
 
-impl Command {
+impl InjectedBytes {
     const fn bytes(&self) -> &Vec<u8> {
         match self {
             Self::Message(bytes) | Self::Raw(bytes) | Self::Close(bytes) => bytes,
@@ -55,7 +55,7 @@ impl Command {
     }
 }
 
-impl Commands {
+impl ProxyCommands {
     /// Wakes `waker` when there is a new command. Returns whether both sides must be closed.
     pub(super) fn listen(&self, waker: &Waker) -> bool {
         let mut queue = self.0.lock();
@@ -72,18 +72,18 @@ impl Commands {
 
     /// Takes the next command that is to be sent as if it came from `from`. A message keeps waiting while
     /// `is_within_message`, that is, between the fragments of another message.
-    pub(super) fn take(&self, from: Side, is_within_message: bool) -> Option<Command> {
+    pub(super) fn take(&self, from: Side, is_within_message: bool) -> Option<InjectedBytes> {
         let queue = &mut *self.0.lock();
         let has_closed = queue.has_closed[from as usize];
         let waiting = &mut queue.waiting[from as usize];
         loop {
             match waiting.front()? {
                 // After a Close, waiting messages are dropped.
-                Command::Message(_) | Command::Close(_) if has_closed => {
+                InjectedBytes::Message(_) | InjectedBytes::Close(_) if has_closed => {
                     queue.waiting_bytes -= waiting.pop_front()?.bytes().len();
                 }
-                Command::Message(_) if is_within_message => return None,
-                Command::Message(_) | Command::Raw(_) | Command::Close(_) => break,
+                InjectedBytes::Message(_) if is_within_message => return None,
+                InjectedBytes::Message(_) | InjectedBytes::Raw(_) | InjectedBytes::Close(_) => break,
             }
         }
         let command = waiting.pop_front()?;
@@ -108,12 +108,12 @@ impl Commands {
 
     /// Records that the connection has ended.
     pub(super) fn handle_end(&self) {
-        *self.0.lock() = Queue { is_gone: true, ..Queue::default() };
+        *self.0.lock() = ProxyCommandQueue { is_gone: true, ..ProxyCommandQueue::default() };
     }
 
-    fn push(&self, from: Side, command: Command) -> Result<(), RemoteError> {
+    fn push(&self, from: Side, command: InjectedBytes) -> Result<(), RemoteError> {
         let mut queue = self.0.lock();
-        let speaks = matches!(command, Command::Message(_)) && queue.has_closed[from as usize];
+        let speaks = matches!(command, InjectedBytes::Message(_)) && queue.has_closed[from as usize];
         if queue.is_gone || speaks {
             return Err(RemoteError::Closed);
         }
@@ -121,7 +121,7 @@ impl Commands {
         if waiting_bytes > MAX_WAITING_BYTES {
             return Err(RemoteError::Unable("the output buffer of 16 MiB is full: the other end does not read"));
         }
-        queue.is_closing |= matches!(command, Command::Close(_));
+        queue.is_closing |= matches!(command, InjectedBytes::Close(_));
         queue.waiting_bytes = waiting_bytes;
         queue.waiting[from as usize].push_back(command);
         queue.wake();
@@ -129,7 +129,7 @@ impl Commands {
     }
 }
 
-impl Queue {
+impl ProxyCommandQueue {
     fn wake(&mut self) {
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -137,25 +137,25 @@ impl Queue {
     }
 }
 
-impl Remote for Commands {
+impl Remote for ProxyCommands {
     /// Sends an uncompressed message, which is always allowed (RFC 7692 §6).
     fn send(&self, from: Side, kind: MessageKind, payload: &[u8]) -> Result<(), RemoteError> {
         let mut wire = Vec::new();
         new_writer(from)
             .send_with(kind, &mut wire, |output| output.extend_from_slice(payload))
             .map_err(|error| RemoteError::Invalid(error.to_string()))?;
-        self.push(from, Command::Message(wire))
+        self.push(from, InjectedBytes::Message(wire))
     }
 
     fn send_raw(&self, from: Side, bytes: &[u8]) -> Result<(), RemoteError> {
-        self.push(from, Command::Raw(bytes.to_vec()))
+        self.push(from, InjectedBytes::Raw(bytes.to_vec()))
     }
 
     fn close(&self, code: CloseCode, reason: &str) -> Result<(), RemoteError> {
         for from in [Side::Client, Side::Server] {
             let mut wire = Vec::new();
             new_writer(from).close(Some(CloseFrame::new(code, reason)), &mut wire);
-            self.push(from, Command::Close(wire))?;
+            self.push(from, InjectedBytes::Close(wire))?;
         }
         Ok(())
     }

@@ -11,10 +11,10 @@ use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 use wingbeat_client::Io;
 
-use super::commands::Command;
+use super::commands::InjectedBytes;
 use super::frame_observer::FrameObserver;
 use crate::Remote as _;
-use crate::faults::{Shaper, Step};
+use crate::faults::{FaultStep, Shaper};
 use crate::record::{Origin, Side};
 
 /// The size of a read, which also limits the output that can wait.
@@ -28,8 +28,8 @@ thread_local! {
 }
 
 /// One direction of a WebSocket.
-pub(super) struct Direction {
-    stage: Stage,
+pub(super) struct TunnelDirection {
+    stage: DirectionStage,
     observer: FrameObserver,
     /// Bytes that the receiver has not accepted yet.
     output: Vec<u8>,
@@ -47,7 +47,7 @@ struct ActiveRules {
 
 /// The state of a direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum DirectionStage {
     /// Frames are forwarded.
     Open,
     /// The rule `half-open` applies: nothing more is read from the sender, and its connection stays open.
@@ -61,15 +61,15 @@ pub(super) enum Stage {
 }
 
 /// Why a direction ended.
-pub(super) enum Failure {
+pub(super) enum DirectionEnd {
     /// A stream has failed.
-    Broken(Broken),
+    Broken(BrokenStream),
     /// The rule `cut` applies: both connections must be closed.
     Cut,
 }
 
 /// The stream of `side` has failed.
-pub(super) struct Broken {
+pub(super) struct BrokenStream {
     pub(super) side: Side,
     pub(super) error: io::Error,
 }
@@ -84,17 +84,17 @@ enum RuleProgress {
     Waiting,
 }
 
-impl Direction {
+impl TunnelDirection {
     /// Creates a direction. `early` is the bytes that were already read from the sender during the handshake.
     pub(super) fn new(observer: FrameObserver, shaper: Option<Box<Shaper>>, early: &[u8]) -> Self {
         let rules = shaper.map(|shaper| ActiveRules { shaper, timer: None });
-        let (stage, output) = (Stage::Open, Vec::new());
+        let (stage, output) = (DirectionStage::Open, Vec::new());
         let mut direction = Self { stage, observer, output, written: 0, is_flushed: true, rules };
         direction.handle_input(early);
         direction
     }
 
-    pub(super) const fn stage(&self) -> Stage {
+    pub(super) const fn stage(&self) -> DirectionStage {
         self.stage
     }
 
@@ -105,7 +105,7 @@ impl Direction {
 
     /// The receiver is gone. Discards all output.
     pub(super) fn handle_receiver_lost(&mut self) {
-        self.stage = Stage::Over;
+        self.stage = DirectionStage::Over;
         (self.output, self.is_flushed, self.rules) = (Vec::new(), true, None);
     }
 
@@ -114,7 +114,7 @@ impl Direction {
         if let Some(rules) = &mut self.rules {
             rules.shaper.handle_end(Instant::now());
         }
-        self.stage = Stage::Ended;
+        self.stage = DirectionStage::Ended;
     }
 
     /// Forwards what is possible now. Returns whether any input was read.
@@ -123,9 +123,9 @@ impl Direction {
         cx: &mut Context<'_>,
         from: &mut Box<dyn Io>,
         to: &mut Box<dyn Io>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, DirectionEnd> {
         let mut has_moved = false;
-        let broken = |side, error| Err(Failure::Broken(Broken { side, error }));
+        let broken = |side, error| Err(DirectionEnd::Broken(BrokenStream { side, error }));
         let (reading, writing) = (self.observer.from, self.observer.from.peer());
         loop {
             match self.poll_write(cx, to) {
@@ -133,7 +133,7 @@ impl Direction {
                 Poll::Ready(Err(error)) => return broken(writing, error),
                 Poll::Pending => return Ok(has_moved),
             }
-            if self.stage == Stage::Over || self.stage == Stage::Stalled {
+            if self.stage == DirectionStage::Over || self.stage == DirectionStage::Stalled {
                 return Ok(has_moved);
             }
             if self.insert() {
@@ -144,11 +144,11 @@ impl Direction {
                 RuleProgress::Waiting => return Ok(has_moved),
                 RuleProgress::Idle => {}
             }
-            if self.stage == Stage::Ended {
+            if self.stage == DirectionStage::Ended {
                 self.observer.finish(Origin::Wire);
                 // Ignore an error of the shutdown: it means that the receiver is already gone.
                 if Pin::new(&mut *to).poll_shutdown(cx).is_ready() {
-                    self.stage = Stage::Over;
+                    self.stage = DirectionStage::Over;
                 }
                 return Ok(has_moved);
             }
@@ -182,7 +182,7 @@ impl Direction {
     }
 
     /// Performs the next step that the fault rules have queued, if one is due.
-    fn poll_rules(&mut self, cx: &mut Context<'_>) -> Result<RuleProgress, Failure> {
+    fn poll_rules(&mut self, cx: &mut Context<'_>) -> Result<RuleProgress, DirectionEnd> {
         let Self { observer, rules: Some(ActiveRules { shaper, timer }), .. } = self else {
             return Ok(RuleProgress::Idle);
         };
@@ -205,21 +205,21 @@ impl Direction {
         if timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
             return Ok(RuleProgress::Stepped);
         }
-        let is_busy = shaper.is_full() || (self.stage == Stage::Ended && !shaper.is_empty());
+        let is_busy = shaper.is_full() || (self.stage == DirectionStage::Ended && !shaper.is_empty());
         Ok(if is_busy { RuleProgress::Waiting } else { RuleProgress::Idle })
     }
 
-    fn apply_step(&mut self, step: Step) -> Result<(), Failure> {
+    fn apply_step(&mut self, step: FaultStep) -> Result<(), DirectionEnd> {
         match step {
-            Step::Pass(bytes, origin) => {
+            FaultStep::Pass(bytes, origin) => {
                 self.observer.observe(&bytes, origin);
                 self.output.extend_from_slice(&bytes);
             }
-            Step::Drop(bytes) => self.observer.observe(&bytes, Origin::Dropped),
+            FaultStep::Drop(bytes) => self.observer.observe(&bytes, Origin::Dropped),
             // Ignore an error of `close`: it means that the connection is already closing.
-            Step::Close(code, reason) => drop(self.observer.commands.close(code, &reason)),
-            Step::Cut => return Err(Failure::Cut),
-            Step::Stall => (self.stage, self.rules) = (Stage::Stalled, None),
+            FaultStep::Close(code, reason) => drop(self.observer.commands.close(code, &reason)),
+            FaultStep::Cut => return Err(DirectionEnd::Cut),
+            FaultStep::Stall => (self.stage, self.rules) = (DirectionStage::Stalled, None),
         }
         Ok(())
     }
@@ -243,7 +243,7 @@ impl Direction {
                 }
             }
             let input = input.filled();
-            if self.stage != Stage::Open
+            if self.stage != DirectionStage::Open
                 || self.rules.is_some()
                 || self.observer.commands.has_waiting(self.observer.from)
             {
@@ -266,7 +266,7 @@ impl Direction {
 
     /// Processes input, and inserts frames of the inspector between those of the sender.
     fn handle_input(&mut self, mut input: &[u8]) {
-        if self.stage == Stage::Closing {
+        if self.stage == DirectionStage::Closing {
             return self.observer.observe(input, Origin::Dropped);
         }
         if let Some(rules) = &mut self.rules {
@@ -277,7 +277,7 @@ impl Direction {
             self.output.extend_from_slice(&input[..used]);
             input = &input[used..];
             while self.insert() {}
-            if self.stage == Stage::Closing {
+            if self.stage == DirectionStage::Closing {
                 return self.observer.observe(input, Origin::Dropped);
             }
         }
@@ -291,8 +291,8 @@ impl Direction {
         let command = self.observer.commands.take(self.observer.from, self.observer.is_within_message());
         let (bytes, is_close) = match command {
             None => return false,
-            Some(Command::Message(bytes) | Command::Raw(bytes)) => (bytes, false),
-            Some(Command::Close(bytes)) => (bytes, true),
+            Some(InjectedBytes::Message(bytes) | InjectedBytes::Raw(bytes)) => (bytes, false),
+            Some(InjectedBytes::Close(bytes)) => (bytes, true),
         };
         self.observer.observe(&bytes, Origin::Injected);
         // The inserted raw bytes may end within a frame. End that frame in the recording, so that the sender's next
@@ -301,8 +301,8 @@ impl Direction {
         self.output.extend_from_slice(&bytes);
         if is_close {
             self.rules = None;
-            if self.stage == Stage::Open {
-                self.stage = Stage::Closing;
+            if self.stage == DirectionStage::Open {
+                self.stage = DirectionStage::Closing;
             }
         }
         true

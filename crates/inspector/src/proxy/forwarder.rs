@@ -21,10 +21,10 @@ use super::ProxyContext;
 use super::handshake::HandshakeRequest;
 use super::options::{ProxyOptions, Refused};
 use super::recorded_body::RecordedBody;
-use super::tunnel::Record;
+use super::tunnel::TunnelRecording;
 
 /// The body of a response.
-type Body = UnsyncBoxBody<Bytes, hyper::Error>;
+type ForwardedBody = UnsyncBoxBody<Bytes, hyper::Error>;
 
 /// Forwards the requests of one client.
 pub(super) struct Forwarder {
@@ -32,14 +32,14 @@ pub(super) struct Forwarder {
     client: SocketAddr,
     /// The connection of the last request, which the next one reuses.
     connection: Mutex<Option<SendRequest<Incoming>>>,
-    opened: Mutex<Option<Opened>>,
+    opened: Mutex<Option<AcceptedUpgrade>>,
 }
 
 /// A WebSocket that the target has accepted.
-pub(super) struct Opened {
+pub(super) struct AcceptedUpgrade {
     pub(super) client: OnUpgrade,
     pub(super) server: OnUpgrade,
-    pub(super) record: Record,
+    pub(super) record: TunnelRecording,
 }
 
 impl Forwarder {
@@ -48,12 +48,12 @@ impl Forwarder {
     }
 
     /// The WebSocket that the last request has opened, if there is one.
-    pub(super) fn take_opened(&self) -> Option<Opened> {
+    pub(super) fn take_opened(&self) -> Option<AcceptedUpgrade> {
         self.opened.lock().take()
     }
 
     /// Returns the target's response. URLs of the target in its headers are replaced by those of the proxy.
-    pub(super) async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    pub(super) async fn answer(&self, request: Request<Incoming>) -> Result<Response<ForwardedBody>, Infallible> {
         let target = &self.context.target;
         if request.method() == Method::CONNECT {
             let text = format!("This proxy only forwards requests to {target:?}.\n");
@@ -71,7 +71,7 @@ impl Forwarder {
     }
 
     /// Refuses requests whose `Host` is not an allowed name for the proxy, or that come from a page of another website.
-    fn refuse(&self, request: &Request<Incoming>) -> Option<Response<Body>> {
+    fn refuse(&self, request: &Request<Incoming>) -> Option<Response<ForwardedBody>> {
         let ProxyOptions { names, headers: added, refused, .. } = &self.context.options;
         let target = &self.context.target;
         let field =
@@ -101,7 +101,7 @@ impl Forwarder {
         Some(answer)
     }
 
-    async fn forward(&self, mut request: Request<Incoming>) -> Response<Body> {
+    async fn forward(&self, mut request: Request<Incoming>) -> Response<ForwardedBody> {
         let target = &self.context.target;
         *request.uri_mut() = target.resource(request.uri());
         target.rewrite_request(request.headers_mut());
@@ -124,7 +124,7 @@ impl Forwarder {
     }
 
     /// Requests a WebSocket on a new connection.
-    async fn upgrade(&self, mut request: Request<Incoming>) -> Response<Body> {
+    async fn upgrade(&self, mut request: Request<Incoming>) -> Response<ForwardedBody> {
         let client = hyper::upgrade::on(&mut request);
         let requested = HandshakeRequest::new(&request, self.client);
         let mut answer = match self.send(None, request).await {
@@ -146,7 +146,7 @@ impl Forwarder {
         let server = hyper::upgrade::on(&mut answer);
         let (parts, _) = answer.into_parts();
         let record = requested.accepted(&self.context, &parts);
-        *self.opened.lock() = Some(Opened { client, server, record });
+        *self.opened.lock() = Some(AcceptedUpgrade { client, server, record });
         Response::from_parts(parts, empty())
     }
 
@@ -182,21 +182,21 @@ impl Forwarder {
         Ok((sender, answer))
     }
 
-    fn unreachable(&self, error: &dyn std::fmt::Display) -> Response<Body> {
+    fn unreachable(&self, error: &dyn std::fmt::Display) -> Response<ForwardedBody> {
         let target = &self.context.target;
         warn_throttled!(?target, %error, "the target of the proxy does not answer");
         plain(StatusCode::BAD_GATEWAY, format!("The proxy got no answer from {target:?}: {error}\n"))
     }
 }
 
-fn plain(status: StatusCode, text: String) -> Response<Body> {
+fn plain(status: StatusCode, text: String) -> Response<ForwardedBody> {
     let mut answer = Response::new(Full::from(text).map_err(|never| match never {}).boxed_unsync());
     *answer.status_mut() = status;
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     answer
 }
 
-fn empty() -> Body {
+fn empty() -> ForwardedBody {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
 }
 

@@ -3,7 +3,7 @@
 
 use wingbeat_websocket::{FrameFinder, Opcode, RawFrame};
 
-use super::commands::Commands;
+use super::commands::ProxyCommands;
 use crate::Tape;
 use crate::record::{Origin, Side, Timestamp};
 
@@ -12,7 +12,7 @@ pub(super) struct FrameObserver {
     pub(super) from: Side,
     /// The connection's commands. The observer reports each forwarded Close frame to them, because no message may be
     /// inserted after it.
-    pub(super) commands: Commands,
+    pub(super) commands: ProxyCommands,
     /// The recording of the connection. `None` if the connection is not recorded.
     tape: Option<Tape>,
     finder: FrameFinder,
@@ -22,7 +22,7 @@ pub(super) struct FrameObserver {
 
 impl FrameObserver {
     /// Collects up to `max_payload_bytes` of each payload.
-    pub(super) fn new(from: Side, tape: Option<Tape>, commands: Commands, max_payload_bytes: usize) -> Self {
+    pub(super) fn new(from: Side, tape: Option<Tape>, commands: ProxyCommands, max_payload_bytes: usize) -> Self {
         let finder = FrameFinder::default().with_max_payload_bytes(max_payload_bytes);
         Self { from, commands, tape, finder, is_within_message: false }
     }

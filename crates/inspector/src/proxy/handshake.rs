@@ -9,8 +9,8 @@ use wingbeat_transport::Redaction;
 use wingbeat_websocket::handshake::answer_faults;
 
 use super::ProxyContext;
-use super::commands::Commands;
-use super::tunnel::Record;
+use super::commands::ProxyCommands;
+use super::tunnel::TunnelRecording;
 use crate::record::{Connection, Handshake, Timestamp};
 
 /// The request of a client's handshake.
@@ -34,12 +34,12 @@ impl HandshakeRequest {
     }
 
     /// Records an accepted WebSocket.
-    pub(super) fn accepted(self, context: &ProxyContext, answer: &response::Parts) -> Record {
-        let commands = Commands::default();
+    pub(super) fn accepted(self, context: &ProxyContext, answer: &response::Parts) -> TunnelRecording {
+        let commands = ProxyCommands::default();
         let connection = self.connection(context, answer, Vec::new());
         let shapers = context.options.faults.shapers(connection.handshake.response_header("sec-websocket-extensions"));
         let tape = context.recorder.open(connection, true, Some(Box::new(commands.clone())));
-        Record { tape, commands, shapers, cause: None }
+        TunnelRecording { tape, commands, shapers, cause: None }
     }
 
     /// Records a refused WebSocket, with the body of the response.

@@ -20,11 +20,11 @@ pub enum Refused<'a> {
     Origin(&'a str),
 }
 
-type Callback = dyn Fn(Refused<'_>) + Send + Sync;
+type RefusalFn = dyn Fn(Refused<'_>) + Send + Sync;
 
 /// A function that is called for each refused request.
 #[derive(Clone, Default)]
-pub(super) struct RefusalCallback(Option<Arc<Callback>>);
+pub(super) struct RefusalCallback(Option<Arc<RefusalFn>>);
 
 impl RefusalCallback {
     pub(super) fn call(&self, refused: Refused<'_>) {

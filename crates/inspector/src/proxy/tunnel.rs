@@ -11,8 +11,8 @@ use tokio::time::{Sleep, sleep};
 use wingbeat_client::Io;
 
 use super::ProxyContext;
-use super::commands::Commands;
-use super::direction::{Broken, Direction, Failure, Stage};
+use super::commands::ProxyCommands;
+use super::direction::{BrokenStream, DirectionEnd, DirectionStage, TunnelDirection};
 use super::frame_observer::FrameObserver;
 use crate::Tape;
 use crate::faults::Shaper;
@@ -26,8 +26,8 @@ pub(super) struct Tunnel {
     /// The streams of the client and of the server.
     streams: [Box<dyn Io>; 2],
     /// The directions from the client and from the server.
-    directions: [Direction; 2],
-    record: Record,
+    directions: [TunnelDirection; 2],
+    record: TunnelRecording,
     close_timeout: Duration,
     /// The timer for `close_timeout`. It starts when one side has closed its connection, and restarts whenever the
     /// other side sends data.
@@ -35,24 +35,24 @@ pub(super) struct Tunnel {
 }
 
 /// The recording and the commands of a WebSocket. Dropping it records the end, even if the task is aborted.
-pub(super) struct Record {
+pub(super) struct TunnelRecording {
     /// The recording of the connection. `None` if the connection is not recorded.
     pub(super) tape: Option<Tape>,
-    pub(super) commands: Commands,
+    pub(super) commands: ProxyCommands,
     /// The fault rules for the client and the server, until the tunnel takes them.
     pub(super) shapers: [Option<Box<Shaper>>; 2],
     /// The reason for the end, when it is known.
     pub(super) cause: Option<String>,
 }
 
-impl Record {
+impl TunnelRecording {
     /// Ends the recording with this reason, unless there is an earlier one.
     pub(super) fn end(mut self, cause: String) {
         self.cause.get_or_insert(cause);
     }
 }
 
-impl Drop for Record {
+impl Drop for TunnelRecording {
     fn drop(&mut self) {
         self.commands.handle_end();
         if let Some(tape) = &self.tape {
@@ -64,14 +64,14 @@ impl Drop for Record {
 
 impl Tunnel {
     /// Creates a tunnel between the streams of client and server, with the bytes that were already read from each.
-    pub(super) fn new(ends: [(Box<dyn Io>, Bytes); 2], mut record: Record, context: &ProxyContext) -> Self {
+    pub(super) fn new(ends: [(Box<dyn Io>, Bytes); 2], mut record: TunnelRecording, context: &ProxyContext) -> Self {
         let kept = context.recorder.options();
         // Without a recording, collect no payloads: the proxy only needs to know where frames end.
         let max_payload_bytes = record.tape.as_ref().map_or(0, |_| kept.max_message_bytes.max(kept.max_payload_bytes));
         let [client_shaper, server_shaper] = std::mem::take(&mut record.shapers);
         let direction = |from, early: &[u8], shaper| {
             let observer = FrameObserver::new(from, record.tape.clone(), record.commands.clone(), max_payload_bytes);
-            Direction::new(observer, shaper, early)
+            TunnelDirection::new(observer, shaper, early)
         };
         let [(client, client_early), (server, server_early)] = ends;
         let directions = [
@@ -95,13 +95,13 @@ impl Tunnel {
             let (source, sink) = if from == Side::Client { (client, server) } else { (server, client) };
             match self.directions[from as usize].poll(cx, source, sink) {
                 Ok(moved) => has_moved |= moved,
-                Err(Failure::Broken(broken)) => {
+                Err(DirectionEnd::Broken(broken)) => {
                     self.handle_broken(from, &broken);
                     // Poll again, so that the other side's connection is shut down too. No stream would wake the task
                     // for that.
                     cx.waker().wake_by_ref();
                 }
-                Err(Failure::Cut) => {
+                Err(DirectionEnd::Cut) => {
                     self.record.cause.get_or_insert_with(|| "a fault rule cut the connection".to_owned());
                     return Poll::Ready(());
                 }
@@ -109,7 +109,7 @@ impl Tunnel {
             self.note_stage(from);
         }
         let stages = [self.directions[0].stage(), self.directions[1].stage()];
-        if stages == [Stage::Over; 2] {
+        if stages == [DirectionStage::Over; 2] {
             return Poll::Ready(());
         }
         if is_closing {
@@ -117,17 +117,17 @@ impl Tunnel {
             // The inspector has closed both sides, but they could keep sending. So new data does not restart the timer.
             return self.poll_close_timer(cx);
         }
-        let are_open = stages.iter().all(|stage| matches!(stage, Stage::Open | Stage::Stalled));
+        let are_open = stages.iter().all(|stage| matches!(stage, DirectionStage::Open | DirectionStage::Stalled));
         // Restart the close timer while data still flows, or while rules delay output that must still be delivered.
-        if are_open || has_moved || self.directions.iter().any(Direction::has_delayed_output) {
+        if are_open || has_moved || self.directions.iter().any(TunnelDirection::has_delayed_output) {
             self.close_timer = None;
         }
         if are_open { Poll::Pending } else { self.poll_close_timer(cx) }
     }
 
     /// Handles the failure of the connection to one side. Data that this side sent earlier is still forwarded.
-    fn handle_broken(&mut self, from: Side, broken: &Broken) {
-        let Broken { side, error } = broken;
+    fn handle_broken(&mut self, from: Side, broken: &BrokenStream) {
+        let BrokenStream { side, error } = broken;
         self.record.cause.get_or_insert_with(|| format!("the connection to the {} broke: {error}", side.name()));
         self.directions[side.peer() as usize].handle_receiver_lost();
         if from == *side {
@@ -137,9 +137,9 @@ impl Tunnel {
 
     fn note_stage(&mut self, from: Side) {
         let cause = match self.directions[from as usize].stage() {
-            Stage::Open | Stage::Stalled => return,
-            Stage::Closing => CLOSED.to_owned(),
-            Stage::Ended | Stage::Over => format!("the {} hung up", from.name()),
+            DirectionStage::Open | DirectionStage::Stalled => return,
+            DirectionStage::Closing => CLOSED.to_owned(),
+            DirectionStage::Ended | DirectionStage::Over => format!("the {} hung up", from.name()),
         };
         self.record.cause.get_or_insert(cause);
     }
@@ -173,7 +173,8 @@ mod tests {
             let options = ProxyOptions { close_timeout: Duration::from_secs(3600), ..ProxyOptions::default() };
             let recorder = Recorder::new(RecorderOptions::default());
             let context = ProxyContext { target: "ws://h".parse().unwrap(), recorder, options };
-            let record = Record { tape: None, commands: Commands::default(), shapers: [None, None], cause: None };
+            let record =
+                TunnelRecording { tape: None, commands: ProxyCommands::default(), shapers: [None, None], cause: None };
             tokio::spawn(Tunnel::new(ends.map(|end| (end, Bytes::new())), record, &context).run());
             resetting.set_zero_linger().unwrap();
             drop(resetting);
@@ -190,7 +191,8 @@ mod tests {
         let context = Arc::new(ProxyContext { target, recorder, options });
         let (mut client, client_end) = duplex(1 << 20);
         let (mut server, server_end) = duplex(1 << 10);
-        let record = Record { tape: None, commands: Commands::default(), shapers: [None, None], cause: None };
+        let record =
+            TunnelRecording { tape: None, commands: ProxyCommands::default(), shapers: [None, None], cause: None };
         let ends: [(Box<dyn Io>, Bytes); 2] =
             [(Box::new(client_end), Bytes::new()), (Box::new(server_end), Bytes::new())];
         let said = b"\x82\x80\0\0\0\0\x82\x82\0\0\0\0xx".repeat((1 << 20) / 14);

@@ -18,7 +18,7 @@ pub struct Key {
     /// values.
     pub choices: &'static [Choice],
     /// Which values the key accepts besides its `choices`.
-    pub(super) kind: Kind,
+    pub(super) kind: KeyValueKind,
 }
 
 /// A named value, such as `client` in `from:client`.
@@ -34,27 +34,27 @@ pub struct Choice {
 
 /// The values that are possible in addition to the named ones.
 #[derive(Debug)]
-pub(super) enum Kind {
+pub(super) enum KeyValueKind {
     /// No other values.
     Choice,
     /// A number.
-    Number(Figure),
+    Number(NumberProperty),
     /// A pattern with `*` that must match the whole value.
-    Whole(Words),
+    Whole(TextProperty),
     /// A pattern with `*` that may match any part of the value.
-    Part(Words),
+    Part(TextProperty),
 }
 
 /// A numeric property of a frame that filters can compare, such as its size.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Figure {
+pub(super) struct NumberProperty {
     pub(super) unit: Unit,
     pub(super) read: fn(&Candidate<'_>) -> Option<u64>,
 }
 
 /// A text property of a frame that filters can match, such as its topic.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Words {
+pub(super) struct TextProperty {
     pub(super) find: fn(&Candidate<'_>, &Pattern) -> bool,
 }
 
@@ -65,7 +65,7 @@ impl Key {
         example: &'static str,
         choices: &'static [Choice],
     ) -> Self {
-        Self { name, about, example, choices, kind: Kind::Choice }
+        Self { name, about, example, choices, kind: KeyValueKind::Choice }
     }
 
     const fn number(
@@ -75,7 +75,7 @@ impl Key {
         unit: Unit,
         read: fn(&Candidate<'_>) -> Option<u64>,
     ) -> Self {
-        Self { name, about, example, choices: &[], kind: Kind::Number(Figure { unit, read }) }
+        Self { name, about, example, choices: &[], kind: KeyValueKind::Number(NumberProperty { unit, read }) }
     }
 
     const fn whole(
@@ -84,7 +84,7 @@ impl Key {
         example: &'static str,
         find: fn(&Candidate<'_>, &Pattern) -> bool,
     ) -> Self {
-        Self { name, about, example, choices: &[], kind: Kind::Whole(Words { find }) }
+        Self { name, about, example, choices: &[], kind: KeyValueKind::Whole(TextProperty { find }) }
     }
 }
 
@@ -120,7 +120,7 @@ pub static KEYS: &[Key] = &[
         about: "The opcode of the frame (RFC 6455 §5.2).",
         example: "opcode:ping,pong,0x3",
         choices: OPCODES,
-        kind: Kind::Number(Figure { unit: Unit::Count, read: |c| Some(c.frame.opcode.into()) }),
+        kind: KeyValueKind::Number(NumberProperty { unit: Unit::Count, read: |c| Some(c.frame.opcode.into()) }),
     },
     Key::number("size", "Bytes of the message, inflated, or else of the payload.", "size:>1k", Unit::Bytes, |c| {
         Some(c.frame.message.as_ref().map_or(c.frame.payload_bytes, |message| message.message_bytes))
@@ -154,7 +154,7 @@ pub static KEYS: &[Key] = &[
         about: "Any part of the address that the client has asked for.",
         example: "url:example.com",
         choices: &[],
-        kind: Kind::Part(Words { find: |c, wanted| wanted.matches(&c.connection.handshake.url) }),
+        kind: KeyValueKind::Part(TextProperty { find: |c, wanted| wanted.matches(&c.connection.handshake.url) }),
     },
 ];
 

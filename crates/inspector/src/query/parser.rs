@@ -13,10 +13,10 @@ use std::borrow::Cow;
 
 use super::{
     KEYS, Key, MAX_DEPTH, MAX_QUERY_BYTES, MAX_TESTS, QueryError,
-    key::{Figure, Kind, Words},
+    key::{KeyValueKind, NumberProperty, TextProperty},
     number::{Operator, Unit},
-    path::{Path, Step, Wanted},
-    pattern::{Form, Pattern, Piece},
+    path::{ExpectedValue, Path, PathStep},
+    pattern::{Pattern, PatternSyntax, Piece},
     term::{Term, Test},
     token::{is_end, pieces, quoted, regex, word},
 };
@@ -157,9 +157,11 @@ impl<'t> Parser<'t> {
         }
         let (form, length) = regex(rest)
             .or_else(|| {
-                quoted(rest).filter(|(_, length)| is_end(&rest[*length..])).map(|(text, n)| (Form::Plain(text), n))
+                quoted(rest)
+                    .filter(|(_, length)| is_end(&rest[*length..]))
+                    .map(|(text, n)| (PatternSyntax::Plain(text), n))
             })
-            .unwrap_or_else(|| (Form::Plain(word(rest).to_owned()), word(rest).len()));
+            .unwrap_or_else(|| (PatternSyntax::Plain(word(rest).to_owned()), word(rest).len()));
         let pattern = self.pattern(form)?;
         self.at += length;
         Ok(Term::Test(Test::Text(pattern)))
@@ -173,7 +175,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn pattern(&self, form: Form) -> Result<Pattern, QueryError> {
+    fn pattern(&self, form: PatternSyntax) -> Result<Pattern, QueryError> {
         Pattern::new(form).map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => self.error("a smaller regular expression", word(self.rest())),
             // Keep only the last line of the regex error, which has the reason. The other lines only point to the
@@ -189,14 +191,19 @@ impl<'t> Parser<'t> {
     /// Reads the value after `key:`.
     fn field(&mut self, key: &'static Key) -> Result<Term, QueryError> {
         match &key.kind {
-            Kind::Whole(words) => self.words(key, *words, Form::Whole),
-            Kind::Part(words) => self.words(key, *words, Form::Part),
-            Kind::Choice => self.choices(key, None),
-            Kind::Number(figure) => self.choices(key, Some(*figure)),
+            KeyValueKind::Whole(words) => self.words(key, *words, PatternSyntax::Whole),
+            KeyValueKind::Part(words) => self.words(key, *words, PatternSyntax::Part),
+            KeyValueKind::Choice => self.choices(key, None),
+            KeyValueKind::Number(figure) => self.choices(key, Some(*figure)),
         }
     }
 
-    fn words(&mut self, key: &'static Key, words: Words, form: fn(Vec<Piece>) -> Form) -> Result<Term, QueryError> {
+    fn words(
+        &mut self,
+        key: &'static Key,
+        words: TextProperty,
+        form: fn(Vec<Piece>) -> PatternSyntax,
+    ) -> Result<Term, QueryError> {
         if self.is_at_end() {
             return Err(self.error(format!("a value such as in `{}`", key.example), word(self.rest())));
         }
@@ -207,7 +214,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Reads named values and numbers, separated by commas. One of them must match.
-    fn choices(&mut self, key: &'static Key, figure: Option<Figure>) -> Result<Term, QueryError> {
+    fn choices(&mut self, key: &'static Key, figure: Option<NumberProperty>) -> Result<Term, QueryError> {
         let mut terms = Vec::new();
         for value in word(self.rest()).split(',') {
             if !terms.is_empty() {
@@ -225,7 +232,7 @@ impl<'t> Parser<'t> {
         Ok(Term::any(terms))
     }
 
-    fn number(&self, key: &'static Key, figure: Figure, text: &str) -> Result<Term, QueryError> {
+    fn number(&self, key: &'static Key, figure: NumberProperty, text: &str) -> Result<Term, QueryError> {
         let test = |operator, value| Term::Test(Test::Number(key, figure, operator, value));
         let term = match (Operator::split(text), text.split_once("..")) {
             (Some((operator, value)), _) => figure.unit.parse(value).map(|value| test(operator, value)),
@@ -271,7 +278,7 @@ impl<'t> Parser<'t> {
             }
             None => {
                 self.at = start;
-                Wanted::Anything
+                ExpectedValue::Anything
             }
         };
         if !self.is_at_end() {
@@ -280,24 +287,24 @@ impl<'t> Parser<'t> {
         Ok(Term::Test(Test::Path(Path { steps, wanted })))
     }
 
-    fn name(&mut self) -> Result<Step, QueryError> {
+    fn name(&mut self) -> Result<PathStep, QueryError> {
         let rest = self.rest();
         let length = rest.find(|c: char| c.is_whitespace() || ".[]=!<>()\"".contains(c)).unwrap_or(rest.len());
         if length == 0 {
             return Err(self.error("the name of a field", word(rest)));
         }
         self.at += length;
-        Ok(if &rest[..length] == "*" { Step::Every } else { Step::Name(rest[..length].to_owned()) })
+        Ok(if &rest[..length] == "*" { PathStep::Every } else { PathStep::Name(rest[..length].to_owned()) })
     }
 
     /// Reads the rest of `[..]` after the opening bracket.
-    fn bracket(&mut self) -> Result<Step, QueryError> {
+    fn bracket(&mut self) -> Result<PathStep, QueryError> {
         let rest = self.rest();
         let (step, length) = match quoted(rest) {
-            Some((name, length)) => (Some(Step::Name(name)), length),
+            Some((name, length)) => (Some(PathStep::Name(name)), length),
             None => {
                 let inside = &rest[..rest.find(']').unwrap_or(rest.len())];
-                let step = if inside == "*" { Some(Step::Every) } else { inside.parse().ok().map(Step::Index) };
+                let step = if inside == "*" { Some(PathStep::Every) } else { inside.parse().ok().map(PathStep::Index) };
                 (step, inside.len())
             }
         };
@@ -309,7 +316,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn equal(&mut self) -> Result<Wanted, QueryError> {
+    fn equal(&mut self) -> Result<ExpectedValue, QueryError> {
         self.skip_blanks();
         if self.is_at_end() {
             return Err(self.error("a value", word(self.rest())));
@@ -319,18 +326,18 @@ impl<'t> Parser<'t> {
             [Piece::Text(text)] => text.parse().ok().filter(|number: &f64| number.is_finite()),
             _ => None,
         };
-        let pattern = self.pattern(Form::Whole(pieces))?;
+        let pattern = self.pattern(PatternSyntax::Whole(pieces))?;
         self.at += length;
-        Ok(Wanted::Text(pattern, number))
+        Ok(ExpectedValue::Text(pattern, number))
     }
 
-    fn ordered(&mut self, operator: Operator) -> Result<Wanted, QueryError> {
+    fn ordered(&mut self, operator: Operator) -> Result<ExpectedValue, QueryError> {
         self.skip_blanks();
         let text = word(self.rest());
         let number = text.parse().ok().filter(|number: &f64| number.is_finite());
         let number = number.ok_or_else(|| self.error("a number", text))?;
         self.at += text.len();
-        Ok(Wanted::Number(operator, number))
+        Ok(ExpectedValue::Number(operator, number))
     }
 }
 

@@ -13,14 +13,14 @@ use super::{
 #[derive(Clone, Debug)]
 pub(super) struct Path {
     /// The steps from `$`, the payload of the message.
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<PathStep>,
     /// The expected value.
-    pub(super) wanted: Wanted,
+    pub(super) wanted: ExpectedValue,
 }
 
 /// A step into a tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum PathStep {
     /// `.name`
     Name(String),
     /// `[0]`
@@ -31,7 +31,7 @@ pub(super) enum Step {
 
 /// The expected value at the end of a path.
 #[derive(Clone, Debug)]
-pub(super) enum Wanted {
+pub(super) enum ExpectedValue {
     /// Any value.
     Anything,
     /// A text, number, `true`, `false` or `null` with this text. Numbers are equal if their values are, so `3.0`
@@ -46,30 +46,30 @@ impl Path {
     /// because some users write the path from the whole Phoenix message.
     pub(super) fn matches_body(&self, body: &Value) -> bool {
         match self.steps.as_slice() {
-            [Step::Name(first), rest @ ..] if first == "payload" && body.get(first).is_none() => {
+            [PathStep::Name(first), rest @ ..] if first == "payload" && body.get(first).is_none() => {
                 self.matches_at(rest, body)
             }
             steps => self.matches_at(steps, body),
         }
     }
 
-    fn matches_at(&self, steps: &[Step], value: &Value) -> bool {
+    fn matches_at(&self, steps: &[PathStep], value: &Value) -> bool {
         let Some((step, rest)) = steps.split_first() else { return self.wanted.is(value) };
         match (step, value) {
-            (Step::Name(name), Value::Object(fields)) => {
+            (PathStep::Name(name), Value::Object(fields)) => {
                 fields.get(name).is_some_and(|value| self.matches_at(rest, value))
             }
-            (Step::Index(index), Value::Array(items)) => {
+            (PathStep::Index(index), Value::Array(items)) => {
                 items.get(*index).is_some_and(|value| self.matches_at(rest, value))
             }
-            (Step::Every, Value::Object(fields)) => fields.values().any(|value| self.matches_at(rest, value)),
-            (Step::Every, Value::Array(items)) => items.iter().any(|value| self.matches_at(rest, value)),
-            (Step::Name(_) | Step::Index(_) | Step::Every, _) => false,
+            (PathStep::Every, Value::Object(fields)) => fields.values().any(|value| self.matches_at(rest, value)),
+            (PathStep::Every, Value::Array(items)) => items.iter().any(|value| self.matches_at(rest, value)),
+            (PathStep::Name(_) | PathStep::Index(_) | PathStep::Every, _) => false,
         }
     }
 }
 
-impl Wanted {
+impl ExpectedValue {
     fn is(&self, value: &Value) -> bool {
         match self {
             Self::Anything => true,
@@ -94,24 +94,24 @@ impl fmt::Display for Path {
         f.write_str("$")?;
         for step in &self.steps {
             match step {
-                Step::Name(name)
+                PathStep::Name(name)
                     if !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-".contains(c)) =>
                 {
                     write!(f, ".{name}")?;
                 }
-                Step::Name(name) => {
+                PathStep::Name(name) => {
                     f.write_str("[")?;
                     quoted(f, name)?;
                     f.write_str("]")?;
                 }
-                Step::Index(index) => write!(f, "[{index}]")?,
-                Step::Every => f.write_str("[*]")?,
+                PathStep::Index(index) => write!(f, "[{index}]")?,
+                PathStep::Every => f.write_str("[*]")?,
             }
         }
         match &self.wanted {
-            Wanted::Anything => Ok(()),
-            Wanted::Text(pattern, _) => write!(f, "={pattern}"),
-            Wanted::Number(operator, operand) => write!(f, "{}{operand}", operator.sign()),
+            ExpectedValue::Anything => Ok(()),
+            ExpectedValue::Text(pattern, _) => write!(f, "={pattern}"),
+            ExpectedValue::Number(operator, operand) => write!(f, "{}{operand}", operator.sign()),
         }
     }
 }

@@ -12,13 +12,13 @@ const MAX_REGEX_BYTES: usize = 512 << 10;
 /// A compiled pattern.
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
-    form: Form,
+    form: PatternSyntax,
     regex: Regex,
 }
 
 /// The form in which a pattern was written.
 #[derive(Clone, Debug)]
-pub(super) enum Form {
+pub(super) enum PatternSyntax {
     /// Contains this text, ignoring case: `hello`.
     Plain(String),
     /// Matches this regular expression: `/hello/i`.
@@ -40,12 +40,12 @@ pub(super) enum Piece {
 
 impl Pattern {
     /// Compiles the pattern. Fails if it is an invalid regular expression, or too large.
-    pub(super) fn new(form: Form) -> Result<Self, regex::Error> {
+    pub(super) fn new(form: PatternSyntax) -> Result<Self, regex::Error> {
         let (source, ignores_case) = match &form {
-            Form::Plain(text) => (regex::escape(text), true),
-            Form::Regex { source, ignores_case } => (source.clone(), *ignores_case),
-            Form::Whole(pieces) => (format!(r"\A(?s:{})\z", expression(pieces)), true),
-            Form::Part(pieces) => (format!("(?s:{})", expression(pieces)), true),
+            PatternSyntax::Plain(text) => (regex::escape(text), true),
+            PatternSyntax::Regex { source, ignores_case } => (source.clone(), *ignores_case),
+            PatternSyntax::Whole(pieces) => (format!(r"\A(?s:{})\z", expression(pieces)), true),
+            PatternSyntax::Part(pieces) => (format!("(?s:{})", expression(pieces)), true),
         };
         let mut builder = RegexBuilder::new(&source);
         builder.case_insensitive(ignores_case).size_limit(MAX_REGEX_BYTES).dfa_size_limit(MAX_REGEX_BYTES);
@@ -69,10 +69,12 @@ fn expression(pieces: &[Piece]) -> String {
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.form {
-            Form::Plain(text) if is_word(text) => f.write_str(text),
-            Form::Plain(text) => quoted(f, text),
-            Form::Regex { source, ignores_case } => write!(f, "/{source}/{}", if *ignores_case { "i" } else { "" }),
-            Form::Whole(pieces) | Form::Part(pieces) => {
+            PatternSyntax::Plain(text) if is_word(text) => f.write_str(text),
+            PatternSyntax::Plain(text) => quoted(f, text),
+            PatternSyntax::Regex { source, ignores_case } => {
+                write!(f, "/{source}/{}", if *ignores_case { "i" } else { "" })
+            }
+            PatternSyntax::Whole(pieces) | PatternSyntax::Part(pieces) => {
                 if pieces.is_empty() {
                     f.write_str("\"\"")?;
                 }

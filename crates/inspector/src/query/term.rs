@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::{
     Candidate, Choice, Key,
-    key::{Figure, Words},
+    key::{NumberProperty, TextProperty},
     number::Operator,
     path::Path,
     pattern::Pattern,
@@ -32,9 +32,9 @@ pub(super) enum Test {
     /// Whether the frame has this property: `is:control`.
     Choice(&'static Key, &'static Choice),
     /// How a number compares: `size:>1000`.
-    Number(&'static Key, Figure, Operator, u64),
+    Number(&'static Key, NumberProperty, Operator, u64),
     /// Whether a text matches: `topic:chat:*`.
-    Words(&'static Key, Words, Pattern),
+    Words(&'static Key, TextProperty, Pattern),
     /// Whether the payload has this value: `$.user.name=ada`.
     Path(Path),
 }

@@ -1,7 +1,7 @@
 //! Reads tokens from the beginning of a filter. The returned lengths count the bytes in the filter, including quotes
 //! and escapes.
 
-use super::pattern::{Form, Piece};
+use super::pattern::{PatternSyntax, Piece};
 
 /// Whether the text `rest` ends the term before it: `rest` is empty, or begins with whitespace or `)`.
 pub(super) fn is_end(rest: &str) -> bool {
@@ -43,7 +43,7 @@ pub(super) fn quoted(text: &str) -> Option<(String, usize)> {
 
 /// Reads a regular expression between slashes. Returns it, and the number of bytes that were read. It ends at the first
 /// slash that is followed by the end of a term, so `/socket/websocket` is a word.
-pub(super) fn regex(text: &str) -> Option<(Form, usize)> {
+pub(super) fn regex(text: &str) -> Option<(PatternSyntax, usize)> {
     let inside = text.strip_prefix('/')?;
     let mut is_escaped = false;
     for (at, next) in inside.char_indices() {
@@ -51,7 +51,7 @@ pub(super) fn regex(text: &str) -> Option<(Form, usize)> {
         let flag = usize::from(behind.starts_with('i'));
         if next == '/' && !is_escaped && at > 0 && (is_end(behind) || flag > 0 && is_end(&behind[flag..])) {
             let ignores_case = !is_end(behind);
-            let form = Form::Regex { source: inside[..at].to_owned(), ignores_case };
+            let form = PatternSyntax::Regex { source: inside[..at].to_owned(), ignores_case };
             return Some((form, at + 2 + usize::from(ignores_case)));
         }
         is_escaped = next == '\\' && !is_escaped;

@@ -14,7 +14,7 @@ const FRAMES_AT_ONCE: usize = 256;
 #[derive(Debug)]
 pub struct Follower {
     recorder: Recorder,
-    positions: HashMap<u64, Position>,
+    positions: HashMap<u64, ReadProgress>,
     /// The id of the connection that the next call of `take` reads first.
     first: u64,
     missed: u64,
@@ -22,7 +22,7 @@ pub struct Follower {
 
 /// How much of a connection was read.
 #[derive(Clone, Copy, Debug, Default)]
-struct Position {
+struct ReadProgress {
     /// The number of the next frame.
     next: u64,
     violations: usize,
@@ -75,7 +75,7 @@ impl Follower {
         let id = tape.id();
         let content = tape.0.content.lock();
         let is_new = !self.positions.contains_key(&id);
-        let position = self.positions.entry(id).or_insert(Position { next: 1, ..Position::default() });
+        let position = self.positions.entry(id).or_insert(ReadProgress { next: 1, ..ReadProgress::default() });
         if is_new {
             // The `Open` entry describes the connection as it was when it opened, without later counters, topics and
             // end.

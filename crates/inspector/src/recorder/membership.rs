@@ -18,14 +18,14 @@ const MAX_NAME_BYTES: usize = 1_000;
 
 /// The Phoenix topics of one client.
 #[derive(Debug, Default)]
-pub(super) struct Membership {
+pub(super) struct JoinedTopics {
     topics: Vec<String>,
     /// The joins and leaves that have no reply yet: the ref, the topic, and whether the request is a join.
     asked: Vec<(String, String, bool)>,
 }
 
 /// The fields of a Phoenix message that are needed to track topics, in version 1 or 2 of the protocol.
-struct Said<'m> {
+struct PhoenixEnvelope<'m> {
     message_ref: Option<Cow<'m, str>>,
     topic: Cow<'m, str>,
     event: Cow<'m, str>,
@@ -33,7 +33,7 @@ struct Said<'m> {
 }
 
 #[derive(Deserialize)]
-struct Object<'m> {
+struct V1Envelope<'m> {
     #[serde(rename = "ref", borrow)]
     message_ref: Option<Cow<'m, str>>,
     #[serde(borrow)]
@@ -45,7 +45,7 @@ struct Object<'m> {
 }
 
 #[derive(Deserialize)]
-struct Array<'m>(
+struct V2Envelope<'m>(
     IgnoredAny,
     #[serde(borrow)] Option<Cow<'m, str>>,
     #[serde(borrow)] Cow<'m, str>,
@@ -54,12 +54,12 @@ struct Array<'m>(
 );
 
 #[derive(Deserialize)]
-struct Reply<'m> {
+struct StatusOfReply<'m> {
     #[serde(borrow)]
     status: Cow<'m, str>,
 }
 
-impl Membership {
+impl JoinedTopics {
     /// The topics that the client is in.
     pub(super) fn topics(&self) -> Vec<String> {
         self.topics.clone()
@@ -78,7 +78,7 @@ impl Membership {
         if payload.windows(4).all(|window| window != b"phx_") {
             return;
         }
-        let Some(Said { message_ref, topic, event, payload }) = parse(payload) else { return };
+        let Some(PhoenixEnvelope { message_ref, topic, event, payload }) = parse(payload) else { return };
         if topic.len() > MAX_NAME_BYTES || message_ref.as_ref().is_some_and(|name| name.len() > MAX_NAME_BYTES) {
             return;
         }
@@ -96,7 +96,8 @@ impl Membership {
                 };
                 let Some(index) = self.asked.iter().position(asked) else { return };
                 let (_, topic, is_join) = self.asked.remove(index);
-                let is_ok = serde_json::from_str::<Reply<'_>>(payload.get()).is_ok_and(|reply| reply.status == "ok");
+                let is_ok =
+                    serde_json::from_str::<StatusOfReply<'_>>(payload.get()).is_ok_and(|reply| reply.status == "ok");
                 self.topics.retain(|known| *known != topic);
                 if is_join && is_ok && self.topics.len() < MAX_TOPICS {
                     self.topics.push(topic);
@@ -108,14 +109,14 @@ impl Membership {
     }
 }
 
-fn parse(payload: &[u8]) -> Option<Said<'_>> {
+fn parse(payload: &[u8]) -> Option<PhoenixEnvelope<'_>> {
     let text = std::str::from_utf8(payload).ok()?;
     if text.starts_with('[') {
-        let Array(_, message_ref, topic, event, payload) = serde_json::from_str(text).ok()?;
-        return Some(Said { message_ref, topic, event, payload });
+        let V2Envelope(_, message_ref, topic, event, payload) = serde_json::from_str(text).ok()?;
+        return Some(PhoenixEnvelope { message_ref, topic, event, payload });
     }
-    let Object { message_ref, topic, event, payload } = serde_json::from_str(text).ok()?;
-    Some(Said { message_ref, topic, event, payload })
+    let V1Envelope { message_ref, topic, event, payload } = serde_json::from_str(text).ok()?;
+    Some(PhoenixEnvelope { message_ref, topic, event, payload })
 }
 
 #[cfg(test)]
@@ -124,7 +125,7 @@ mod tests {
 
     #[test]
     fn topics_are_joined_when_the_server_says_so() {
-        let (mut membership, long) = (Membership::default(), "x".repeat(MAX_NAME_BYTES + 1));
+        let (mut membership, long) = (JoinedTopics::default(), "x".repeat(MAX_NAME_BYTES + 1));
         for (from, said, topics) in [
             (Side::Client, r#"["1","1","room:a","phx_join",{}]"#, &[][..]),
             (Side::Client, r#"{"topic":"room:b","event":"phx_join","payload":{},"ref":"2"}"#, &[]),

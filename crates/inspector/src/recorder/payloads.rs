@@ -15,18 +15,18 @@ const MIN_CHUNK_BYTES: usize = 256;
 const MAX_CHUNK_BYTES: usize = 8 << 10;
 
 /// The overhead of each chunk.
-const CHUNK_OVERHEAD_BYTES: usize = size_of::<Chunk>() + ALLOCATION_BYTES;
+const CHUNK_OVERHEAD_BYTES: usize = size_of::<PayloadChunk>() + ALLOCATION_BYTES;
 
 /// Where a payload is stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct PayloadLocation {
     /// The number of the chunk.
     chunk: u32,
     offset: u32,
     len: u32,
 }
 
-impl Place {
+impl PayloadLocation {
     /// Whether no bytes are stored.
     pub(super) const fn is_empty(self) -> bool {
         self.len == 0
@@ -57,10 +57,10 @@ impl Payloads {
     }
 
     /// Stores a copy of `payload`.
-    pub(super) fn push(&mut self, payload: &[u8]) -> Place {
+    pub(super) fn push(&mut self, payload: &[u8]) -> PayloadLocation {
         let len = payload.len();
         if len == 0 {
-            return Place::default();
+            return PayloadLocation::default();
         }
         if len >= LONG_BYTES {
             self.long.add(len);
@@ -74,13 +74,13 @@ impl Payloads {
     }
 
     /// Removes the oldest payload, which is at `place`. Its memory is freed with the last payload of its chunk.
-    pub(super) fn remove(&mut self, place: Place) {
+    pub(super) fn remove(&mut self, place: PayloadLocation) {
         if !place.is_empty() {
             self.chunks_mut(place).remove(place);
         }
     }
 
-    pub(super) fn get(&self, place: Place) -> &[u8] {
+    pub(super) fn get(&self, place: PayloadLocation) -> &[u8] {
         if place.is_empty() {
             return &[];
         }
@@ -88,7 +88,7 @@ impl Payloads {
         &chunks.queue[chunks.index_of(place)].bytes[place.range()]
     }
 
-    pub(super) fn get_mut(&mut self, place: Place) -> &mut [u8] {
+    pub(super) fn get_mut(&mut self, place: PayloadLocation) -> &mut [u8] {
         if place.is_empty() {
             return &mut [];
         }
@@ -97,12 +97,12 @@ impl Payloads {
         &mut chunks.queue[index].bytes[place.range()]
     }
 
-    fn chunks_mut(&mut self, place: Place) -> &mut Chunks {
+    fn chunks_mut(&mut self, place: PayloadLocation) -> &mut Chunks {
         if place.is_long() { &mut self.long } else { &mut self.short }
     }
 }
 
-struct Chunk {
+struct PayloadChunk {
     bytes: Vec<u8>,
     /// The number of payloads in this chunk that have not been removed yet.
     payloads: u32,
@@ -111,7 +111,7 @@ struct Chunk {
 /// Chunks, oldest first.
 #[derive(Default)]
 struct Chunks {
-    queue: VecDeque<Chunk>,
+    queue: VecDeque<PayloadChunk>,
     /// The number of the first chunk.
     first: u32,
     memory_bytes: usize,
@@ -121,20 +121,20 @@ impl Chunks {
     fn add(&mut self, capacity: usize) {
         let bytes = Vec::with_capacity(capacity);
         self.memory_bytes += bytes.capacity() + CHUNK_OVERHEAD_BYTES;
-        self.queue.push_back(Chunk { bytes, payloads: 0 });
+        self.queue.push_back(PayloadChunk { bytes, payloads: 0 });
     }
 
     /// Appends `payload` to the last chunk, which must have space for it.
-    fn push(&mut self, payload: &[u8]) -> Place {
+    fn push(&mut self, payload: &[u8]) -> PayloadLocation {
         let index = self.queue.len() - 1;
-        let Chunk { bytes, payloads } = &mut self.queue[index];
+        let PayloadChunk { bytes, payloads } = &mut self.queue[index];
         let offset = bytes.len() as u32;
         bytes.extend_from_slice(payload);
         *payloads += 1;
-        Place { chunk: self.first.wrapping_add(index as u32), offset, len: payload.len() as u32 }
+        PayloadLocation { chunk: self.first.wrapping_add(index as u32), offset, len: payload.len() as u32 }
     }
 
-    fn remove(&mut self, place: Place) {
+    fn remove(&mut self, place: PayloadLocation) {
         debug_assert_eq!(place.chunk, self.first, "expected the oldest payload");
         let oldest = &mut self.queue[0];
         oldest.payloads -= 1;
@@ -148,7 +148,7 @@ impl Chunks {
         }
     }
 
-    const fn index_of(&self, place: Place) -> usize {
+    const fn index_of(&self, place: PayloadLocation) -> usize {
         place.chunk.wrapping_sub(self.first) as usize
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use wingbeat_websocket::{MessageKind, RawFrame};
 
-use super::payloads::{Payloads, Place};
+use super::payloads::{PayloadLocation, Payloads};
 use crate::record::{Frame, Message, Origin, Side, Timestamp};
 
 /// The allocator's overhead for each allocation.
@@ -15,7 +15,7 @@ pub(super) struct StoredFrame {
     at: Timestamp,
     payload_bytes: u64,
     /// The payload, up to the limit. [`Ring::push`] sets it.
-    payload: Place,
+    payload: PayloadLocation,
     mask: [u8; 4],
     /// The first byte on the wire: FIN, the reserved bits and the opcode.
     first: u8,
@@ -51,7 +51,7 @@ impl StoredFrame {
         Self {
             at,
             payload_bytes: frame.payload_bytes,
-            payload: Place::default(),
+            payload: PayloadLocation::default(),
             mask: frame.mask.unwrap_or_default(),
             first: u8::from(frame.fin) << 7 | frame.reserved << 4 | frame.opcode,
             header_bytes: frame.header_bytes as u8,

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use wingbeat_websocket::{Opcode, ProtocolError, RawFrame};
 
 use super::Resources;
-use super::membership::Membership;
+use super::membership::JoinedTopics;
 use super::message_reader::{JoinedMessage, MessageReader, ReadResult, explains};
 use super::remote::Remote;
 use super::ring::{ALLOCATION_BYTES, Extra, Ring, StoredFrame, unfragmented_kind};
@@ -50,7 +50,7 @@ pub(super) struct TapeContent {
     /// Readers for the client's and the server's frames.
     readers: [MessageReader; 2],
     /// Finds the joined topics in the messages, if no observer reports them.
-    membership: Option<Membership>,
+    membership: Option<JoinedTopics>,
     /// Protocol violations that belong to no recorded frame.
     pub(super) violations: Vec<(Timestamp, Side, String)>,
     /// The first Close frame: its sender, code and reason.
@@ -66,7 +66,7 @@ impl TapeContent {
         let extensions = connection.handshake.response_header("sec-websocket-extensions");
         let readers = [Side::Client, Side::Server]
             .map(|from| MessageReader::new(from, extensions, max_message_bytes, checks_protocol));
-        let membership = checks_protocol.then(Membership::default);
+        let membership = checks_protocol.then(JoinedTopics::default);
         let (ring, violations, close, cause) = (Ring::default(), Vec::new(), None, None);
         let (is_clean, is_loaded) = (false, false);
         Self { connection, ring, readers, membership, violations, close, is_clean, cause, is_loaded }
@@ -79,7 +79,7 @@ impl TapeContent {
 
     /// The current state of the connection.
     pub(super) fn connection(&self) -> Connection {
-        let topics = self.membership.as_ref().map(Membership::topics);
+        let topics = self.membership.as_ref().map(JoinedTopics::topics);
         let connection = self.connection.clone();
         Connection {
             forgotten_frames: self.ring.forgotten(),

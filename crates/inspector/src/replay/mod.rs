@@ -31,7 +31,7 @@ use wingbeat_websocket::MessageKind;
 
 pub use self::comparison::{Change, Difference, Ignored, compare};
 pub use self::session::{Session, SessionMessage};
-use self::variable::Values;
+use self::variable::VariableValues;
 pub use self::variable::{InvalidVariable, Variable};
 use crate::record::{End, Side, Timestamp};
 
@@ -138,7 +138,7 @@ pub async fn replay(session: &Session, url: &str, options: &ReplayOptions) -> Re
     if !session.handshake.is_accepted() {
         return Err(ReplayError::Refused(session.handshake.status));
     }
-    let mut values = Values::new(&options.variables);
+    let mut values = VariableValues::new(&options.variables);
     let url = values.address(&session.handshake, url);
     let socket = WebSocket::connect(&url, &connect_options(session, &options.connect)).await?;
     let mut replaying = Replaying::new(socket, url, options.reply_timeout);
@@ -235,7 +235,7 @@ impl Replaying {
         Ok(true)
     }
 
-    async fn send(&mut self, recorded: &SessionMessage, values: &Values<'_>) -> Result<(), ClientSendError> {
+    async fn send(&mut self, recorded: &SessionMessage, values: &VariableValues<'_>) -> Result<(), ClientSendError> {
         let payload = values.fill(recorded);
         let message = match std::str::from_utf8(&payload) {
             Ok(text) if recorded.kind == MessageKind::Text => Message::Text(text),

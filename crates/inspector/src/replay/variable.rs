@@ -57,7 +57,7 @@ impl FromStr for Variable {
 }
 
 /// The variables of one replay, and the values that the server has sent for them.
-pub(super) struct Values<'v> {
+pub(super) struct VariableValues<'v> {
     variables: &'v [Variable],
     /// Pairs of a recorded value and the new value that replaces it, both as JSON strings.
     learned: Vec<(String, String)>,
@@ -65,7 +65,7 @@ pub(super) struct Values<'v> {
     seen: usize,
 }
 
-impl<'v> Values<'v> {
+impl<'v> VariableValues<'v> {
     pub(super) const fn new(variables: &'v [Variable]) -> Self {
         Self { variables, learned: Vec::new(), seen: 0 }
     }
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn cl_in13_tokens_are_given_and_the_rest_stays_as_it_was_written() {
         let variables = ["token=a\"b".parse().unwrap(), "id=7".parse().unwrap(), "session".parse().unwrap()];
-        let values = Values::new(&variables);
+        let values = VariableValues::new(&variables);
         for (text, expected) in [
             (r#"{"z":1, "token" : "***","a":"token"}"#, r#"{"z":1, "token" : "a\"b","a":"token"}"#),
             (r#"[{"id":12},{"id":"12"},{"id":[1]}]"#, r#"[{"id":7},{"id":"7"},{"id":[1]}]"#),
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn cl_in13_what_the_server_names_anew_is_repeated_as_it_is_now() {
         let variables = ["session".parse().unwrap()];
-        let mut values = Values::new(&variables);
+        let mut values = VariableValues::new(&variables);
         let session = |text| Session { messages: vec![message(Side::Server, text)], ..Session::default() };
         values.learn(&session(r#"[{"session":"old","x":"old"}]"#), &session(r#"[{"x":"x","session":"new"}]"#));
         let filled = values.fill(&message(Side::Client, r#"{"in":"old","not":"older"}"#));

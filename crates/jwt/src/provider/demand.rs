@@ -9,7 +9,7 @@ pub(super) const PERIOD: Duration = Duration::from_secs(5);
 /// How many fetches for unknown keys may follow each other at once.
 const BURST: u32 = 3;
 
-pub(super) struct Demand {
+pub(super) struct FetchLimiter {
     /// The number of the newest fetch that has begun, counted from 1.
     begun: u64,
     /// Whether a fetch has been requested, but has not begun yet.
@@ -19,7 +19,7 @@ pub(super) struct Demand {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Decision {
+pub(super) enum FetchDecision {
     /// A fetch is running or about to begin, and the caller can wait for its result.
     Share,
     Fetch,
@@ -27,7 +27,7 @@ pub(super) enum Decision {
     TooSoon(Duration),
 }
 
-impl Demand {
+impl FetchLimiter {
     /// Creates the state in which the first fetch is already requested, because the thread begins it by itself.
     pub(super) fn new(now: Instant) -> Self {
         Self { begun: 0, is_asked: true, rested_at: now }
@@ -46,16 +46,16 @@ impl Demand {
 
     /// Decides how a caller gets keys that are newer than those of the fetch with the number `seen`: by a fetch that is
     /// under way, by a new fetch, or not yet.
-    pub(super) fn ask(&mut self, seen: u64, now: Instant) -> Decision {
+    pub(super) fn ask(&mut self, seen: u64, now: Instant) -> FetchDecision {
         if self.is_asked || self.begun > seen {
-            return Decision::Share;
+            return FetchDecision::Share;
         }
         let wait = self.rested_at.saturating_duration_since(now).saturating_sub(PERIOD * (BURST - 1));
         if !wait.is_zero() {
-            return Decision::TooSoon(wait);
+            return FetchDecision::TooSoon(wait);
         }
         (self.is_asked, self.rested_at) = (true, self.rested_at.max(now) + PERIOD);
-        Decision::Fetch
+        FetchDecision::Fetch
     }
 }
 
@@ -66,18 +66,18 @@ mod tests {
     #[test]
     fn a_flood_causes_three_fetches_and_then_one_in_each_period() {
         let start = Instant::now();
-        let mut demand = Demand::new(start);
+        let mut demand = FetchLimiter::new(start);
         let mut seen = demand.handle_begin();
         // Even after an hour without fetches, no more than `BURST` fetches are allowed in a row.
         let start = start + Duration::from_secs(3600);
         let mut fetched_at = Vec::new();
         for millis in (0..16_000).step_by(100) {
             match demand.ask(seen, start + Duration::from_millis(millis)) {
-                Decision::Fetch => {
+                FetchDecision::Fetch => {
                     seen = demand.handle_begin();
                     fetched_at.push(millis);
                 }
-                refused => assert_eq!(refused, Decision::TooSoon(Duration::from_millis(5000 - millis % 5000))),
+                refused => assert_eq!(refused, FetchDecision::TooSoon(Duration::from_millis(5000 - millis % 5000))),
             }
         }
         assert_eq!(fetched_at, [0, 100, 200, 5000, 10_000, 15_000]);

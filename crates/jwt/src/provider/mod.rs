@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 pub use self::address::Jwks;
-use self::demand::{Decision, Demand, PERIOD};
+use self::demand::{FetchDecision, FetchLimiter, PERIOD};
 use crate::error::{Cause, SetupError};
 use crate::key::Key;
 use crate::published;
@@ -26,14 +26,14 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The verifier's handle to the thread that fetches keys. The thread ends when the handle is dropped.
 pub(crate) struct Provider {
-    fetched: watch::Receiver<Fetched>,
-    demand: Arc<Mutex<Demand>>,
+    fetched: watch::Receiver<FetchResult>,
+    demand: Arc<Mutex<FetchLimiter>>,
     wake: mpsc::Sender<()>,
 }
 
 /// The result of the newest fetch that has ended.
 #[derive(Clone, Default)]
-struct Fetched {
+struct FetchResult {
     number: u64,
     /// The current keys. After a failed fetch, they are those of the last fetch that succeeded.
     keys: Arc<[Key]>,
@@ -42,10 +42,10 @@ struct Fetched {
 
 impl Provider {
     pub(crate) fn start(jwks: Jwks) -> Result<Self, SetupError> {
-        let (results, fetched) = watch::channel(Fetched::default());
+        let (results, fetched) = watch::channel(FetchResult::default());
         let (wake, woken) = mpsc::channel();
-        let demand = Arc::new(Mutex::new(Demand::new(Instant::now())));
-        let fetcher = Fetcher { jwks, results, demand: demand.clone(), woken, warnings: Vec::new() };
+        let demand = Arc::new(Mutex::new(FetchLimiter::new(Instant::now())));
+        let fetcher = FetchThread { jwks, results, demand: demand.clone(), woken, warnings: Vec::new() };
         let started = thread::Builder::new().name("jwks".to_owned()).spawn(|| fetcher.run());
         started.map_err(|error| SetupError(format!("the thread that fetches keys cannot start: {error}")))?;
         Ok(Self { fetched, demand, wake })
@@ -63,7 +63,7 @@ impl Provider {
         let (mut fetched, fresh) = (self.fetched.clone(), self.demand.lock().next());
         let mut has_waited = false;
         loop {
-            let Fetched { number, keys, failure } = fetched.borrow_and_update().clone();
+            let FetchResult { number, keys, failure } = fetched.borrow_and_update().clone();
             if are_enough(&keys) {
                 return Ok(keys);
             }
@@ -87,27 +87,27 @@ impl Provider {
     fn ask(&self, seen: u64) -> Result<(), Duration> {
         let mut demand = self.demand.lock();
         match demand.ask(seen, Instant::now()) {
-            Decision::Share => {}
+            FetchDecision::Share => {}
             // A failed send can be ignored: if the thread has ended, the caller learns that when it waits for the
             // result.
-            Decision::Fetch => _ = self.wake.send(()),
-            Decision::TooSoon(wait) => return Err(wait),
+            FetchDecision::Fetch => _ = self.wake.send(()),
+            FetchDecision::TooSoon(wait) => return Err(wait),
         }
         Ok(())
     }
 }
 
 /// The state of the thread that fetches a provider's keys.
-struct Fetcher {
+struct FetchThread {
     jwks: Jwks,
-    results: watch::Sender<Fetched>,
-    demand: Arc<Mutex<Demand>>,
+    results: watch::Sender<FetchResult>,
+    demand: Arc<Mutex<FetchLimiter>>,
     woken: mpsc::Receiver<()>,
     /// The warnings about the last key set. The next fetch does not log them again.
     warnings: Vec<String>,
 }
 
-impl Fetcher {
+impl FetchThread {
     fn run(mut self) {
         loop {
             let number = self.begin();
@@ -129,7 +129,7 @@ impl Fetcher {
         demand.handle_begin()
     }
 
-    fn fetch(&mut self, number: u64) -> Fetched {
+    fn fetch(&mut self, number: u64) -> FetchResult {
         let (url, last) = (self.jwks.shown(), self.results.borrow().clone());
         match self.jwks.fetch().and_then(|body| published::read(&body)) {
             Ok(published) => {
@@ -140,12 +140,12 @@ impl Fetcher {
                     tracing::warn!(url, "{warning}");
                 }
                 self.warnings = published.warnings;
-                Fetched { number, keys: published.keys.into(), failure: None }
+                FetchResult { number, keys: published.keys.into(), failure: None }
             }
             Err(why) => {
                 let failure = format!("cannot fetch the keys from {url}: {why}");
                 tracing::warn!(kept_keys = last.keys.len(), "{failure}");
-                Fetched { number, keys: last.keys, failure: Some(failure) }
+                FetchResult { number, keys: last.keys, failure: Some(failure) }
             }
         }
     }

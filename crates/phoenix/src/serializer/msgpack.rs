@@ -13,7 +13,7 @@ use rmp_serde::{decode, encode};
 use serde::de::{self, Deserialize, Deserializer as _, IgnoredAny, SeqAccess, Visitor};
 use serde::ser::{self, Serialize};
 
-use super::transcode::{Source, Transcode};
+use super::transcode::{SerializableReader, Transcode};
 use super::{Serializer, v2_json};
 use crate::error::{DecodeError, EncodeError};
 use crate::half_surrogate::{replace_half_surrogates, replace_in_utf8};
@@ -92,7 +92,7 @@ fn to_json<'a>(bytes: &'a [u8], scratch: &mut Vec<u8>) -> Result<Option<&'a [u8]
     // Two more than the limit: one for the array of the message, and one because the deserializer already fails when it
     // reaches its maximum depth.
     deserializer.set_max_depth(MAX_DEPTH + 2);
-    let payload = deserializer.deserialize_any(MessageArray(scratch))?;
+    let payload = deserializer.deserialize_any(MsgpackArrayVisitor(scratch))?;
     // Checks for the end of the frame. Every value begins with a marker, so reading a bool finds no marker only at the
     // end.
     if !matches!(bool::deserialize(&mut deserializer), Err(decode::Error::InvalidMarkerRead(_))) {
@@ -138,9 +138,9 @@ fn replace_halves(frame: &[u8]) -> Vec<u8> {
 
 /// Writes the five items as the JSON of version 2. More items are ignored; fewer are an error. Returns the payload if
 /// it is bytes; the JSON then has `null`.
-struct MessageArray<'a>(&'a mut Vec<u8>);
+struct MsgpackArrayVisitor<'a>(&'a mut Vec<u8>);
 
-impl<'de> Visitor<'de> for MessageArray<'_> {
+impl<'de> Visitor<'de> for MsgpackArrayVisitor<'_> {
     type Value = Option<&'de [u8]>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -168,28 +168,28 @@ fn write<const REPAIRS: bool>(
     output: &mut Vec<u8>,
 ) -> Result<(), encode::Error> {
     let mut serializer = rmp_serde::Serializer::new(output);
-    let mut five = |join_ref: &Ref<'_>, message_ref: &Ref<'_>, topic, event, payload: Item<'_, REPAIRS>| {
-        let (join_ref, message_ref) = (Item::Json(join_ref.as_json()), Item::Json(message_ref.as_json()));
-        [join_ref, message_ref, topic, Item::Text(event), payload].serialize(&mut serializer)
+    let mut five = |join_ref: &Ref<'_>, message_ref: &Ref<'_>, topic, event, payload: MsgpackItem<'_, REPAIRS>| {
+        let (join_ref, message_ref) = (MsgpackItem::Json(join_ref.as_json()), MsgpackItem::Json(message_ref.as_json()));
+        [join_ref, message_ref, topic, MsgpackItem::Text(event), payload].serialize(&mut serializer)
     };
     match outgoing {
         Outgoing::Push { join_ref, topic, event, payload } => {
-            five(join_ref, &Ref::NULL, Item::Text(topic), event, Item::from(*payload))
+            five(join_ref, &Ref::NULL, MsgpackItem::Text(topic), event, MsgpackItem::from(*payload))
         }
         Outgoing::Broadcast { topic, event, payload } => {
-            five(&Ref::NULL, position, Item::Text(topic), event, Item::from(*payload))
+            five(&Ref::NULL, position, MsgpackItem::Text(topic), event, MsgpackItem::from(*payload))
         }
         Outgoing::Reply { join_ref, message_ref, topic, status, payload } => {
-            let response = payload.map_or(Item::Map(&[]), Item::from);
-            let pairs = [("response", response), ("status", Item::Text(status))];
-            five(join_ref, message_ref, Item::name(topic), events::REPLY, Item::Map(&pairs))
+            let response = payload.map_or(MsgpackItem::Map(&[]), MsgpackItem::from);
+            let pairs = [("response", response), ("status", MsgpackItem::Text(status))];
+            five(join_ref, message_ref, MsgpackItem::name(topic), events::REPLY, MsgpackItem::Map(&pairs))
         }
         Outgoing::Close { join_ref, topic } => {
-            five(join_ref, join_ref, Item::Text(topic), events::CLOSE, Item::Map(&[]))
+            five(join_ref, join_ref, MsgpackItem::Text(topic), events::CLOSE, MsgpackItem::Map(&[]))
         }
         Outgoing::Error { join_ref, topic, reason } => {
-            let pairs = [("reason", Item::Text(reason))];
-            five(join_ref, join_ref, Item::Text(topic), events::ERROR, Item::Map(&pairs))
+            let pairs = [("reason", MsgpackItem::Text(reason))];
+            five(join_ref, join_ref, MsgpackItem::Text(topic), events::ERROR, MsgpackItem::Map(&pairs))
         }
     }
 }
@@ -201,11 +201,12 @@ pub(super) fn write_message(message: &Message<'_>, output: &mut Vec<u8>) -> Resu
 
 fn write_five<const REPAIRS: bool>(message: &Message<'_>, output: &mut Vec<u8>) -> Result<(), encode::Error> {
     let payload = match message.payload {
-        PayloadRef::Json(json) => Item::<REPAIRS>::Json(json.get()),
-        PayloadRef::Binary(bytes) => Item::Bytes(bytes),
+        PayloadRef::Json(json) => MsgpackItem::<REPAIRS>::Json(json.get()),
+        PayloadRef::Binary(bytes) => MsgpackItem::Bytes(bytes),
     };
-    let (join_ref, message_ref) = (Item::Json(message.join_ref.as_json()), Item::Json(message.message_ref.as_json()));
-    let five = [join_ref, message_ref, Item::name(&message.topic), Item::name(&message.event), payload];
+    let (join_ref, message_ref) =
+        (MsgpackItem::Json(message.join_ref.as_json()), MsgpackItem::Json(message.message_ref.as_json()));
+    let five = [join_ref, message_ref, MsgpackItem::name(&message.topic), MsgpackItem::name(&message.event), payload];
     five.serialize(&mut rmp_serde::Serializer::new(output))
 }
 
@@ -227,7 +228,7 @@ fn append(
 }
 
 /// A part of a message to write.
-enum Item<'a, const REPAIRS: bool> {
+enum MsgpackItem<'a, const REPAIRS: bool> {
     /// One JSON value.
     Json(&'a str),
     Text(&'a str),
@@ -235,13 +236,13 @@ enum Item<'a, const REPAIRS: bool> {
     Map(&'a [(&'static str, Self)]),
 }
 
-impl<'a, const REPAIRS: bool> Item<'a, REPAIRS> {
+impl<'a, const REPAIRS: bool> MsgpackItem<'a, REPAIRS> {
     fn name(name: &'a Name<'_>) -> Self {
         name.as_json().map_or(Self::Text(name.as_str().unwrap_or_default()), Self::Json)
     }
 }
 
-impl<'a, const REPAIRS: bool> From<&'a Payload> for Item<'a, REPAIRS> {
+impl<'a, const REPAIRS: bool> From<&'a Payload> for MsgpackItem<'a, REPAIRS> {
     fn from(payload: &'a Payload) -> Self {
         match payload {
             Payload::Json(json) => Self::Json(json.get()),
@@ -250,13 +251,14 @@ impl<'a, const REPAIRS: bool> From<&'a Payload> for Item<'a, REPAIRS> {
     }
 }
 
-impl<const REPAIRS: bool> Serialize for Item<'_, REPAIRS> {
+impl<const REPAIRS: bool> Serialize for MsgpackItem<'_, REPAIRS> {
     fn serialize<S: ser::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Json(json) if REPAIRS => {
-                Source::new(&mut serde_json::Deserializer::from_str(&replace_half_surrogates(json))).serialize(to)
+                SerializableReader::new(&mut serde_json::Deserializer::from_str(&replace_half_surrogates(json)))
+                    .serialize(to)
             }
-            Self::Json(json) => Source::new(&mut serde_json::Deserializer::from_str(json)).serialize(to),
+            Self::Json(json) => SerializableReader::new(&mut serde_json::Deserializer::from_str(json)).serialize(to),
             Self::Text(text) => to.serialize_str(text),
             Self::Bytes(bytes) => to.serialize_bytes(bytes),
             Self::Map(pairs) => to.collect_map(pairs.iter().map(|(key, item)| (key, item))),

@@ -60,29 +60,29 @@ impl<'de, S: Serializer> Visitor<'de> for Transcode<'_, 'de, S> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut from: A) -> Result<S::Ok, A::Error> {
         let mut to = self.to.serialize_seq(from.size_hint()).map_err(de::Error::custom)?;
-        while from.next_element_seed(Element(&mut to))?.is_some() {}
+        while from.next_element_seed(ElementSeed(&mut to))?.is_some() {}
         to.end().map_err(de::Error::custom)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut from: A) -> Result<S::Ok, A::Error> {
         let mut to = self.to.serialize_map(from.size_hint()).map_err(de::Error::custom)?;
-        while from.next_key_seed(Key(&mut to))?.is_some() {
-            from.next_value_seed(Value(&mut to))?;
+        while from.next_key_seed(KeySeed(&mut to))?.is_some() {
+            from.next_value_seed(ValueSeed(&mut to))?;
         }
         to.end().map_err(de::Error::custom)
     }
 }
 
 /// Makes a deserializer serializable. It can be serialized once.
-pub(super) struct Source<D>(Cell<Option<D>>);
+pub(super) struct SerializableReader<D>(Cell<Option<D>>);
 
-impl<D> Source<D> {
+impl<D> SerializableReader<D> {
     pub(super) fn new(from: D) -> Self {
         Self(Cell::new(Some(from)))
     }
 }
 
-impl<'de, D: Deserializer<'de>> Serialize for Source<D> {
+impl<'de, D: Deserializer<'de>> Serialize for SerializableReader<D> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let from = self.0.take().ok_or_else(|| ser::Error::custom("expected to be serialized once, was twice"))?;
         from.deserialize_any(Transcode { to, bytes: None }).map_err(ser::Error::custom)
@@ -99,12 +99,12 @@ macro_rules! part {
             type Value = ();
 
             fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-                self.0.$write(&Source::new(from)).map_err(de::Error::custom)
+                self.0.$write(&SerializableReader::new(from)).map_err(de::Error::custom)
             }
         }
     };
 }
 
-part!(Element: SerializeSeq, serialize_element);
-part!(Key: SerializeMap, serialize_key);
-part!(Value: SerializeMap, serialize_value);
+part!(ElementSeed: SerializeSeq, serialize_element);
+part!(KeySeed: SerializeMap, serialize_key);
+part!(ValueSeed: SerializeMap, serialize_value);

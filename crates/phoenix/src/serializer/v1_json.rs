@@ -22,7 +22,7 @@ pub struct V1Json;
 impl Serializer for V1Json {
     fn decode_text<'a>(&self, text: &'a str, _: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError> {
         let mut deserializer = serde_json::Deserializer::from_str(text);
-        let message = deserializer.deserialize_map(Object).map_err(DecodeError::Json)?;
+        let message = deserializer.deserialize_map(MessageObjectVisitor).map_err(DecodeError::Json)?;
         deserializer.end().map_err(DecodeError::Json)?;
         Ok(message)
     }
@@ -88,11 +88,11 @@ fn write_object(
 
 /// Reads the object. If a key is repeated, its last value is used. Unknown keys are ignored; a missing one is an error
 /// that names it.
-struct Object;
+struct MessageObjectVisitor;
 
 #[derive(Deserialize)]
 #[serde(field_identifier, rename_all = "snake_case")]
-enum Key {
+enum ObjectKey {
     Topic,
     Event,
     Payload,
@@ -102,7 +102,7 @@ enum Key {
     Other,
 }
 
-impl<'de> Visitor<'de> for Object {
+impl<'de> Visitor<'de> for MessageObjectVisitor {
     type Value = Message<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -113,12 +113,12 @@ impl<'de> Visitor<'de> for Object {
         let (mut topic, mut event, mut payload, mut message_ref, mut join_ref) = (None, None, None, None, None);
         while let Some(key) = entries.next_key()? {
             let value: &mut Option<&RawValue> = match key {
-                Key::Topic => &mut topic,
-                Key::Event => &mut event,
-                Key::Payload => &mut payload,
-                Key::Ref => &mut message_ref,
-                Key::JoinRef => &mut join_ref,
-                Key::Other => {
+                ObjectKey::Topic => &mut topic,
+                ObjectKey::Event => &mut event,
+                ObjectKey::Payload => &mut payload,
+                ObjectKey::Ref => &mut message_ref,
+                ObjectKey::JoinRef => &mut join_ref,
+                ObjectKey::Other => {
                     entries.next_value::<IgnoredAny>()?;
                     continue;
                 }

@@ -49,7 +49,7 @@ impl Serializer for V2Json {
                     Payload::Json(json) => json.get(),
                 };
                 payload.require_object()?;
-                write_head(output, join_ref, &null, &Name::from(*topic), Event::Any(event));
+                write_head(output, join_ref, &null, &Name::from(*topic), OutgoingEvent::Any(event));
                 output.extend_from_slice(json.as_bytes());
             }
             Outgoing::Broadcast { topic, event, payload } => {
@@ -58,7 +58,7 @@ impl Serializer for V2Json {
                     Payload::Json(json) => json.get(),
                 };
                 payload.require_object()?;
-                write_head(output, &null, position, &Name::from(*topic), Event::Any(event));
+                write_head(output, &null, position, &Name::from(*topic), OutgoingEvent::Any(event));
                 output.extend_from_slice(json.as_bytes());
             }
             Outgoing::Reply { join_ref, message_ref, topic, status, payload } => {
@@ -69,15 +69,15 @@ impl Serializer for V2Json {
                     Some(Payload::Json(json)) => json.get(),
                     None => "{}",
                 };
-                write_head(output, join_ref, message_ref, topic, Event::Own(events::REPLY));
+                write_head(output, join_ref, message_ref, topic, OutgoingEvent::Own(events::REPLY));
                 json::write_response(output, json, status);
             }
             Outgoing::Close { join_ref, topic } => {
-                write_head(output, join_ref, join_ref, &Name::from(*topic), Event::Own(events::CLOSE));
+                write_head(output, join_ref, join_ref, &Name::from(*topic), OutgoingEvent::Own(events::CLOSE));
                 output.extend_from_slice(b"{}");
             }
             Outgoing::Error { join_ref, topic, reason } => {
-                write_head(output, join_ref, join_ref, &Name::from(*topic), Event::Own(events::ERROR));
+                write_head(output, join_ref, join_ref, &Name::from(*topic), OutgoingEvent::Own(events::ERROR));
                 json::write_reason(output, reason);
             }
         }
@@ -93,7 +93,7 @@ pub(super) fn decode(text: &str) -> Result<Message<'_>, DecodeError> {
 /// Reads any valid message, or explains what is wrong with it.
 fn decode_any(text: &str) -> Result<Message<'_>, DecodeError> {
     let mut deserializer = serde_json::Deserializer::from_str(text);
-    let message = deserializer.deserialize_seq(MessageArray).map_err(DecodeError::Json)?;
+    let message = deserializer.deserialize_seq(JsonArrayVisitor).map_err(DecodeError::Json)?;
     deserializer.end().map_err(DecodeError::Json)?;
     Ok(message)
 }
@@ -130,7 +130,13 @@ pub(super) fn plain_item(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Writes everything before the payload.
-fn write_head(output: &mut Vec<u8>, join_ref: &Ref<'_>, message_ref: &Ref<'_>, topic: &Name<'_>, event: Event<'_>) {
+fn write_head(
+    output: &mut Vec<u8>,
+    join_ref: &Ref<'_>,
+    message_ref: &Ref<'_>,
+    topic: &Name<'_>,
+    event: OutgoingEvent<'_>,
+) {
     output.push(b'[');
     json::write_ref(output, join_ref);
     output.push(b',');
@@ -139,23 +145,23 @@ fn write_head(output: &mut Vec<u8>, join_ref: &Ref<'_>, message_ref: &Ref<'_>, t
     json::write_name(output, topic);
     output.push(b',');
     match event {
-        Event::Own(event) => json::write_plain(output, event),
-        Event::Any(event) => json::write_string(output, event),
+        OutgoingEvent::Own(event) => json::write_plain(output, event),
+        OutgoingEvent::Any(event) => json::write_string(output, event),
     }
     output.push(b',');
 }
 
 /// An event to write.
-enum Event<'a> {
+enum OutgoingEvent<'a> {
     /// An event of the protocol, which needs no escape.
     Own(&'static str),
     Any(&'a str),
 }
 
 /// Reads the array. Items after the fifth are ignored; fewer than five are an error.
-struct MessageArray;
+struct JsonArrayVisitor;
 
-impl<'de> Visitor<'de> for MessageArray {
+impl<'de> Visitor<'de> for JsonArrayVisitor {
     type Value = Message<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -163,8 +169,9 @@ impl<'de> Visitor<'de> for MessageArray {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Message<'de>, A::Error> {
-        let mut next =
-            |index| items.next_element::<&RawValue>()?.ok_or_else(|| de::Error::invalid_length(index, &MessageArray));
+        let mut next = |index| {
+            items.next_element::<&RawValue>()?.ok_or_else(|| de::Error::invalid_length(index, &JsonArrayVisitor))
+        };
         let (join_ref, message_ref, topic, event, payload) = (next(0)?, next(1)?, next(2)?, next(3)?, next(4)?);
         while items.next_element::<IgnoredAny>()?.is_some() {}
         Ok(Message {

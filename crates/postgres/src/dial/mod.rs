@@ -19,8 +19,8 @@ use std::{env, fmt, fs};
 
 use failure::Failures;
 pub(crate) use failure::describe;
-use parameters::Parameters;
-use settings::{Host, Mode, Settings};
+use parameters::ConnectionParameters;
+use settings::{ConnectionSettings, DatabaseHost, TlsMode};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
@@ -32,23 +32,24 @@ use wingbeat_engine::{ConnectError, Fault};
 
 /// The part of a tokio-postgres connection that does the IO. The matching `Client` works only while a task polls this
 /// part.
-pub(crate) type Wire = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+pub(crate) type ConnectionIo = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 /// Opens connections as one connection string says.
-pub(crate) struct Dialer(Settings);
+pub(crate) struct Dialer(ConnectionSettings);
 
 impl Dialer {
     /// Reads a connection string, with the variables of libpq as defaults, and checks the files for TLS.
     pub(crate) fn parse(text: &str) -> Result<Self, Fault> {
-        let parameters = Parameters::parse(text, |name| Some(env::var_os(name)?.to_string_lossy().into_owned()))?;
-        let settings = Settings::new(&parameters, system::default_host())?;
+        let parameters =
+            ConnectionParameters::parse(text, |name| Some(env::var_os(name)?.to_string_lossy().into_owned()))?;
+        let settings = ConnectionSettings::new(&parameters, system::default_host())?;
         tls::connector(&settings)?;
         Ok(Self(settings))
     }
 
     /// Connects to the first host that is a writable primary. It reads all files again, so renewed certificates and
     /// passwords need no restart. The error is a refusal if any host has refused.
-    pub(crate) async fn connect(&self) -> Result<(Client, Wire), ConnectError> {
+    pub(crate) async fn connect(&self) -> Result<(Client, ConnectionIo), ConnectError> {
         let tls = tls::connector(&self.0).map_err(ConnectError::Refused)?;
         let mut failures = Failures::default();
         for host in &self.0.hosts {
@@ -69,7 +70,7 @@ impl Dialer {
     /// Returns the IP addresses of the host; `None` stands for its Unix socket. If tokio-postgres resolved the name
     /// itself, a silent address would use up the timeout of the other addresses, and the error of the last address
     /// would hide a wrong password.
-    async fn addresses(&self, host: &Host) -> Result<Vec<Option<IpAddr>>, Fault> {
+    async fn addresses(&self, host: &DatabaseHost) -> Result<Vec<Option<IpAddr>>, Fault> {
         if host.is_unix_socket() || host.address.is_some() {
             return Ok(vec![host.address]);
         }
@@ -78,7 +79,7 @@ impl Dialer {
         Ok(found.map(|address| Some(address.ip())).collect())
     }
 
-    fn config(&self, host: &Host, address: Option<IpAddr>) -> Config {
+    fn config(&self, host: &DatabaseHost, address: Option<IpAddr>) -> Config {
         let mut config = self.0.config.clone();
         config.host(&host.name).port(host.port);
         if let Some(address) = address {
@@ -92,8 +93,8 @@ impl Dialer {
         config
     }
 
-    fn stored_password(&self, host: &Host) -> Option<String> {
-        let Settings { config, password_file, .. } = &self.0;
+    fn stored_password(&self, host: &DatabaseHost) -> Option<String> {
+        let ConnectionSettings { config, password_file, .. } = &self.0;
         let file = fs::read(password_file.clone().or_else(system::password_file)?).ok()?;
         let user = config.get_user().map(str::to_owned).or_else(|| whoami::username().ok())?;
         let name = if host.name == system::default_host() { "localhost" } else { &host.name };
@@ -102,14 +103,14 @@ impl Dialer {
     }
 
     /// The TLS modes to try for this host, in order.
-    fn modes(&self, host: &Host) -> &'static [SslMode] {
+    fn modes(&self, host: &DatabaseHost) -> &'static [SslMode] {
         match self.0.tls.mode {
             // PostgreSQL has no TLS on Unix sockets, and libpq ignores `sslmode` there.
             _ if host.is_unix_socket() => &[SslMode::Disable],
-            Mode::Disable => &[SslMode::Disable],
-            Mode::Allow => &[SslMode::Disable, SslMode::Prefer],
-            Mode::Prefer => &[SslMode::Prefer, SslMode::Disable],
-            Mode::Require | Mode::VerifyCa | Mode::VerifyFull => &[SslMode::Require],
+            TlsMode::Disable => &[SslMode::Disable],
+            TlsMode::Allow => &[SslMode::Disable, SslMode::Prefer],
+            TlsMode::Prefer => &[SslMode::Prefer, SslMode::Disable],
+            TlsMode::Require | TlsMode::VerifyCa | TlsMode::VerifyFull => &[SslMode::Require],
         }
     }
 }
@@ -132,7 +133,7 @@ async fn log_in(
     tls: &MakeRustlsConnect,
     place: &str,
     failures: &mut Failures,
-) -> Option<(Client, Wire)> {
+) -> Option<(Client, ConnectionIo)> {
     for &mode in modes {
         let error = match config.ssl_mode(mode).connect(tls.clone()).await {
             Ok(connection) => return Some(connection),
@@ -148,7 +149,7 @@ async fn log_in(
 }
 
 /// Names one address of a host in errors.
-fn place(Host { name, port, .. }: &Host, address: Option<IpAddr>) -> String {
+fn place(DatabaseHost { name, port, .. }: &DatabaseHost, address: Option<IpAddr>) -> String {
     match address {
         None => format!("{name}/.s.PGSQL.{port}"),
         Some(address) if name.parse() == Ok(address) => SocketAddr::new(address, *port).to_string(),

@@ -85,9 +85,9 @@ const IGNORED: &[&str] = &[
 ];
 
 /// The values of the supported parameters. The type has no `Debug`, because one of the values is the password.
-pub(super) struct Parameters(BTreeMap<String, String>);
+pub(super) struct ConnectionParameters(BTreeMap<String, String>);
 
-impl Parameters {
+impl ConnectionParameters {
     /// Reads a connection string. If a parameter appears twice, the last value counts. For a missing parameter,
     /// `variable` looks up its environment variable.
     pub(super) fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {

@@ -9,14 +9,14 @@ use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation, TargetSessionAttrs};
 use wingbeat_engine::silence::TIMEOUT;
 
-use super::parameters::{Parameters, expected};
+use super::parameters::{ConnectionParameters, expected};
 
 const DEFAULT_PORT: u16 = 5432;
 
 /// The settings from a connection string, parsed and checked.
-pub(super) struct Settings {
+pub(super) struct ConnectionSettings {
     /// The hosts to try, in order. The list is never empty.
-    pub(super) hosts: Vec<Host>,
+    pub(super) hosts: Vec<DatabaseHost>,
     /// The settings that all hosts have in common, except `sslmode`.
     pub(super) config: Config,
     pub(super) tls: TlsSettings,
@@ -26,7 +26,7 @@ pub(super) struct Settings {
 }
 
 #[derive(Debug)]
-pub(super) struct Host {
+pub(super) struct DatabaseHost {
     /// A host name, an IP address, or the folder of a Unix socket.
     pub(super) name: String,
     /// The value of `hostaddr`. If it is set, `name` is not looked up in DNS, and is used only for TLS.
@@ -35,7 +35,7 @@ pub(super) struct Host {
 }
 
 pub(super) struct TlsSettings {
-    pub(super) mode: Mode,
+    pub(super) mode: TlsMode,
     pub(super) roots: Roots,
     pub(super) certificate: Option<PathBuf>,
     pub(super) key: Option<PathBuf>,
@@ -47,7 +47,7 @@ pub(super) struct TlsSettings {
 
 /// The values of `sslmode`, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mode {
+pub(super) enum TlsMode {
     Disable,
     Allow,
     Prefer,
@@ -64,10 +64,10 @@ pub(super) enum Roots {
     System,
 }
 
-impl Settings {
-    pub(super) fn new(parameters: &Parameters, default_host: &str) -> Result<Self, String> {
+impl ConnectionSettings {
+    pub(super) fn new(parameters: &ConnectionParameters, default_host: &str) -> Result<Self, String> {
         let (config, tls) = (config(parameters)?, tls(parameters)?);
-        if config.get_ssl_negotiation() == SslNegotiation::Direct && tls.mode < Mode::Require {
+        if config.get_ssl_negotiation() == SslNegotiation::Direct && tls.mode < TlsMode::Require {
             return Err("sslnegotiation=direct needs sslmode=require, verify-ca or verify-full".to_owned());
         }
         Ok(Self {
@@ -82,13 +82,13 @@ impl Settings {
     }
 }
 
-impl Host {
+impl DatabaseHost {
     pub(super) fn is_unix_socket(&self) -> bool {
         self.address.is_none() && self.name.starts_with('/')
     }
 }
 
-fn hosts(parameters: &Parameters, default_host: &str) -> Result<Vec<Host>, String> {
+fn hosts(parameters: &ConnectionParameters, default_host: &str) -> Result<Vec<DatabaseHost>, String> {
     let [mut names, mut addresses, ports] = ["host", "hostaddr", "port"].map(|name| parameters.list(name));
     // `socket_dir` replaces the hosts, because a URL of Ecto must name a host even if it connects to a Unix socket.
     if let Some(folder) = parameters.text("socket_dir") {
@@ -111,7 +111,7 @@ fn hosts(parameters: &Parameters, default_host: &str) -> Result<Vec<Host>, Strin
             return Err(expected("a name or an IP address without a port, or the folder of a Unix socket,", "host"));
         }
         let port = port.map(str::parse).transpose().map_err(|_| expected("a number from 1 to 65535", "port"))?;
-        Ok(Host {
+        Ok(DatabaseHost {
             name: name.or(address).unwrap_or(default_host).to_owned(),
             address: address.map(str::parse).transpose().map_err(|_| expected("an IP address", "hostaddr"))?,
             port: port.map_or(DEFAULT_PORT, NonZeroU16::get),
@@ -126,7 +126,7 @@ fn is_host(text: &str) -> bool {
         || text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
-fn config(parameters: &Parameters) -> Result<Config, String> {
+fn config(parameters: &ConnectionParameters) -> Result<Config, String> {
     let mut config = Config::new();
     if let Some(user) = parameters.text("user") {
         config.user(user);
@@ -173,26 +173,27 @@ fn config(parameters: &Parameters) -> Result<Config, String> {
     Ok(config)
 }
 
-fn tls(parameters: &Parameters) -> Result<TlsSettings, String> {
+fn tls(parameters: &ConnectionParameters) -> Result<TlsSettings, String> {
     let modes = [
-        ("disable", Mode::Disable),
-        ("allow", Mode::Allow),
-        ("prefer", Mode::Prefer),
-        ("require", Mode::Require),
-        ("verify-ca", Mode::VerifyCa),
-        ("verify-full", Mode::VerifyFull),
+        ("disable", TlsMode::Disable),
+        ("allow", TlsMode::Allow),
+        ("prefer", TlsMode::Prefer),
+        ("require", TlsMode::Require),
+        ("verify-ca", TlsMode::VerifyCa),
+        ("verify-full", TlsMode::VerifyFull),
     ];
     let (roots, default_mode) = match parameters.text("sslrootcert") {
-        None => (Roots::Default, Mode::Prefer),
-        Some("system") => (Roots::System, Mode::VerifyFull),
-        Some(file) => (Roots::File(file.into()), Mode::Prefer),
+        None => (Roots::Default, TlsMode::Prefer),
+        Some("system") => (Roots::System, TlsMode::VerifyFull),
+        Some(file) => (Roots::File(file.into()), TlsMode::Prefer),
     };
-    let ssl = parameters.choice("ssl", &[&[("true", Mode::Require), ("false", Mode::Disable)][..], &modes].concat())?;
+    let ssl =
+        parameters.choice("ssl", &[&[("true", TlsMode::Require), ("false", TlsMode::Disable)][..], &modes].concat())?;
     // The stricter of `sslmode` and `ssl` counts, so that neither parameter turns off a check that the other asks for.
     let mode = parameters.choice("sslmode", &modes)?.max(ssl).unwrap_or(default_mode);
     // With the system's roots, the host name must be checked: anybody can get a certificate for some name from a public
     // authority.
-    if roots == Roots::System && mode != Mode::VerifyFull {
+    if roots == Roots::System && mode != TlsMode::VerifyFull {
         return Err("sslrootcert=system needs sslmode=verify-full".to_owned());
     }
     let oldest = [("TLSv1", true), ("TLSv1.1", true), ("TLSv1.2", true), ("TLSv1.3", false)];
@@ -209,6 +210,6 @@ fn tls(parameters: &Parameters) -> Result<TlsSettings, String> {
     })
 }
 
-fn seconds(parameters: &Parameters, name: &str) -> Result<Option<Duration>, String> {
+fn seconds(parameters: &ConnectionParameters, name: &str) -> Result<Option<Duration>, String> {
     Ok(parameters.number(name)?.filter(|number| *number > 0).map(|number| Duration::from_secs(number.into())))
 }

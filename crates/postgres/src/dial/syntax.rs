@@ -17,7 +17,7 @@ pub(super) type Pairs = Vec<(String, String)>;
 
 /// The library for which a URL was written, as its scheme shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Dialect {
+enum UrlDialect {
     Libpq,
     Ecto,
     /// SQLAlchemy's `postgresql+DRIVER`, or Django's `postgis`.
@@ -41,12 +41,12 @@ pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
     Ok(pairs)
 }
 
-fn dialect(scheme: &str) -> Option<Dialect> {
+fn dialect(scheme: &str) -> Option<UrlDialect> {
     match (scheme, scheme.split_once('+')) {
-        ("postgres" | "postgresql", _) => Some(Dialect::Libpq),
-        ("ecto", _) => Some(Dialect::Ecto),
-        ("postgis", _) => Some(Dialect::Python),
-        (_, Some(("postgres" | "postgresql", driver))) if is_name(driver) => Some(Dialect::Python),
+        ("postgres" | "postgresql", _) => Some(UrlDialect::Libpq),
+        ("ecto", _) => Some(UrlDialect::Ecto),
+        ("postgis", _) => Some(UrlDialect::Python),
+        (_, Some(("postgres" | "postgresql", driver))) if is_name(driver) => Some(UrlDialect::Python),
         _ => None,
     }
 }
@@ -79,7 +79,7 @@ fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
 }
 
 /// Reads the part of a URL that follows `SCHEME://`.
-fn split_url(dialect: Dialect, text: &str) -> Result<Pairs, &'static str> {
+fn split_url(dialect: UrlDialect, text: &str) -> Result<Pairs, &'static str> {
     let (login, rest) = text.split_once('@').filter(|(login, _)| !login.contains('/')).unwrap_or(("", text));
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
     if place.contains('@') || login.contains("?password=") || login.contains("&password=") {
@@ -102,9 +102,9 @@ fn split_url(dialect: Dialect, text: &str) -> Result<Pairs, &'static str> {
     Ok(pairs)
 }
 
-fn split_query(dialect: Dialect, query: &str) -> Result<Pairs, &'static str> {
+fn split_query(dialect: UrlDialect, query: &str) -> Result<Pairs, &'static str> {
     // libpq takes a `+` in the query literally. The other libraries read it as a space.
-    let query = if dialect == Dialect::Libpq { query.to_owned() } else { query.replace('+', " ") };
+    let query = if dialect == UrlDialect::Libpq { query.to_owned() } else { query.replace('+', " ") };
     let mut pairs = Pairs::new();
     for pair in query.split_terminator('&') {
         // A value may contain `=`. libpq refuses that, but other drivers accept it, so URLs with
@@ -120,7 +120,7 @@ fn split_query(dialect: Dialect, query: &str) -> Result<Pairs, &'static str> {
     // With `ssl=true`, Ecto's driver verifies the server by the system's roots, so a node does the same for a URL of
     // Ecto. libpq would accept any certificate.
     let is_on = |(name, value): &(String, String)| name == "ssl" && value.eq_ignore_ascii_case("true");
-    if dialect == Dialect::Ecto && pairs.iter().any(is_on) && !has(&pairs, "sslmode") {
+    if dialect == UrlDialect::Ecto && pairs.iter().any(is_on) && !has(&pairs, "sslmode") {
         // The defaults go first, because the last value of a parameter counts. So a `sslrootcert` in the URL overrides
         // its default.
         let defaults = [("sslmode", "verify-full"), ("sslrootcert", "system")];
@@ -131,7 +131,7 @@ fn split_query(dialect: Dialect, query: &str) -> Result<Pairs, &'static str> {
 
 /// Turns SQLAlchemy's `host=a:1&host=b:2` into libpq's `host=a,b&port=1,2`. For libpq, `host=a&host=b` means only `b`.
 /// So in a URL for libpq, repeated `host` parameters become a list only if at least one of them has a port.
-fn join_hosts(dialect: Dialect, query: &mut Pairs) -> Result<(), &'static str> {
+fn join_hosts(dialect: UrlDialect, query: &mut Pairs) -> Result<(), &'static str> {
     let is_port = |(_, port): &(&str, &str)| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let values = query.iter().filter(|(name, _)| name == "host").map(|(_, value)| value.as_str());
     // A colon does not always begin a port: the folder of a Unix socket and an IPv6 address can contain colons, too.
@@ -143,7 +143,7 @@ fn join_hosts(dialect: Dialect, query: &mut Pairs) -> Result<(), &'static str> {
     if has_ports && has(query, "port") {
         return Err("expected either host=a:1&host=b:2 or host=a,b&port=1,2, but found a port in both forms");
     }
-    if has_ports || (dialect != Dialect::Libpq && hosts.len() > 1) {
+    if has_ports || (dialect != UrlDialect::Libpq && hosts.len() > 1) {
         let (host, port) = (hosts.join(","), ports.join(","));
         query.retain(|(name, _)| name != "host");
         query.push(("host".to_owned(), host));

@@ -9,13 +9,13 @@ use wingbeat_engine::testing::Server;
 
 use super::*;
 
-fn read(text: &str, variables: &[(&str, &str)]) -> Result<Settings, String> {
+fn read(text: &str, variables: &[(&str, &str)]) -> Result<ConnectionSettings, String> {
     let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
-    Settings::new(&Parameters::parse(text, variable)?, "/default")
+    ConnectionSettings::new(&ConnectionParameters::parse(text, variable)?, "/default")
 }
 
 /// The hosts, the user, the password, the database and the mode.
-fn summary(Settings { hosts, config, tls, .. }: Settings) -> String {
+fn summary(ConnectionSettings { hosts, config, tls, .. }: ConnectionSettings) -> String {
     let hosts: Vec<_> = hosts.iter().map(|host| format!("{}:{}", host.name, host.port)).collect();
     let password = config.get_password().map(|bytes| str::from_utf8(bytes).unwrap());
     let login = [config.get_user(), password, config.get_dbname()].map(Option::unwrap_or_default);
@@ -75,17 +75,17 @@ fn the_parameter_ssl_never_weakens_tls() {
     use settings::Roots;
 
     for (text, mode, roots) in [
-        ("postgres://db?sslmode=verify-full&ssl=true", Mode::VerifyFull, Roots::Default),
-        ("postgres://db?sslmode=require&ssl=false", Mode::Require, Roots::Default),
-        ("postgres://db?ssl=require&sslmode=prefer", Mode::Require, Roots::Default),
-        ("ecto://db/shop?ssl=true", Mode::VerifyFull, Roots::System),
-        ("ecto://db/shop?ssl=true&sslrootcert=ca.pem", Mode::VerifyFull, Roots::File("ca.pem".into())),
-        ("ecto://db/shop?ssl=true&sslmode=require", Mode::Require, Roots::Default),
+        ("postgres://db?sslmode=verify-full&ssl=true", TlsMode::VerifyFull, Roots::Default),
+        ("postgres://db?sslmode=require&ssl=false", TlsMode::Require, Roots::Default),
+        ("postgres://db?ssl=require&sslmode=prefer", TlsMode::Require, Roots::Default),
+        ("ecto://db/shop?ssl=true", TlsMode::VerifyFull, Roots::System),
+        ("ecto://db/shop?ssl=true&sslrootcert=ca.pem", TlsMode::VerifyFull, Roots::File("ca.pem".into())),
+        ("ecto://db/shop?ssl=true&sslmode=require", TlsMode::Require, Roots::Default),
     ] {
         let tls = read(text, &[]).unwrap().tls;
         assert!(tls.mode == mode && tls.roots == roots, "{text}");
     }
-    assert_eq!(read("postgres://db?ssl=false", &[("PGSSLMODE", "require")]).unwrap().tls.mode, Mode::Require);
+    assert_eq!(read("postgres://db?ssl=false", &[("PGSSLMODE", "require")]).unwrap().tls.mode, TlsMode::Require);
 }
 
 #[test]

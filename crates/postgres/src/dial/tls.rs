@@ -12,18 +12,20 @@ use rustls::{ClientConfig, InconsistentKeys};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use wingbeat_engine::{Fault, PemFile, prepare_tls};
 
-use super::settings::{Host, Mode, Roots, Settings, TlsSettings};
+use super::settings::{ConnectionSettings, DatabaseHost, Roots, TlsMode, TlsSettings};
 use super::system::user_file;
-use super::verifier::{Trust, Verifier};
+use super::verifier::{CertificateVerifier, TrustedRoots};
 
 /// Builds the connector. It reads no file if no host uses TLS.
-pub(super) fn connector(Settings { tls, hosts, .. }: &Settings) -> Result<MakeRustlsConnect, Fault> {
+pub(super) fn connector(
+    ConnectionSettings { tls, hosts, .. }: &ConnectionSettings,
+) -> Result<MakeRustlsConnect, Fault> {
     prepare_tls();
     let provider = CryptoProvider::get_default().expect("a provider was just selected");
-    let is_used = tls.mode != Mode::Disable && !hosts.iter().all(Host::is_unix_socket);
+    let is_used = tls.mode != TlsMode::Disable && !hosts.iter().all(DatabaseHost::is_unix_socket);
     let (trust, identity) = if is_used { (trust(tls)?, identity(tls, provider)?) } else { (None, None) };
     let algorithms = provider.signature_verification_algorithms;
-    let verifier = Verifier { trust, checks_name: tls.mode == Mode::VerifyFull, algorithms };
+    let verifier = CertificateVerifier { trust, checks_name: tls.mode == TlsMode::VerifyFull, algorithms };
     let versions: &[_] = match (tls.allows_tls12, tls.allows_tls13) {
         (true, true) => &[&TLS12, &TLS13],
         (true, false) => &[&TLS12],
@@ -44,21 +46,21 @@ pub(super) fn connector(Settings { tls, hosts, .. }: &Settings) -> Result<MakeRu
 
 /// Returns the certificates to trust, or `None` if the server's certificate is not checked. If there is a file with
 /// roots, every `sslmode` that uses TLS checks the certificate against that file.
-fn trust(tls: &TlsSettings) -> Result<Option<Trust>, Fault> {
+fn trust(tls: &TlsSettings) -> Result<Option<TrustedRoots>, Fault> {
     let file = match &tls.roots {
-        Roots::System => return Ok(Some(Trust::public(rustls_native_certs::load_native_certs().certs))),
+        Roots::System => return Ok(Some(TrustedRoots::public(rustls_native_certs::load_native_certs().certs))),
         Roots::File(file) => Some(file.clone()),
         Roots::Default => user_file("root.crt"),
     };
     match (file, user_file("root.crl")) {
-        (None, _) if tls.mode < Mode::VerifyCa => Ok(None),
+        (None, _) if tls.mode < TlsMode::VerifyCa => Ok(None),
         (None, _) => Err("sslmode=verify-ca and verify-full need root certificates: add sslrootcert=FILE, or \
                           sslrootcert=system if the server's certificate is from a public authority"
             .into()),
         (Some(_), Some(list)) => {
             Err(format!("revocation lists are not supported; remove {} to connect without it", list.display()).into())
         }
-        (Some(file), None) => Ok(Some(Trust::private(certificates(&file)?))),
+        (Some(file), None) => Ok(Some(TrustedRoots::private(certificates(&file)?))),
     }
 }
 

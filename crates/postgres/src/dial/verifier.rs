@@ -25,17 +25,17 @@ use x509_cert::spki::AlgorithmIdentifierOwned;
 use x509_cert::{Certificate, TbsCertificate, Version};
 
 #[derive(Debug)]
-pub(super) struct Verifier {
+pub(super) struct CertificateVerifier {
     /// The trusted certificates. With `None`, any certificate is accepted, but the server must still prove that it has
     /// the certificate's key: channel binding relies on that.
-    pub(super) trust: Option<Trust>,
+    pub(super) trust: Option<TrustedRoots>,
     pub(super) checks_name: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
 /// The certificates that the user trusts.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(super) struct TrustedRoots {
     authorities: Vec<CertificateDer<'static>>,
     /// All certificates in the user's file of roots. Empty if the roots are those of the system.
     file: Vec<CertificateDer<'static>>,
@@ -53,7 +53,7 @@ impl fmt::Display for RootOutOfDate {
 
 impl error::Error for RootOutOfDate {}
 
-impl Trust {
+impl TrustedRoots {
     pub(super) fn public(authorities: Vec<CertificateDer<'static>>) -> Self {
         Self { authorities, file: Vec::new() }
     }
@@ -63,7 +63,7 @@ impl Trust {
     }
 }
 
-impl Verifier {
+impl CertificateVerifier {
     /// Checks that the certificate's chain leads to one of the `roots`. It ignores the dates of the roots.
     fn check_chain(
         &self,
@@ -98,7 +98,7 @@ impl Verifier {
     }
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for CertificateVerifier {
     fn verify_server_cert(
         &self,
         der: &CertificateDer<'_>,
@@ -107,7 +107,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(Trust { authorities, file }) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
+        let Some(TrustedRoots { authorities, file }) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
         if file.contains(der) {
             check_dates(&parse(der)?.tbs_certificate, now)?;
         } else {

@@ -25,11 +25,11 @@ END IF; END $$;";
 #[derive(Debug)]
 pub(crate) struct Installer {
     schema: Schema,
-    state: Mutex<State>,
+    state: Mutex<InstallState>,
 }
 
 #[derive(Debug)]
-enum State {
+enum InstallState {
     MayInstall,
     Installed,
     Paused { until: Instant, reason: String },
@@ -45,7 +45,7 @@ struct Inspection {
 
 impl Installer {
     pub(crate) fn new(schema: Schema) -> Self {
-        Self { schema, state: State::MayInstall.into() }
+        Self { schema, state: InstallState::MayInstall.into() }
     }
 
     pub(crate) async fn prepare(&self, client: &Client) -> Result<(), ConnectError> {
@@ -59,7 +59,7 @@ impl Installer {
                 return Err(ConnectError::Refused(error.into()));
             }
         }
-        *self.state.lock() = State::Installed;
+        *self.state.lock() = InstallState::Installed;
         Ok(())
     }
 
@@ -82,10 +82,10 @@ impl Installer {
             None => (format!("the schema {schema} is missing"), "create"),
             Some(old) => (format!("expected version {VERSION} of the schema {schema}, got {old}"), "upgrade"),
         };
-        if matches!(*self.state.lock(), State::Installed) {
+        if matches!(*self.state.lock(), InstallState::Installed) {
             self.pause(format!("{finding}; unless a restore mends that within {PAUSE:?}, this node will {action} it"));
         }
-        if let State::Paused { until, reason } = &*self.state.lock()
+        if let InstallState::Paused { until, reason } = &*self.state.lock()
             && Instant::now() < *until
         {
             return Err(ConnectError::Unreachable(reason.as_str().into()));
@@ -111,6 +111,6 @@ impl Installer {
     }
 
     fn pause(&self, reason: String) {
-        *self.state.lock() = State::Paused { until: Instant::now() + PAUSE, reason };
+        *self.state.lock() = InstallState::Paused { until: Instant::now() + PAUSE, reason };
     }
 }

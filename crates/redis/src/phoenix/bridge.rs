@@ -13,9 +13,9 @@ use wingbeat_engine::{Cluster, Engine, Fault, Link};
 use wingbeat_phoenix::PayloadRef;
 
 use super::Phoenix;
-use super::drops::{Drops, shown};
-use super::format::{Broadcast, Mode, Packet, Structs, Unfit, encode_broadcast, open};
-use super::tracker::{self, AtomKeys, Tracker};
+use super::drops::{DropThrottles, shown};
+use super::format::{BridgeError, PacketMode, PhoenixBroadcast, PhoenixPacket, StructFields, encode_broadcast, open};
+use super::tracker::{self, AtomKeys, TrackerHandle};
 
 /// How many times larger than the limit for a broadcast a packet from Phoenix may be. Erlang terms are longer than
 /// JSON, and their structs have fields that clients do not get.
@@ -30,11 +30,11 @@ pub(crate) struct PhoenixBridge {
     name: Term,
     /// The prefix of the names of all nodes in this Wingbeat cluster.
     cluster_prefix: String,
-    structs: Structs,
-    tracker: Option<Tracker>,
+    structs: StructFields,
+    tracker: Option<TrackerHandle>,
     max_broadcast_bytes: usize,
-    dropped_in: Drops,
-    dropped_out: Drops,
+    dropped_in: DropThrottles,
+    dropped_out: DropThrottles,
     has_checked_name: AtomicBool,
     has_warned_of_history: AtomicBool,
 }
@@ -48,13 +48,13 @@ impl PhoenixBridge {
         let name = Term::text(&format!("{cluster_prefix}{node}"));
         Ok(Self {
             channel: format!("phx:{pubsub}.Adapter"),
-            tracker: presence.map(|module| Tracker::new(&module, name.clone(), atom_keys)),
+            tracker: presence.map(|module| TrackerHandle::new(&module, name.clone(), atom_keys)),
             name,
             cluster_prefix,
             structs,
             max_broadcast_bytes: max_bytes,
-            dropped_in: Drops::default(),
-            dropped_out: Drops::default(),
+            dropped_in: DropThrottles::default(),
+            dropped_out: DropThrottles::default(),
             has_checked_name: AtomicBool::new(false),
             has_warned_of_history: AtomicBool::new(false),
         })
@@ -77,7 +77,7 @@ impl PhoenixBridge {
 
     /// Call this when a new connection has subscribed to the channel.
     pub(crate) fn handle_subscribed(&self) {
-        self.tracker.iter().for_each(Tracker::handle_subscribed);
+        self.tracker.iter().for_each(TrackerHandle::handle_subscribed);
     }
 
     /// Warns once if Phoenix nodes listen only on other Redis channels. Without the warning, a wrong name of the
@@ -102,7 +102,7 @@ impl PhoenixBridge {
     /// Encodes a broadcast of this node as a packet for Phoenix. Returns `None`, with a throttled warning, if Phoenix
     /// could not handle the broadcast.
     pub(crate) fn packet(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Option<Bytes> {
-        let warn = |error: &Unfit| {
+        let warn = |error: &BridgeError| {
             let Some(times) = self.dropped_out.admit(error, Instant::now()) else { return };
             let (topic, event) = (shown(topic), shown(event));
             tracing::warn!(error = error.to_string(), topic, event, times, "a broadcast is not sent to Phoenix");
@@ -118,7 +118,7 @@ impl PhoenixBridge {
             Ok(body) => body,
             Err(error) => return self.drop_packet(&error, None, inbound),
         };
-        let packet = match Packet::read(&body) {
+        let packet = match PhoenixPacket::read(&body) {
             Ok(packet) => packet,
             Err(error) => return self.drop_packet(&error, None, inbound),
         };
@@ -127,7 +127,7 @@ impl PhoenixBridge {
         }
         let handled = match self.tracker.as_ref().and_then(|tracker| tracker.receive(&packet)) {
             Some(handled) => handled,
-            None if body.len() > max => Err(Unfit::PacketTooLarge { bytes: body.len(), max }),
+            None if body.len() > max => Err(BridgeError::PacketTooLarge { bytes: body.len(), max }),
             None => self.deliver(&packet, inbound),
         };
         if let Err(error) = handled {
@@ -137,15 +137,15 @@ impl PhoenixBridge {
 
     /// Whether this node must handle the packet. It ignores the packets that nodes of its own cluster send to all,
     /// because their broadcasts also arrive on the cluster's own channels.
-    fn is_for_this_node(&self, packet: &Packet<'_>) -> bool {
+    fn is_for_this_node(&self, packet: &PhoenixPacket<'_>) -> bool {
         match packet.mode {
-            Mode::Only => packet.node == self.name,
-            Mode::Except => !packet.node.as_text().is_some_and(|node| node.starts_with(&self.cluster_prefix)),
+            PacketMode::Only => packet.node == self.name,
+            PacketMode::Except => !packet.node.as_text().is_some_and(|node| node.starts_with(&self.cluster_prefix)),
         }
     }
 
-    fn deliver(&self, packet: &Packet<'_>, inbound: &Inbound) -> Result<(), Unfit> {
-        let Some(broadcast) = Broadcast::read(packet)? else { return Ok(()) };
+    fn deliver(&self, packet: &PhoenixPacket<'_>, inbound: &Inbound) -> Result<(), BridgeError> {
+        let Some(broadcast) = PhoenixBroadcast::read(packet)? else { return Ok(()) };
         let (topic, event) = (&packet.topic, &broadcast.event);
         // Phoenix applications also broadcast to their LiveViews, with any struct. So a broadcast that nothing on this
         // node receives is not converted, and causes no warning.
@@ -161,10 +161,10 @@ impl PhoenixBridge {
                  the HTTP API"
             );
         }
-        inbound.deliver_from_phoenix(topic, event, payload).map_err(|_| Unfit::Reserved(event.clone()))
+        inbound.deliver_from_phoenix(topic, event, payload).map_err(|_| BridgeError::Reserved(event.clone()))
     }
 
-    fn drop_packet(&self, error: &Unfit, topic: Option<&str>, inbound: &Inbound) {
+    fn drop_packet(&self, error: &BridgeError, topic: Option<&str>, inbound: &Inbound) {
         if let Some(times) = self.dropped_in.admit(error, Instant::now()) {
             tracing::warn!(
                 error = error.to_string(),

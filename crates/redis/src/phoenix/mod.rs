@@ -8,7 +8,7 @@ mod format;
 mod tracker;
 
 pub(crate) use bridge::PhoenixBridge;
-use format::Structs;
+use format::StructFields;
 
 /// A Phoenix application whose PubSub uses `phoenix_pubsub_redis` 3. Its broadcasts and its `disconnect` reach the
 /// clients of this endpoint, and those of this endpoint reach its clients.
@@ -29,7 +29,7 @@ use format::Structs;
 #[derive(Clone, Debug)]
 pub struct Phoenix {
     pubsub: String,
-    structs: Structs,
+    structs: StructFields,
     presence: Option<String>,
     atom_keys: Vec<String>,
 }
@@ -38,7 +38,7 @@ impl Phoenix {
     /// `pubsub` is the `name` of the application's `Phoenix.PubSub`, such as `MyApp.PubSub`.
     #[must_use]
     pub fn new(pubsub: &str) -> Self {
-        Self { pubsub: module(pubsub), structs: Structs::default(), presence: None, atom_keys: Vec::new() }
+        Self { pubsub: module(pubsub), structs: StructFields::default(), presence: None, atom_keys: Vec::new() }
     }
 
     /// Lists the fields that clients get of a struct, as `@derive {Jason.Encoder, only: [..]}` does in Elixir. A struct

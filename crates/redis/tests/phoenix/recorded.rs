@@ -11,7 +11,7 @@ use super::app::{App, CHANNEL, Client, Wire, adapter, broadcast, dispatched, emp
 use crate::node::Node;
 
 /// The recorded packets that reached the client of Phoenix, but do not reach a client of Wingbeat.
-/// `docs/guide/phoenix-reference.md` says why.
+/// `docs/guide/beside-phoenix.md` says why.
 const NOT_DELIVERED: [&str; 4] =
     ["fragment", "foreign_topics_differ", "pubsub_broadcast_struct", "foreign_plain_dispatcher"];
 

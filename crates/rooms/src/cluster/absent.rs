@@ -18,9 +18,9 @@ const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// For each absent node: when a search has last asked the broker about it.
 #[derive(Default)]
-pub(crate) struct Absent(Mutex<BTreeMap<Arc<str>, Instant>>);
+pub(crate) struct AbsentNodes(Mutex<BTreeMap<Arc<str>, Instant>>);
 
-impl Absent {
+impl AbsentNodes {
     /// Waits until the caller may ask the broker again. Call this if the broker names `node` as the owner of a room,
     /// but `node` does not answer.
     pub(crate) async fn wait(&self, node: &Arc<str>) {

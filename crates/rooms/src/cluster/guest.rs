@@ -13,14 +13,14 @@ use tokio::time::timeout;
 use wingbeat_channels::hooks::{self, Recipient};
 use wingbeat_channels::{EndpointHandle, Outcome, Payload, Topic};
 
+use super::fair_queue::SendLane;
 use super::kicks::FailedMembers;
-use super::message::{self, BodyKind, Dismissal, Message};
+use super::message::{self, BodyKind, Dismissal, WireMessage};
 use super::snapshots::PART_BYTES;
-use super::turns::Lane;
 use super::wire::{SessionId, Wire};
 use crate::Map;
 use crate::member::Member;
-use crate::request::{Answer, Origin};
+use crate::request::{CallOrigin, RoomAnswer};
 
 /// How often a waiting join checks whether the owner has stopped answering.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,49 +29,50 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct Guest {
     wire: Arc<Wire>,
     endpoint: EndpointHandle,
-    /// To avoid a deadlock, lock this mutex before those of `Wire` and `Node::rooms`, never while holding one of them.
-    state: Mutex<State>,
+    /// To avoid a deadlock, lock this mutex before those of `Wire` and `NodeRooms::rooms`, never while holding one of
+    /// them.
+    state: Mutex<GuestState>,
     /// Limits how many bytes of snapshots this node fetches at once from nodes of earlier releases. Their sessions have
     /// no flow control of their own.
     window: Semaphore,
 }
 
 #[derive(Default)]
-struct State {
-    requests: Map<u64, Waiting>,
-    mirrors: Map<Topic, Mirror>,
+struct GuestState {
+    requests: Map<u64, SentRequest>,
+    mirrors: Map<Topic, GuestMembers>,
     failed: FailedMembers,
 }
 
 /// A request that waits for the owner's answer.
-struct Waiting {
+struct SentRequest {
     session: SessionId,
-    sender: oneshot::Sender<Answer>,
+    sender: oneshot::Sender<RoomAnswer>,
     /// For a join: its topic, and the handle that delivers messages to its client.
     joiner: Option<(Topic, Recipient)>,
 }
 
 /// The local members of one room that runs on another node.
-pub(crate) struct Mirror {
+pub(crate) struct GuestMembers {
     session: SessionId,
     generation: u64,
     members: Map<u64, Recipient>,
 }
 
-/// A guard that removes a request from `State::requests` when its caller stops waiting. If the request is a call that
-/// this node has not begun to send, the guard also cancels the call.
-struct Asked<'a> {
+/// A guard that removes a request from `GuestState::requests` when its caller stops waiting. If the request is a call
+/// that this node has not begun to send, the guard also cancels the call.
+struct SentRequestGuard<'a> {
     guest: &'a Guest,
     id: u64,
     /// For a call: its topic, and the member that has made it.
     call: Option<(&'a str, Option<u64>)>,
 }
 
-impl Drop for Asked<'_> {
+impl Drop for SentRequestGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.guest.state.lock();
         if let Some((waiting, (topic, member))) = state.requests.remove(&self.id).zip(self.call)
-            && self.guest.wire.cancel_call(waiting.session, Lane::of(topic), self.id)
+            && self.guest.wire.cancel_call(waiting.session, SendLane::of(topic), self.id)
             && let Some(recipient) = member.and_then(|member| state.member(topic, member))
         {
             recipient.fail();
@@ -98,15 +99,15 @@ impl Guest {
         topic: &Topic,
         member: &Member,
         recipient: Recipient,
-    ) -> Answer {
+    ) -> RoomAnswer {
         let (id, socket_id) = (member.id, member.socket_id().map(Into::into));
-        let join = Message::Join { id, topic: topic.as_str().into(), socket_id };
-        let (lane, joiner) = (Lane::of(topic), Some((topic.clone(), recipient)));
+        let join = WireMessage::Join { id, topic: topic.as_str().into(), socket_id };
+        let (lane, joiner) = (SendLane::of(topic), Some((topic.clone(), recipient)));
         match self.request(session, id, joiner, || self.wire.send(session, lane, &join, Some(&member.meta))).await {
-            Answer::Entered(kind, bytes) => {
+            RoomAnswer::Entered(kind, bytes) => {
                 let snapshot = self.fetch(session, lane, id, bytes).await;
                 let snapshot = snapshot.and_then(|snapshot| message::payload(kind, &snapshot).ok());
-                snapshot.map_or(Answer::MISS, |snapshot| Answer::Outcome(Outcome::ok(snapshot)))
+                snapshot.map_or(RoomAnswer::MISS, |snapshot| RoomAnswer::Outcome(Outcome::ok(snapshot)))
             }
             answer => answer,
         }
@@ -114,7 +115,7 @@ impl Guest {
 
     /// Fetches a snapshot from the owner. Meanwhile the member's `Recipient` buffers the broadcasts that follow the
     /// snapshot.
-    async fn fetch(&self, session: SessionId, lane: Lane, member: u64, bytes: usize) -> Option<Vec<u8>> {
+    async fn fetch(&self, session: SessionId, lane: SendLane, member: u64, bytes: usize) -> Option<Vec<u8>> {
         // The permits are held until the whole snapshot has arrived. If many joins fetched their parts alternately,
         // none of them would finish before its timeout.
         let share = if self.wire.is_paced(session) { 0 } else { bytes.min(PART_BYTES) };
@@ -123,9 +124,9 @@ impl Guest {
         // Even an empty snapshot is fetched, because the answer may have to wait for a save.
         loop {
             let answer = self
-                .request(session, member, None, || self.wire.send(session, lane, &Message::Fetch { member }, None))
+                .request(session, member, None, || self.wire.send(session, lane, &WireMessage::Fetch { member }, None))
                 .await;
-            let Answer::Outcome(Outcome::Reply(part)) = answer else { return None };
+            let RoomAnswer::Outcome(Outcome::Reply(part)) = answer else { return None };
             snapshot.extend_from_slice(hooks::into_parts(part).1?.as_binary()?);
             if snapshot.len() >= bytes {
                 return Some(snapshot);
@@ -140,17 +141,17 @@ impl Guest {
         id: u64,
         joiner: Option<(Topic, Recipient)>,
         send: impl FnOnce() -> bool,
-    ) -> Answer {
+    ) -> RoomAnswer {
         let (_asked, mut answer) = self.ask(session, id, joiner);
         if !send() {
-            return Answer::MISS;
+            return RoomAnswer::MISS;
         }
         while !self.wire.is_silent(session) {
             if let Ok(answer) = timeout(CHECK_INTERVAL, &mut answer).await {
-                return answer.unwrap_or(Answer::MISS);
+                return answer.unwrap_or(RoomAnswer::MISS);
             }
         }
-        Answer::MISS
+        RoomAnswer::MISS
     }
 
     /// Sends a call to the owner, and waits for the answer. Returns `None` if the session ends first; the call may then
@@ -160,19 +161,19 @@ impl Guest {
         session: SessionId,
         id: u64,
         topic: &str,
-        origin: Origin,
+        origin: CallOrigin,
         call: &Payload,
-    ) -> Option<Answer> {
-        let (member, if_loaded) = (origin.member(), origin == Origin::RouteIfLoaded);
+    ) -> Option<RoomAnswer> {
+        let (member, if_loaded) = (origin.member(), origin == CallOrigin::RouteIfLoaded);
         let (mut asked, answer) = self.ask(session, id, None);
         asked.call = Some((topic, member));
         let is_sent = self.wire.send(
             session,
-            Lane::of(topic),
-            &Message::Call { id, topic: topic.into(), member, if_loaded },
+            SendLane::of(topic),
+            &WireMessage::Call { id, topic: topic.into(), member, if_loaded },
             Some(call),
         );
-        if is_sent { answer.await.ok() } else { Some(Answer::MISS) }
+        if is_sent { answer.await.ok() } else { Some(RoomAnswer::MISS) }
     }
 
     fn ask(
@@ -180,10 +181,10 @@ impl Guest {
         session: SessionId,
         id: u64,
         joiner: Option<(Topic, Recipient)>,
-    ) -> (Asked<'_>, oneshot::Receiver<Answer>) {
+    ) -> (SentRequestGuard<'_>, oneshot::Receiver<RoomAnswer>) {
         let (sender, answer) = oneshot::channel();
-        self.state.lock().requests.insert(id, Waiting { session, sender, joiner });
-        (Asked { guest: self, id, call: None }, answer)
+        self.state.lock().requests.insert(id, SentRequest { session, sender, joiner });
+        (SentRequestGuard { guest: self, id, call: None }, answer)
     }
 
     pub(crate) fn leave(&self, session: SessionId, topic: &str, member: u64) {
@@ -192,17 +193,17 @@ impl Guest {
         if let Some(recipient) = state.remove_member(topic, member).filter(Recipient::has_ended) {
             state.failed.add(topic, member, recipient);
         }
-        self.wire.send(session, Lane::of(topic), &Message::Leave { member }, None);
+        self.wire.send(session, SendLane::of(topic), &WireMessage::Leave { member }, None);
     }
 
     /// Ends the channels of this node's members of `topic` with `phx_error`, if `is_due` returns `true`.
-    pub(crate) fn end_mirror(&self, topic: &str, is_due: impl Fn(&Mirror) -> bool) {
+    pub(crate) fn end_mirror(&self, topic: &str, is_due: impl Fn(&GuestMembers) -> bool) {
         self.state.lock().end_mirror(topic, is_due);
     }
 
     /// Handles the end of a session: drops its waiting requests, and ends the channels of its members with `phx_error`.
     pub(crate) fn end_session(&self, session: SessionId) {
-        let State { requests, mirrors, failed } = &mut *self.state.lock();
+        let GuestState { requests, mirrors, failed } = &mut *self.state.lock();
         requests.retain(|_, waiting| waiting.session != session);
         for (topic, mirror) in mirrors.extract_if(|_, mirror| mirror.session == session) {
             mirror.fail(&topic, failed);
@@ -220,14 +221,14 @@ impl Guest {
     /// whether this node owns that room itself. If so, a broadcast or a snapshot is dropped.
     pub(crate) fn handle_message(
         &self,
-        message: Message<'_>,
+        message: WireMessage<'_>,
         session: Option<SessionId>,
         body: Option<Payload>,
         is_owned: impl Fn(&str, u64) -> bool,
     ) {
         let mut state = self.state.lock();
         match (message, session, body) {
-            (Message::Broadcast { topic, generation, event, except }, session, Some(payload)) => {
+            (WireMessage::Broadcast { topic, generation, event, except }, session, Some(payload)) => {
                 if let Ok(payload) = hooks::check(&event, payload)
                     && !is_owned(&topic, generation)
                     && state.admit(&topic, session, generation)
@@ -235,34 +236,37 @@ impl Guest {
                     self.deliver(&mut state, &Topic::from(&*topic), &event, payload, except);
                 }
             }
-            (Message::Entered { id, generation, bytes, binary }, Some(session), snapshot) => {
+            (WireMessage::Entered { id, generation, bytes, binary }, Some(session), snapshot) => {
                 let kind = if binary { BodyKind::Binary } else { BodyKind::Json };
-                let to_fetch = bytes.map(|bytes| Answer::Entered(kind, bytes));
-                let answer = snapshot.map(|snapshot| Answer::Outcome(Outcome::ok(snapshot))).or(to_fetch);
+                let to_fetch = bytes.map(|bytes| RoomAnswer::Entered(kind, bytes));
+                let answer = snapshot.map(|snapshot| RoomAnswer::Outcome(Outcome::ok(snapshot))).or(to_fetch);
                 // If a condition fails, `sender` is dropped, and the join gets `Answer::Miss`.
-                if let Some(Waiting { sender, joiner: Some((topic, recipient)), .. }) = state.requests.remove(&id)
+                if let Some(SentRequest { sender, joiner: Some((topic, recipient)), .. }) = state.requests.remove(&id)
                     && let Some(answer) = answer
                     && !is_owned(&topic, generation)
                     && state.admit(&topic, Some(session), generation)
                     && recipient.begin()
                 {
                     let _ = sender.send(answer);
-                    let mirror =
-                        state.mirrors.entry(topic).or_insert(Mirror { session, generation, members: Map::default() });
+                    let mirror = state.mirrors.entry(topic).or_insert(GuestMembers {
+                        session,
+                        generation,
+                        members: Map::default(),
+                    });
                     mirror.members.insert(id, recipient);
                 }
             }
-            (Message::Answer { id, status, stop }, Some(_), body) => {
-                state.answer(id, Answer::Outcome(message::outcome(status, stop, body)));
+            (WireMessage::Answer { id, status, stop }, Some(_), body) => {
+                state.answer(id, RoomAnswer::Outcome(message::outcome(status, stop, body)));
             }
-            (Message::Miss { id }, Some(_), _) => state.answer(id, Answer::MISS),
-            (Message::Push { topic, member, event }, Some(_), Some(payload)) => {
+            (WireMessage::Miss { id }, Some(_), _) => state.answer(id, RoomAnswer::MISS),
+            (WireMessage::Push { topic, member, event }, Some(_), Some(payload)) => {
                 if let Some((recipient, payload)) = state.member(&topic, member).zip(hooks::check(&event, payload).ok())
                 {
                     recipient.push(&event, payload);
                 }
             }
-            (Message::Ended { topic, generation, member, stop }, Some(_), _) => {
+            (WireMessage::Ended { topic, generation, member, stop }, Some(_), _) => {
                 state.end_members(&topic, generation, member, stop);
             }
             _ => {}
@@ -276,7 +280,7 @@ impl Guest {
         }
     }
 
-    fn deliver(&self, state: &mut State, topic: &Topic, event: &str, payload: Payload, except: Option<u64>) {
+    fn deliver(&self, state: &mut GuestState, topic: &Topic, event: &str, payload: Payload, except: Option<u64>) {
         let except = except.and_then(|id| state.member(topic, id));
         if !hooks::deliver(&self.endpoint, topic, event, payload, except) {
             state.end_mirror(topic, |_| true);
@@ -284,7 +288,7 @@ impl Guest {
     }
 }
 
-impl State {
+impl GuestState {
     fn member(&self, topic: &str, id: u64) -> Option<&Recipient> {
         self.mirrors.get(topic)?.members.get(&id)
     }
@@ -304,7 +308,8 @@ impl State {
     fn admit(&mut self, topic: &str, session: Option<SessionId>, generation: u64) -> bool {
         // A broadcast without a session was sent while the room had no members on this node. It can arrive after a
         // snapshot that already contains its change.
-        let is_outdated = |it: &Mirror| generation < it.generation || generation == it.generation && session.is_none();
+        let is_outdated =
+            |it: &GuestMembers| generation < it.generation || generation == it.generation && session.is_none();
         if self.mirrors.get(topic).is_some_and(is_outdated) {
             return false;
         }
@@ -312,7 +317,7 @@ impl State {
         true
     }
 
-    fn end_mirror(&mut self, topic: &str, is_due: impl Fn(&Mirror) -> bool) {
+    fn end_mirror(&mut self, topic: &str, is_due: impl Fn(&GuestMembers) -> bool) {
         if self.mirrors.get(topic).is_some_and(is_due)
             && let Some(mirror) = self.mirrors.remove(topic)
         {
@@ -333,14 +338,14 @@ impl State {
         self.end_mirror(topic, |_| true);
     }
 
-    fn answer(&mut self, id: u64, answer: Answer) {
+    fn answer(&mut self, id: u64, answer: RoomAnswer) {
         if let Some(waiting) = self.requests.remove(&id) {
             let _ = waiting.sender.send(answer);
         }
     }
 }
 
-impl Mirror {
+impl GuestMembers {
     fn fail(self, topic: &str, failed: &mut FailedMembers) {
         for (member, recipient) in self.members {
             recipient.fail();

@@ -17,7 +17,7 @@ use wingbeat_channels::Topic;
 use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, lease_request as request};
 use wingbeat_channels::pubsub::{Claim, Leases};
 
-use super::lease::{Lease, Tenure};
+use super::lease::{Lease, RoomOwnership};
 use crate::{metrics, random_id};
 
 /// The delay after a request for the lease has failed.
@@ -35,16 +35,16 @@ const RELEASE_WEIGHT: u32 = 4;
 const LINGER: Duration = Duration::from_millis(250);
 
 /// This node's access to the leases of the cluster.
-pub(crate) struct Keeper {
+pub(crate) struct LeaseKeeper {
     leases: Arc<dyn Leases>,
-    state: Mutex<State>,
+    state: Mutex<KeeperState>,
     has_had_lease: AtomicBool,
-    turns: Semaphore,
+    request_permits: Semaphore,
     log: LogThrottle,
 }
 
 #[derive(Clone)]
-enum State {
+enum KeeperState {
     Starting,
     Holding(Arc<Lease>),
     BrokerAway,
@@ -68,10 +68,10 @@ pub(crate) enum NotGranted {
     BrokerAway,
 }
 
-impl Keeper {
+impl LeaseKeeper {
     pub(super) fn new(leases: Arc<dyn Leases>) -> Self {
-        let (state, has_had_lease) = (Mutex::new(State::Starting), AtomicBool::new(false));
-        Self { leases, state, has_had_lease, turns: Semaphore::new(MAX_CLAIMS), log: LogThrottle::default() }
+        let (state, has_had_lease) = (Mutex::new(KeeperState::Starting), AtomicBool::new(false));
+        Self { leases, state, has_had_lease, request_permits: Semaphore::new(MAX_CLAIMS), log: LogThrottle::default() }
     }
 
     pub(crate) fn has_had_lease(&self) -> bool {
@@ -79,7 +79,7 @@ impl Keeper {
     }
 
     pub(crate) fn is_broker_away(&self) -> bool {
-        matches!(*self.state.lock(), State::BrokerAway)
+        matches!(*self.state.lock(), KeeperState::BrokerAway)
     }
 
     /// Begins a lease, renews it, and begins a new one whenever it ends. Never returns. `wake_rooms` must make all
@@ -92,7 +92,7 @@ impl Keeper {
             let epoch = match request(self.leases.begin(id)).await {
                 Ok(epoch) => epoch,
                 Err(error) => {
-                    self.set(State::BrokerAway);
+                    self.set(KeeperState::BrokerAway);
                     if causes.admit(&error, Instant::now().into_std()) {
                         tracing::error!(
                             error,
@@ -114,7 +114,7 @@ impl Keeper {
                 claims_from = Instant::now() + pause;
             }
             let lease = Arc::new(Lease::new(id, sent_at, claims_from));
-            if matches!(self.set(State::Holding(lease.clone())), State::BrokerAway) {
+            if matches!(self.set(KeeperState::Holding(lease.clone())), KeeperState::BrokerAway) {
                 tracing::warn!("this node has a lease for rooms again");
             }
             self.has_had_lease.store(true, Ordering::Relaxed);
@@ -158,7 +158,7 @@ impl Keeper {
             let rooms = lease.rooms();
             tracing::error!(rooms, error, "this node has not renewed its lease in time; its rooms end");
             causes.admit(&error, Instant::now().into_std());
-            self.set(State::BrokerAway);
+            self.set(KeeperState::BrokerAway);
         }
         LeaseEnd::Over
     }
@@ -173,7 +173,7 @@ impl Keeper {
     /// Ends the lease in a drain, after the last room has ended. The broker then also frees the topics whose releases
     /// are still queued.
     pub(crate) async fn resign(&self) {
-        let State::Holding(lease) = self.state.lock().clone() else { return };
+        let KeeperState::Holding(lease) = self.state.lock().clone() else { return };
         lease.unused().await;
         lease.give_up();
         self.end(&lease).await;
@@ -182,20 +182,26 @@ impl Keeper {
 
     /// Asks the broker to make this node the owner of `topic`. The claim first waits in the queue, and is skipped if
     /// `is_wanted` then returns `false`.
-    pub(crate) async fn claim(&self, topic: &str, is_wanted: impl FnOnce() -> bool) -> Result<Tenure, NotGranted> {
-        let _turn = self.turns.acquire().await;
+    pub(crate) async fn claim(
+        &self,
+        topic: &str,
+        is_wanted: impl FnOnce() -> bool,
+    ) -> Result<RoomOwnership, NotGranted> {
+        let _permit = self.request_permits.acquire().await;
         let state = self.state.lock().clone();
         let lease = match state {
-            State::Holding(lease) => lease,
-            State::Starting => return Err(NotGranted::NotYet),
-            State::BrokerAway => return Err(NotGranted::BrokerAway),
+            KeeperState::Holding(lease) => lease,
+            KeeperState::Starting => return Err(NotGranted::NotYet),
+            KeeperState::BrokerAway => return Err(NotGranted::BrokerAway),
         };
         let counted = lease.count_room();
         if !lease.serves() || Instant::now() < lease.claims_from || !is_wanted() {
             return Err(NotGranted::NotYet);
         }
         let (result, claimed) = match request(self.leases.claim(lease.id, topic)).await {
-            Ok(Claim::Granted { generation }) => ("granted", Ok(Tenure { lease, generation, _counted: counted })),
+            Ok(Claim::Granted { generation }) => {
+                ("granted", Ok(RoomOwnership { lease, generation, _counted: counted }))
+            }
             Ok(Claim::Held { node }) => ("held", Err(NotGranted::Held(node.into()))),
             // The broker does not know the lease. The next renewal finds that out too, and then ends the lease.
             Ok(Claim::NoLease) => ("failed", Err(NotGranted::NotYet)),
@@ -211,12 +217,12 @@ impl Keeper {
     /// Asks the broker to release `topic`, and retries until that succeeds. Stops if `lease` is no longer valid,
     /// because the end of a lease releases all its topics.
     pub(crate) async fn release(self: Arc<Self>, topic: Topic, generation: u64, lease: Arc<Lease>) {
-        while let turn = self.turns.acquire_many(RELEASE_WEIGHT).await
+        while let permit = self.request_permits.acquire_many(RELEASE_WEIGHT).await
             && lease.serves()
             && let Err(error) = request(self.leases.release(&topic, generation)).await
             && !planted!(GivesUpRelease)
         {
-            drop(turn);
+            drop(permit);
             self.log_failure("release", &topic, &error);
             sleep(RETRY_DELAY).await;
         }
@@ -230,7 +236,7 @@ impl Keeper {
         }
     }
 
-    fn set(&self, state: State) -> State {
+    fn set(&self, state: KeeperState) -> KeeperState {
         std::mem::replace(&mut self.state.lock(), state)
     }
 }

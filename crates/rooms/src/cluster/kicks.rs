@@ -45,14 +45,14 @@ impl SentKicks {
         self.0.push_back(SentKick { at: Instant::now(), session, member });
     }
 
-    /// Returns the kicked members of each session that has ended, and forgets the kicks that have arrived or are too old.
-    /// `heard_at` returns the time of the last message in a session, or `None` if the session has ended.
-    pub(super) fn in_doubt(&mut self, heard_at: impl Fn(u64) -> Option<Instant>) -> BTreeMap<u64, Vec<u64>> {
-        let has_arrived = |kick: &SentKick| heard_at(kick.session).is_some_and(|at| at > kick.at + ARRIVED_AFTER);
+    /// Returns the kicked members of each session that has ended, and forgets the kicks that have arrived or are too
+    /// old. `received_at` returns the time of the last message in a session, or `None` if the session has ended.
+    pub(super) fn in_doubt(&mut self, received_at: impl Fn(u64) -> Option<Instant>) -> BTreeMap<u64, Vec<u64>> {
+        let has_arrived = |kick: &SentKick| received_at(kick.session).is_some_and(|at| at > kick.at + ARRIVED_AFTER);
         self.0.retain(|kick| kick.at.elapsed() < KEPT_FOR && !has_arrived(kick));
         self.0.shrink_to(2 * self.0.len());
         let mut members = BTreeMap::<_, Vec<_>>::new();
-        for kick in self.0.iter().filter(|kick| heard_at(kick.session).is_none()) {
+        for kick in self.0.iter().filter(|kick| received_at(kick.session).is_none()) {
             members.entry(kick.session).or_default().push(kick.member);
         }
         members
@@ -64,11 +64,11 @@ impl SentKicks {
 pub(super) struct FailedMembers {
     recipients: Map<u64, Recipient>,
     /// When each member's channel has failed, the oldest failure first.
-    failures: VecDeque<Failure>,
+    failures: VecDeque<MemberFailure>,
     bytes: usize,
 }
 
-struct Failure {
+struct MemberFailure {
     at: Instant,
     member: u64,
     bytes: usize,
@@ -78,7 +78,7 @@ impl FailedMembers {
     pub(super) fn add(&mut self, topic: &str, member: u64, recipient: Recipient) {
         let bytes = FAILED_MEMBER_BYTES + topic.len();
         self.bytes += bytes;
-        self.failures.push_back(Failure { at: Instant::now(), member, bytes });
+        self.failures.push_back(MemberFailure { at: Instant::now(), member, bytes });
         self.recipients.insert(member, recipient);
         self.forget_old();
     }
@@ -88,7 +88,7 @@ impl FailedMembers {
     }
 
     pub(super) fn forget_old(&mut self) {
-        while let Some(&Failure { at, member, bytes }) = self.failures.front()
+        while let Some(&MemberFailure { at, member, bytes }) = self.failures.front()
             && (at.elapsed() >= KEPT_FOR || self.bytes > MAX_FAILED_BYTES)
         {
             self.failures.pop_front();
@@ -110,8 +110,8 @@ mod tests {
         let (mut kicks, sent_at) = (SentKicks::default(), Instant::now());
         (1..=3).for_each(|session| kicks.add(session, 10 * session));
         tokio::time::advance(2 * ARRIVED_AFTER).await;
-        let heard_at = |session| [None, Some(sent_at), Some(Instant::now())][session as usize - 1];
-        assert_eq!(kicks.in_doubt(heard_at), [(1, vec![10])].into());
+        let received_at = |session| [None, Some(sent_at), Some(Instant::now())][session as usize - 1];
+        assert_eq!(kicks.in_doubt(received_at), [(1, vec![10])].into());
         assert_eq!(kicks.in_doubt(|_| None), [(1, vec![10]), (2, vec![20])].into());
         tokio::time::advance(KEPT_FOR).await;
         assert_eq!(kicks.in_doubt(|_| None), [].into());

@@ -33,7 +33,7 @@ pub(crate) struct Lease {
 }
 
 /// This node's ownership of one room.
-pub(crate) struct Tenure {
+pub(crate) struct RoomOwnership {
     pub(crate) lease: Arc<Lease>,
     pub(crate) generation: u64,
     pub(super) _counted: watch::Receiver<()>,

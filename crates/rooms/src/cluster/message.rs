@@ -1,4 +1,5 @@
-//! The messages between nodes. Each is the binary payload of an envelope: a [`Head`] as one line of JSON, and a body.
+//! The messages between nodes. Each is the binary payload of an envelope: a [`WireHead`] as one line of JSON, and a
+//! body.
 //!
 //! Nodes of different releases work together during a deploy, so names and meanings must stay. A node ignores fields
 //! that it does not know. A message that it cannot read counts as lost.
@@ -12,7 +13,7 @@ use wingbeat_channels::{Outcome, Payload, Reason, Reply, hooks};
 
 /// The first line of a message.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Head<M> {
+pub(super) struct WireHead<M> {
     /// The sessions that the message belongs to: each session's id, and the message's sequence number in that session.
     pub(super) to: Vec<(u64, u64)>,
     /// The message went to all nodes, so a receiver that knows none of its sessions must not answer with a `Reset`.
@@ -44,7 +45,7 @@ pub(super) struct Head<M> {
     pub(super) message: M,
 }
 
-impl<M> Head<M> {
+impl<M> WireHead<M> {
     pub(super) fn new(to: Vec<(u64, u64)>, message: M) -> Self {
         let (ack, got, stream, apart, kicked) = Default::default();
         Self { to, all: false, split: false, body: None, ack, got, stream, apart, kicked, message }
@@ -61,7 +62,7 @@ pub(crate) enum BodyKind {
 /// A message between nodes. An `id` connects a request with its answer. The `id` of a join is the id of its member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Message<'a> {
+pub(crate) enum WireMessage<'a> {
     /// The first message of a session, from the guest.
     Open,
     /// Repeats the last sequence number of each session, so that the receiver detects a lost last message.
@@ -109,7 +110,7 @@ pub(crate) enum Message<'a> {
     Answer {
         id: u64,
         status: Option<Cow<'a, str>>,
-        stop: Option<Stop>,
+        stop: Option<StopReason>,
     },
     /// The sender does not have the room, and has not run the request.
     Miss {
@@ -141,7 +142,7 @@ pub(crate) enum Message<'a> {
 /// Why the channel that made a call must end: the reason of an `Outcome::Stop`, in its form between nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Stop {
+pub(crate) enum StopReason {
     /// A [`Reason`] variant without fields, sent as its `Display` text.
     Named(String),
     ShutdownFor(String),
@@ -168,36 +169,36 @@ impl Dismissal {
     }
 }
 
-impl Message<'_> {
+impl WireMessage<'_> {
     /// Returns a copy that owns its strings, so that it can wait in a queue.
-    pub(super) fn to_static(&self) -> Message<'static> {
+    pub(super) fn to_static(&self) -> WireMessage<'static> {
         let own = |text: &Cow<'_, str>| Cow::Owned(text.to_string());
         match *self {
-            Self::Open => Message::Open,
-            Self::Heartbeat => Message::Heartbeat,
-            Self::Reset => Message::Reset,
-            Self::Part => Message::Part,
+            Self::Open => WireMessage::Open,
+            Self::Heartbeat => WireMessage::Heartbeat,
+            Self::Reset => WireMessage::Reset,
+            Self::Part => WireMessage::Part,
             Self::Join { id, ref topic, ref socket_id } => {
-                Message::Join { id, topic: own(topic), socket_id: socket_id.as_ref().map(own) }
+                WireMessage::Join { id, topic: own(topic), socket_id: socket_id.as_ref().map(own) }
             }
             Self::Call { id, ref topic, member, if_loaded } => {
-                Message::Call { id, topic: own(topic), member, if_loaded }
+                WireMessage::Call { id, topic: own(topic), member, if_loaded }
             }
-            Self::Leave { member } => Message::Leave { member },
-            Self::Fetch { member } => Message::Fetch { member },
-            Self::Entered { id, generation, bytes, binary } => Message::Entered { id, generation, bytes, binary },
+            Self::Leave { member } => WireMessage::Leave { member },
+            Self::Fetch { member } => WireMessage::Fetch { member },
+            Self::Entered { id, generation, bytes, binary } => WireMessage::Entered { id, generation, bytes, binary },
             Self::Answer { id, ref status, ref stop } => {
-                Message::Answer { id, status: status.as_ref().map(own), stop: stop.clone() }
+                WireMessage::Answer { id, status: status.as_ref().map(own), stop: stop.clone() }
             }
-            Self::Miss { id } => Message::Miss { id },
+            Self::Miss { id } => WireMessage::Miss { id },
             Self::Broadcast { ref topic, generation, ref event, except } => {
-                Message::Broadcast { topic: own(topic), generation, event: own(event), except }
+                WireMessage::Broadcast { topic: own(topic), generation, event: own(event), except }
             }
             Self::Push { ref topic, member, ref event } => {
-                Message::Push { topic: own(topic), member, event: own(event) }
+                WireMessage::Push { topic: own(topic), member, event: own(event) }
             }
             Self::Ended { ref topic, generation, member, stop } => {
-                Message::Ended { topic: own(topic), generation, member, stop }
+                WireMessage::Ended { topic: own(topic), generation, member, stop }
             }
         }
     }
@@ -210,17 +211,17 @@ impl Message<'_> {
             Outcome::Stop(reason, reply) => (Some(reason), reply),
         };
         let stop = reason.map(|reason| match reason {
-            Reason::ShutdownFor(text) => Stop::ShutdownFor(text.into()),
-            Reason::Other(text) => Stop::Other(text.into()),
-            reason => Stop::Named(reason.to_string()),
+            Reason::ShutdownFor(text) => StopReason::ShutdownFor(text.into()),
+            Reason::Other(text) => StopReason::Other(text.into()),
+            reason => StopReason::Named(reason.to_string()),
         });
         let (status, payload) = reply.map(hooks::into_parts).unzip();
         (Self::Answer { id, status, stop }, payload.flatten())
     }
 }
 
-/// The reverse of [`Message::answer`].
-pub(super) fn outcome(status: Option<Cow<'_, str>>, stop: Option<Stop>, body: Option<Payload>) -> Outcome {
+/// The reverse of [`WireMessage::answer`].
+pub(super) fn outcome(status: Option<Cow<'_, str>>, stop: Option<StopReason>, body: Option<Payload>) -> Outcome {
     use Reason::{Closed, Crashed, Draining, Duplicate, Expired, Inactive, Kicked, Left, Normal, Shutdown};
     let reply = status.map(Cow::into_owned).map(|status| match body {
         Some(payload) => Reply::with(status, payload),
@@ -228,9 +229,9 @@ pub(super) fn outcome(status: Option<Cow<'_, str>>, stop: Option<Stop>, body: Op
     });
     let reason = match stop {
         None => return reply.map_or(Outcome::NoReply, Outcome::Reply),
-        Some(Stop::ShutdownFor(text)) => Reason::ShutdownFor(text.into()),
-        Some(Stop::Other(text)) => Reason::Other(text.into()),
-        Some(Stop::Named(text)) => {
+        Some(StopReason::ShutdownFor(text)) => Reason::ShutdownFor(text.into()),
+        Some(StopReason::Other(text)) => Reason::Other(text.into()),
+        Some(StopReason::Named(text)) => {
             let named = [Left, Closed, Duplicate, Draining, Normal, Shutdown, Inactive, Kicked, Expired, Crashed];
             named.into_iter().find(|reason| reason.to_string() == text).unwrap_or(Reason::Other(text.into()))
         }
@@ -238,7 +239,7 @@ pub(super) fn outcome(status: Option<Cow<'_, str>>, stop: Option<Stop>, body: Op
     Outcome::Stop(reason, reply)
 }
 
-pub(super) fn encode(head: &Head<&Message<'_>>, body: &[u8]) -> Vec<u8> {
+pub(super) fn encode(head: &WireHead<&WireMessage<'_>>, body: &[u8]) -> Vec<u8> {
     let mut output = Vec::with_capacity(192 + body.len());
     serde_json::to_writer(&mut output, head).expect("a head has only texts and numbers");
     output.push(b'\n');
@@ -247,7 +248,7 @@ pub(super) fn encode(head: &Head<&Message<'_>>, body: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the head and the body.
-pub(super) fn decode(input: &[u8]) -> Result<(Head<Message<'static>>, &[u8]), serde_json::Error> {
+pub(super) fn decode(input: &[u8]) -> Result<(WireHead<WireMessage<'static>>, &[u8]), serde_json::Error> {
     let mut lines = input.splitn(2, |byte| *byte == b'\n');
     Ok((serde_json::from_slice(lines.next().unwrap_or_default())?, lines.next().unwrap_or_default()))
 }
@@ -276,8 +277,8 @@ mod tests {
 
     use super::*;
 
-    fn head<M>(message: M) -> Head<M> {
-        Head::new(vec![(7, 2)], message)
+    fn head<M>(message: M) -> WireHead<M> {
+        WireHead::new(vec![(7, 2)], message)
     }
 
     /// Nodes of other releases write and read exactly these lines.
@@ -285,51 +286,51 @@ mod tests {
     fn the_format_stays() {
         let (topic, event) = (|| "t".into(), || "e".into());
         for (message, json) in [
-            (Message::Open, r#""open""#),
-            (Message::Heartbeat, r#""heartbeat""#),
-            (Message::Reset, r#""reset""#),
-            (Message::Part, r#""part""#),
+            (WireMessage::Open, r#""open""#),
+            (WireMessage::Heartbeat, r#""heartbeat""#),
+            (WireMessage::Reset, r#""reset""#),
+            (WireMessage::Part, r#""part""#),
             (
-                Message::Join { id: 1, topic: topic(), socket_id: None },
+                WireMessage::Join { id: 1, topic: topic(), socket_id: None },
                 r#"{"join":{"id":1,"topic":"t","socket_id":null}}"#,
             ),
             (
-                Message::Call { id: 1, topic: topic(), member: Some(2), if_loaded: false },
+                WireMessage::Call { id: 1, topic: topic(), member: Some(2), if_loaded: false },
                 r#"{"call":{"id":1,"topic":"t","member":2}}"#,
             ),
             (
-                Message::Call { id: 1, topic: topic(), member: None, if_loaded: true },
+                WireMessage::Call { id: 1, topic: topic(), member: None, if_loaded: true },
                 r#"{"call":{"id":1,"topic":"t","member":null,"if_loaded":true}}"#,
             ),
             (
-                Message::Entered { id: 1, generation: 9, bytes: Some(5), binary: true },
+                WireMessage::Entered { id: 1, generation: 9, bytes: Some(5), binary: true },
                 r#"{"entered":{"id":1,"generation":9,"bytes":5,"binary":true}}"#,
             ),
-            (Message::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
-            (Message::Fetch { member: 2 }, r#"{"fetch":{"member":2}}"#),
+            (WireMessage::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
+            (WireMessage::Fetch { member: 2 }, r#"{"fetch":{"member":2}}"#),
             (
-                Message::Entered { id: 1, generation: 9, bytes: Some(5), binary: false },
+                WireMessage::Entered { id: 1, generation: 9, bytes: Some(5), binary: false },
                 r#"{"entered":{"id":1,"generation":9,"bytes":5}}"#,
             ),
             (
-                Message::answer(1, Outcome::stop_with(Reason::Normal, Reply::status("ok"))).0,
+                WireMessage::answer(1, Outcome::stop_with(Reason::Normal, Reply::status("ok"))).0,
                 r#"{"answer":{"id":1,"status":"ok","stop":{"named":"normal"}}}"#,
             ),
-            (Message::Miss { id: 1 }, r#"{"miss":{"id":1}}"#),
+            (WireMessage::Miss { id: 1 }, r#"{"miss":{"id":1}}"#),
             (
-                Message::Broadcast { topic: topic(), generation: 9, event: event(), except: None },
+                WireMessage::Broadcast { topic: topic(), generation: 9, event: event(), except: None },
                 r#"{"broadcast":{"topic":"t","generation":9,"event":"e","except":null}}"#,
             ),
             (
-                Message::Push { topic: topic(), member: 2, event: event() },
+                WireMessage::Push { topic: topic(), member: 2, event: event() },
                 r#"{"push":{"topic":"t","member":2,"event":"e"}}"#,
             ),
             (
-                Message::Ended { topic: topic(), generation: 9, member: None, stop: None },
+                WireMessage::Ended { topic: topic(), generation: 9, member: None, stop: None },
                 r#"{"ended":{"topic":"t","generation":9}}"#,
             ),
             (
-                Message::Ended { topic: topic(), generation: 9, member: Some(2), stop: Some(Dismissal::Kicked) },
+                WireMessage::Ended { topic: topic(), generation: 9, member: Some(2), stop: Some(Dismissal::Kicked) },
                 r#"{"ended":{"topic":"t","generation":9,"member":2,"stop":"kicked"}}"#,
             ),
         ] {
@@ -340,13 +341,13 @@ mod tests {
         let line = br#"{"to":[[7,2]],"all":true,"split":true,"body":"binary","message":"part","newer":1}"#;
         assert_eq!(
             decode(line).unwrap().0,
-            Head { all: true, split: true, body: Some(BodyKind::Binary), ..head(Message::Part) }
+            WireHead { all: true, split: true, body: Some(BodyKind::Binary), ..head(WireMessage::Part) }
         );
-        let paced = Head { ack: true, got: Some(3), stream: Some(4), apart: vec![5], ..head(&Message::Part) };
+        let paced = WireHead { ack: true, got: Some(3), stream: Some(4), apart: vec![5], ..head(&WireMessage::Part) };
         let line = r#"{"to":[[7,2]],"ack":true,"got":3,"stream":4,"apart":[5],"message":"part"}"#;
         assert_eq!(String::from_utf8(encode(&paced, &[])).unwrap().trim_end(), line);
         let line = br#"{"to":[[7,2]],"kicked":[5,6],"message":"reset"}"#;
-        assert_eq!(encode(&Head { kicked: vec![5, 6], ..head(&Message::Reset) }, &[]).trim_ascii_end(), line);
+        assert_eq!(encode(&WireHead { kicked: vec![5, 6], ..head(&WireMessage::Reset) }, &[]).trim_ascii_end(), line);
     }
 
     #[test]
@@ -359,7 +360,9 @@ mod tests {
             Outcome::stop(Reason::Other("normal".into())),
             Outcome::stop_with(Reason::ShutdownFor("tea".into()), Reply::status("ok")),
         ] {
-            let (Message::Answer { status, stop, .. }, body) = Message::answer(1, sent.clone()) else { unreachable!() };
+            let (WireMessage::Answer { status, stop, .. }, body) = WireMessage::answer(1, sent.clone()) else {
+                unreachable!()
+            };
             assert_eq!(format!("{:?}", outcome(status, stop, body)), format!("{sent:?}"));
         }
     }
@@ -369,7 +372,7 @@ mod tests {
 
         #[test]
         fn any_text_and_body_arrive_and_no_cut_head_is_read(text in "(.|\n)*", body: Vec<u8>, member: u64, cut: usize) {
-            let message = Message::Push { topic: text.clone().into(), member, event: text.into() };
+            let message = WireMessage::Push { topic: text.clone().into(), member, event: text.into() };
             let encoded = encode(&head(&message), &body);
             prop_assert_eq!(decode(&encoded).unwrap(), (head(message), &body[..]));
             prop_assert!(decode(&encoded[..cut % (encoded.len() - body.len() - 1)]).is_err());

@@ -2,9 +2,10 @@
 //! (`guest`): they send joins and calls to the owner, and receive its broadcasts.
 //!
 //! Two nodes talk in a session, which detects every lost message (`wire`). A session limits its unacknowledged bytes
-//! (`window`), and shares that limit fairly between the rooms (`turns`).
+//! (`window`), and shares that limit fairly between the rooms (`fair_queue`).
 
 mod absent;
+pub(crate) mod fair_queue;
 pub(crate) mod guest;
 pub(crate) mod keeper;
 mod kicks;
@@ -12,15 +13,14 @@ pub(crate) mod lease;
 pub(crate) mod message;
 mod session;
 pub(crate) mod snapshots;
-pub(crate) mod turns;
 mod window;
 pub(crate) mod wire;
 
 use std::sync::Arc;
 
-use absent::Absent;
+use absent::AbsentNodes;
 use guest::Guest;
-use keeper::Keeper;
+use keeper::LeaseKeeper;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use wingbeat_channels::pubsub::Envelope;
@@ -35,28 +35,28 @@ const MAX_INBOX_BYTES: usize = 128 << 20;
 const ENVELOPE_BYTES: usize = 256;
 
 /// An envelope, and its share of [`MAX_INBOX_BYTES`].
-type Received = (Envelope, OwnedSemaphorePermit);
+type QueuedEnvelope = (Envelope, OwnedSemaphorePermit);
 
 /// The parts with which a node shares rooms with others.
-pub(crate) struct Cluster {
-    pub(crate) keeper: Arc<Keeper>,
+pub(crate) struct RoomCluster {
+    pub(crate) keeper: Arc<LeaseKeeper>,
     pub(crate) wire: Arc<Wire>,
     pub(crate) guest: Guest,
-    pub(crate) absent: Absent,
-    sender: mpsc::UnboundedSender<Received>,
-    inbox: Mutex<Option<mpsc::UnboundedReceiver<Received>>>,
+    pub(crate) absent: AbsentNodes,
+    sender: mpsc::UnboundedSender<QueuedEnvelope>,
+    inbox: Mutex<Option<mpsc::UnboundedReceiver<QueuedEnvelope>>>,
     inbox_bytes: Arc<Semaphore>,
 }
 
-impl Cluster {
+impl RoomCluster {
     /// Returns `None` if the adapter does not support leases.
     pub(crate) fn new(adapter: &Arc<dyn Adapter>, endpoint: &EndpointHandle) -> Option<Self> {
-        let keeper = Arc::new(Keeper::new(hooks::leases(endpoint)?));
+        let keeper = Arc::new(LeaseKeeper::new(hooks::leases(endpoint)?));
         let wire = Arc::new(Wire::new(adapter.clone()));
         let guest = Guest::new(wire.clone(), endpoint.clone());
         let (sender, inbox) = mpsc::unbounded_channel();
         let (inbox, inbox_bytes) = (Mutex::new(Some(inbox)), Arc::new(Semaphore::new(MAX_INBOX_BYTES)));
-        Some(Self { keeper, wire, guest, absent: Absent::default(), sender, inbox, inbox_bytes })
+        Some(Self { keeper, wire, guest, absent: AbsentNodes::default(), sender, inbox, inbox_bytes })
     }
 
     /// Queues an envelope from another node. Handling it here could deadlock: an adapter may call this function on the
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// The envelopes of other nodes, for the one task that handles them.
-    pub(crate) fn take_inbox(&self) -> Option<mpsc::UnboundedReceiver<Received>> {
+    pub(crate) fn take_inbox(&self) -> Option<mpsc::UnboundedReceiver<QueuedEnvelope>> {
         self.inbox.lock().take()
     }
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::message::{Head, Message};
-use super::turns::Turns;
-use super::window::Window;
+use super::fair_queue::FairQueue;
+use super::message::{WireHead, WireMessage};
+use super::window::SendWindow;
 
 /// If a node has sent nothing for this long, it gets no new requests. A request that was never sent can be refused
 /// safely, or can wait for a new owner.
@@ -20,13 +20,13 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// The maximum number of split bodies that may be arriving at once. If there are more, the session ends.
 const MAX_STREAMS: usize = 8;
 
-pub(super) struct Session {
+pub(super) struct WireSession {
     pub(super) node: Arc<str>,
     /// Whether this node is the guest, which has opened the session.
     pub(super) is_guest: bool,
     pub(super) sent: u64,
     pub(super) received: u64,
-    pub(super) heard_at: Instant,
+    pub(super) received_at: Instant,
     /// The session's flow control. `None` unless the other node acknowledges messages. A node of an earlier release
     /// does not, so messages to it are sent without waiting.
     pub(super) pacing: Option<Pacing>,
@@ -37,32 +37,32 @@ pub(super) struct Session {
 /// The flow control of a session: its window of unacknowledged bytes, and the messages that wait for space in the
 /// window.
 pub(super) struct Pacing {
-    pub(super) window: Window,
-    pub(super) turns: Turns,
+    pub(super) window: SendWindow,
+    pub(super) queue: FairQueue,
 }
 
-impl Session {
+impl WireSession {
     pub(super) fn new(node: Arc<str>, is_guest: bool) -> Self {
-        Self { node, is_guest, sent: 0, received: 0, heard_at: Instant::now(), pacing: None, parts: BTreeMap::new() }
+        Self { node, is_guest, sent: 0, received: 0, received_at: Instant::now(), pacing: None, parts: BTreeMap::new() }
     }
 
     pub(super) fn is_silent(&self) -> bool {
-        self.heard_at.elapsed() > SILENCE
+        self.received_at.elapsed() > SILENCE
     }
 
     /// Checks the sequence number of a received message. Returns `Some(true)` for the next message, `Some(false)` for a
     /// number that was already seen, and `None` if the session must end.
-    pub(super) fn accept(&mut self, head: &Head<Message<'_>>, number: u64, body: &[u8]) -> Option<bool> {
-        self.heard_at = Instant::now();
+    pub(super) fn accept(&mut self, head: &WireHead<WireMessage<'_>>, number: u64, body: &[u8]) -> Option<bool> {
+        self.received_at = Instant::now();
         match head.message {
-            Message::Reset => return None,
+            WireMessage::Reset => return None,
             _ if number <= self.received => return Some(false),
-            Message::Heartbeat if planted!(IgnoresHeartbeatNumber) => return Some(false),
-            Message::Heartbeat => return None,
-            _ if number > self.received + 1 && !planted!(IgnoresHole) => return None,
+            WireMessage::Heartbeat if planted!(IgnoresHeartbeatNumber) => return Some(false),
+            WireMessage::Heartbeat => return None,
+            _ if number > self.received + 1 && !planted!(IgnoresLostMessage) => return None,
             _ => self.received = number,
         }
-        if head.split || head.message == Message::Part {
+        if head.split || head.message == WireMessage::Part {
             let parts = self.parts.entry(head.stream).or_default();
             parts.extend_from_slice(body);
             return (parts.len() <= MAX_BODY_BYTES && self.parts.len() <= MAX_STREAMS).then_some(true);

@@ -1,7 +1,7 @@
 //! Large snapshots for members on other nodes.
 //!
 //! The owner keeps each snapshot until the guest fetches it. The owner then sends it through a separate queue, the
-//! room's `Lane` for snapshots. In the room's usual queue, the snapshots of many joins would delay the calls and
+//! room's `SendLane` for snapshots. In the room's usual queue, the snapshots of many joins would delay the calls and
 //! broadcasts of the members.
 //!
 //! The guest must also fetch a snapshot that waits for a save, whatever its size. The owner *holds* such a snapshot: it
@@ -32,10 +32,10 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The snapshots that this node keeps until their guests fetch them.
 #[derive(Default)]
-pub(crate) struct Snapshots(Mutex<Waiting>);
+pub(crate) struct Snapshots(Mutex<UnfetchedSnapshots>);
 
 #[derive(Default)]
-struct Waiting {
+struct UnfetchedSnapshots {
     /// The part of each snapshot that is not fetched yet, by member id.
     rests: HashMap<u64, Bytes>,
     bytes: usize,
@@ -110,7 +110,7 @@ impl Snapshots {
     }
 }
 
-impl Waiting {
+impl UnfetchedSnapshots {
     fn forget(&mut self, member: u64) {
         self.held.remove(&member);
         self.bytes -= self.rests.remove(&member).map_or(0, |rest| rest.len());

@@ -21,19 +21,19 @@ const SHRINK_ABOVE: Duration = Duration::from_millis(1500);
 
 /// The limit for the unacknowledged bytes of one session. See the [module](self).
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct SendWindow {
     part_bytes: usize,
     bytes: usize,
     /// The bytes that were sent, but are not acknowledged. `unmarked` counts those of them that were sent after the
     /// last request for an acknowledgement.
-    on_the_way: usize,
+    unacked_bytes: usize,
     unmarked: usize,
-    marks: VecDeque<Mark>,
+    marks: VecDeque<AckRequest>,
 }
 
 /// A message that has asked for an acknowledgement.
 #[derive(Debug)]
-struct Mark {
+struct AckRequest {
     number: u64,
     /// The bytes that were sent since the previous request for an acknowledgement, including this message.
     bytes: usize,
@@ -44,18 +44,18 @@ struct Mark {
     is_current: bool,
 }
 
-impl Window {
+impl SendWindow {
     pub(super) fn new(part_bytes: usize) -> Self {
-        Self { part_bytes, bytes: FIRST_PARTS * part_bytes, on_the_way: 0, unmarked: 0, marks: VecDeque::new() }
+        Self { part_bytes, bytes: FIRST_PARTS * part_bytes, unacked_bytes: 0, unmarked: 0, marks: VecDeque::new() }
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.on_the_way < self.bytes
+        self.unacked_bytes < self.bytes
     }
 
     /// Whether the next message, with this size, must ask for an acknowledgement.
     pub(super) fn wants_ack(&self, bytes: usize) -> bool {
-        self.unmarked + bytes >= self.part_bytes || self.on_the_way + bytes >= self.bytes
+        self.unmarked + bytes >= self.part_bytes || self.unacked_bytes + bytes >= self.bytes
     }
 
     pub(super) fn awaits_ack(&self) -> bool {
@@ -66,11 +66,11 @@ impl Window {
     /// one](Self::wants_ack).
     pub(super) fn handle_sent(&mut self, number: u64, bytes: usize, now: impl FnOnce() -> Instant) {
         let has_asked = self.wants_ack(bytes);
-        self.on_the_way += bytes;
+        self.unacked_bytes += bytes;
         self.unmarked += bytes;
         if has_asked {
             let (bytes, has_filled) = (std::mem::take(&mut self.unmarked), !self.is_open());
-            self.marks.push_back(Mark { number, bytes, sent_at: now(), has_filled, is_current: true });
+            self.marks.push_back(AckRequest { number, bytes, sent_at: now(), has_filled, is_current: true });
         }
     }
 
@@ -79,7 +79,7 @@ impl Window {
         while self.marks.front().is_some_and(|mark| mark.number <= number)
             && let Some(mark) = self.marks.pop_front()
         {
-            self.on_the_way -= mark.bytes;
+            self.unacked_bytes -= mark.bytes;
             match now.saturating_duration_since(mark.sent_at) {
                 _ if !mark.is_current => {}
                 delay if delay > SHRINK_ABOVE => self.resize(self.bytes / 2),
@@ -104,7 +104,7 @@ mod tests {
     /// Sends `total` bytes over a link with this rate and round trip. Returns the time that this takes, and the longest
     /// time that a part has waited for the link.
     fn transfer(total: usize, bytes_per_second: usize, round_trip: Duration) -> (Duration, Duration) {
-        let (mut window, start) = (Window::new(PART), Instant::now());
+        let (mut window, start) = (SendWindow::new(PART), Instant::now());
         let (mut now, mut link_is_free_at, mut longest_wait) = (start, start, Duration::ZERO);
         let (mut sent, mut acks) = (0, VecDeque::new());
         loop {
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn small_messages_never_close_the_window_without_asking_for_an_acknowledgement() {
-        let (mut window, now) = (Window::new(PART), Instant::now());
+        let (mut window, now) = (SendWindow::new(PART), Instant::now());
         for number in 1..100_000 {
             window.handle_sent(number, 100 + number as usize % 900, || now);
             if !window.is_open() {

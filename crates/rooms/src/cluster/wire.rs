@@ -20,12 +20,12 @@ use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
 
+use super::fair_queue::{FairQueue, MessagePiece, SendLane};
 use super::kicks::SentKicks;
-use super::message::{self, Head, Message};
-use super::session::{Pacing, Session};
+use super::message::{self, WireHead, WireMessage};
+use super::session::{Pacing, WireSession};
 use super::snapshots::Snapshots;
-use super::turns::{Lane, Piece, Turns};
-use super::window::Window;
+use super::window::SendWindow;
 use crate::random_id;
 
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -53,30 +53,30 @@ pub(crate) struct Wire {
     topic: String,
     /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
     /// gets the messages in the order of their numbers.
-    sessions: Mutex<Sessions>,
+    sessions: Mutex<WireSessions>,
     pub(crate) snapshots: Snapshots,
     /// The recent kicks. If you need both locks, lock `sessions` first.
     kicks: Mutex<SentKicks>,
     log: LogThrottle,
 }
 
-type Sessions = BTreeMap<SessionId, Session>;
+type WireSessions = BTreeMap<SessionId, WireSession>;
 
 /// What `Wire::receive` has found in one envelope.
 #[derive(Default)]
-pub(crate) struct Received {
+pub(crate) struct DecodedEnvelope {
     /// Sessions that have ended. Handle them before the message.
     pub(crate) ended: Vec<SessionId>,
     /// Members on this node that were kicked in a session that has ended.
     pub(crate) kicked: Vec<u64>,
     /// The session of the message. A broadcast has none if its room has no members on this node.
     pub(crate) session: Option<SessionId>,
-    pub(crate) message: Option<(Message<'static>, Option<Payload>)>,
+    pub(crate) message: Option<(WireMessage<'static>, Option<Payload>)>,
 }
 
 /// The nodes that get an envelope.
 #[derive(Clone, Copy)]
-enum To<'a> {
+enum EnvelopeTarget<'a> {
     Node(&'a str),
     /// The nodes that have subscribed to this topic.
     Topic(&'a str),
@@ -98,8 +98,13 @@ impl Wire {
             return (!session.is_silent()).then_some(*id);
         }
         let id = random_id();
-        self.transmit(To::Node(node), &Head { ack: true, ..Head::new(vec![(id, 0)], &Message::Open) }, &[]).then(|| {
-            sessions.insert(id, Session::new(node.clone(), true));
+        self.transmit(
+            EnvelopeTarget::Node(node),
+            &WireHead { ack: true, ..WireHead::new(vec![(id, 0)], &WireMessage::Open) },
+            &[],
+        )
+        .then(|| {
+            sessions.insert(id, WireSession::new(node.clone(), true));
             id
         })
     }
@@ -110,7 +115,7 @@ impl Wire {
 
     /// Whether the other node is silent, or the session has ended.
     pub(crate) fn is_silent(&self, session: SessionId) -> bool {
-        self.sessions.lock().get(&session).is_none_or(Session::is_silent)
+        self.sessions.lock().get(&session).is_none_or(WireSession::is_silent)
     }
 
     /// Whether the session has flow control, so that a large message cannot fill the link to the broker.
@@ -120,24 +125,30 @@ impl Wire {
 
     /// Sends a message, after the queued messages of the same `lane`. Returns `false` if the message will certainly not
     /// arrive.
-    pub(crate) fn send(&self, id: SessionId, lane: Lane, message: &Message<'_>, body: Option<&Payload>) -> bool {
+    pub(crate) fn send(
+        &self,
+        id: SessionId,
+        lane: SendLane,
+        message: &WireMessage<'_>,
+        body: Option<&Payload>,
+    ) -> bool {
         self.sessions.lock().get_mut(&id).is_some_and(|session| self.send_in(id, session, lane, message, body))
     }
 
     /// Drops the unsent part of the snapshot of `member`. Call this when the member has left.
-    pub(crate) fn cancel_snapshot(&self, id: SessionId, lane: Lane, member: u64) {
+    pub(crate) fn cancel_snapshot(&self, id: SessionId, lane: SendLane, member: u64) {
         if let Some(pacing) = self.sessions.lock().get_mut(&id).and_then(|session| session.pacing.as_mut()) {
-            pacing.turns.cut_answer(lane.for_snapshots(), member);
+            pacing.queue.cut_answer(lane.for_snapshots(), member);
         }
     }
 
     /// Cancels a call that is still in the session's send queue. Returns whether the call was cancelled.
-    pub(super) fn cancel_call(&self, id: SessionId, lane: Lane, call: u64) -> bool {
+    pub(super) fn cancel_call(&self, id: SessionId, lane: SendLane, call: u64) -> bool {
         let mut sessions = self.sessions.lock();
         sessions
             .get_mut(&id)
             .and_then(|session| session.pacing.as_mut())
-            .is_some_and(|it| it.turns.cut_call(lane, call))
+            .is_some_and(|it| it.queue.cut_call(lane, call))
     }
 
     /// Sends a broadcast to the sessions `ids`, which have members, and to the nodes with other subscribers of `topic`.
@@ -150,15 +161,15 @@ impl Wire {
         &self,
         ids: impl Iterator<Item = SessionId>,
         topic: &str,
-        message: &Message<'_>,
+        message: &WireMessage<'_>,
         body: &Payload,
     ) -> Vec<SessionId> {
         let (is_routed, is_large) = (self.adapter.routes_by_topic(), body.borrow().len() > self.max_body_bytes());
-        let (mut sessions, lane) = (self.sessions.lock(), LazyCell::new(|| Lane::of(topic)));
+        let (mut sessions, lane) = (self.sessions.lock(), LazyCell::new(|| SendLane::of(topic)));
         let (mut together, mut apart, mut missed) = (Vec::new(), Vec::new(), Vec::new());
         for id in ids {
             let Some(session) = sessions.get_mut(&id) else { continue };
-            let must_wait = |it: &Pacing| !it.turns.is_empty() && it.turns.has(*lane) && !planted!(BroadcastOvertakes);
+            let must_wait = |it: &Pacing| !it.queue.is_empty() && it.queue.has(*lane) && !planted!(BroadcastOvertakes);
             if !session.pacing.as_ref().is_some_and(|pacing| is_routed || is_large || must_wait(pacing)) {
                 together.push(id);
                 continue;
@@ -173,7 +184,7 @@ impl Wire {
         if is_large && together.is_empty() {
             return missed;
         }
-        let to = if is_routed && together.is_empty() { To::Topic(topic) } else { To::All };
+        let to = if is_routed && together.is_empty() { EnvelopeTarget::Topic(topic) } else { EnvelopeTarget::All };
         self.split(message, Some(body), |head, body| {
             let mut number = |id: &SessionId| {
                 let session = sessions.get_mut(id)?;
@@ -181,7 +192,7 @@ impl Wire {
                 Some((*id, session.sent))
             };
             let numbers = together.iter().filter_map(&mut number).collect();
-            self.transmit(to, &Head { to: numbers, all: true, apart: apart.clone(), ..head }, body)
+            self.transmit(to, &WireHead { to: numbers, all: true, apart: apart.clone(), ..head }, body)
         });
         missed
     }
@@ -189,40 +200,40 @@ impl Wire {
     fn send_in(
         &self,
         id: SessionId,
-        session: &mut Session,
-        lane: Lane,
-        message: &Message<'_>,
+        session: &mut WireSession,
+        lane: SendLane,
+        message: &WireMessage<'_>,
         body: Option<&Payload>,
     ) -> bool {
         let (kind, bytes) = message::body(body);
-        if let Some(Pacing { window, turns }) = &mut session.pacing
+        if let Some(Pacing { window, queue }) = &mut session.pacing
             && (!window.is_open() || bytes.len() > self.part_bytes())
         {
             let body = body.and_then(Payload::as_binary).cloned().unwrap_or_else(|| Bytes::copy_from_slice(bytes));
-            let is_queued = turns.push(lane, Piece { message: message.to_static(), kind, body, stream: None });
-            self.send_turns(id, session);
+            let is_queued = queue.push(lane, MessagePiece { message: message.to_static(), kind, body, stream: None });
+            self.send_queued(id, session);
             return is_queued;
         }
         let before = session.sent;
         let is_sent = self.split(message, body, |head, body| self.transmit_next(id, session, head, body));
         // If nothing of a join or a call was sent, its sequence number is used again. The caller learns of the failure,
         // so there is no need for a missing number that would end the session.
-        if !is_sent && matches!(message, Message::Join { .. } | Message::Call { .. }) {
+        if !is_sent && matches!(message, WireMessage::Join { .. } | WireMessage::Call { .. }) {
             session.sent -= u64::from(session.sent == before + 1);
         }
         is_sent
     }
 
     /// Sends the queued messages of a session, until none is left or the window is full.
-    fn send_turns(&self, id: SessionId, session: &mut Session) {
-        while let Some(Pacing { turns, .. }) = session.pacing.as_mut().filter(|pacing| pacing.window.is_open())
-            && let Some(Piece { message, kind, body, stream }) = turns.pop()
+    fn send_queued(&self, id: SessionId, session: &mut WireSession) {
+        while let Some(Pacing { queue, .. }) = session.pacing.as_mut().filter(|pacing| pacing.window.is_open())
+            && let Some(MessagePiece { message, kind, body, stream }) = queue.pop()
         {
-            let split = stream.is_some() && message != Message::Part;
+            let split = stream.is_some() && message != WireMessage::Part;
             self.transmit_next(
                 id,
                 session,
-                Head { split, body: kind, stream, ..Head::new(Vec::new(), &message) },
+                WireHead { split, body: kind, stream, ..WireHead::new(Vec::new(), &message) },
                 &body,
             );
         }
@@ -232,28 +243,38 @@ impl Wire {
     /// the first failure.
     fn split(
         &self,
-        message: &Message<'_>,
+        message: &WireMessage<'_>,
         body: Option<&Payload>,
-        mut transmit: impl FnMut(Head<&Message<'_>>, &[u8]) -> bool,
+        mut transmit: impl FnMut(WireHead<&WireMessage<'_>>, &[u8]) -> bool,
     ) -> bool {
         let ((kind, mut rest), max_bytes) = (message::body(body), self.max_body_bytes());
         let split = rest.len() > max_bytes;
         while rest.len() > max_bytes {
-            if !transmit(Head::new(Vec::new(), &Message::Part), &rest[..max_bytes]) {
+            if !transmit(WireHead::new(Vec::new(), &WireMessage::Part), &rest[..max_bytes]) {
                 return false;
             }
             rest = &rest[max_bytes..];
         }
-        transmit(Head { split, body: kind, ..Head::new(Vec::new(), message) }, rest)
+        transmit(WireHead { split, body: kind, ..WireHead::new(Vec::new(), message) }, rest)
     }
 
     /// Transmits a message with the session's next sequence number. If that fails, the other node detects the missing
     /// number, and ends the session.
-    fn transmit_next(&self, id: SessionId, session: &mut Session, head: Head<&Message<'_>>, body: &[u8]) -> bool {
+    fn transmit_next(
+        &self,
+        id: SessionId,
+        session: &mut WireSession,
+        head: WireHead<&WireMessage<'_>>,
+        body: &[u8],
+    ) -> bool {
         session.sent += 1;
         let (window, bytes) = (session.pacing.as_mut().map(|pacing| &mut pacing.window), HEAD_BYTES + body.len());
         let ack = window.as_ref().is_some_and(|window| window.wants_ack(bytes));
-        let is_sent = self.transmit(To::Node(&session.node), &Head { to: vec![(id, session.sent)], ack, ..head }, body);
+        let is_sent = self.transmit(
+            EnvelopeTarget::Node(&session.node),
+            &WireHead { to: vec![(id, session.sent)], ack, ..head },
+            body,
+        );
         if let Some(window) = window.filter(|_| is_sent) {
             window.handle_sent(session.sent, bytes, || Instant::now().into_std());
         }
@@ -271,7 +292,7 @@ impl Wire {
 
     /// Passes one envelope to the adapter, and returns whether the adapter has accepted it. The adapter logs its own
     /// errors.
-    fn transmit(&self, to: To<'_>, head: &Head<&Message<'_>>, body: &[u8]) -> bool {
+    fn transmit(&self, to: EnvelopeTarget<'_>, head: &WireHead<&WireMessage<'_>>, body: &[u8]) -> bool {
         let (adapter, topic) = (&self.adapter, &self.topic);
         let payload = message::encode(head, body);
         let envelope = Envelope::encode(
@@ -282,9 +303,9 @@ impl Wire {
             adapter.max_envelope_bytes(),
         );
         match (envelope, to) {
-            (Ok(envelope), To::Node(node)) => adapter.direct_broadcast(node, topic, envelope).is_ok(),
-            (Ok(envelope), To::Topic(route)) => adapter.topic_broadcast(route, envelope).is_ok(),
-            (Ok(envelope), To::All) => adapter.broadcast(topic, envelope).is_ok(),
+            (Ok(envelope), EnvelopeTarget::Node(node)) => adapter.direct_broadcast(node, topic, envelope).is_ok(),
+            (Ok(envelope), EnvelopeTarget::Topic(route)) => adapter.topic_broadcast(route, envelope).is_ok(),
+            (Ok(envelope), EnvelopeTarget::All) => adapter.broadcast(topic, envelope).is_ok(),
             (Err(error), _) => {
                 if let Some(suppressed) = self.log.admit() {
                     let text = "a message of a room has a topic or an event that is too long for the adapter";
@@ -299,7 +320,7 @@ impl Wire {
     /// returns their ids.
     pub(crate) fn beat(&self) -> Vec<SessionId> {
         let mut sessions = self.sessions.lock();
-        let silent = sessions.iter().filter(|(_, session)| session.heard_at.elapsed() > MAX_SILENCE);
+        let silent = sessions.iter().filter(|(_, session)| session.received_at.elapsed() > MAX_SILENCE);
         let ended: Vec<_> = silent.map(|(id, _)| *id).collect();
         for id in &ended {
             if let Some(session) = sessions.remove(id) {
@@ -312,14 +333,18 @@ impl Wire {
             // node has restarted under the same name, that node answers with a `Reset`, while it ignores the heartbeat
             // to all nodes.
             let ack = session.pacing.as_ref().is_some_and(|it| it.window.awaits_ack());
-            if ack || session.heard_at.elapsed() > HEARTBEAT_INTERVAL * 3 / 2 {
-                let head = Head { ack, ..Head::new(vec![(*id, session.sent)], &Message::Heartbeat) };
-                self.transmit(To::Node(&session.node), &head, &[]);
+            if ack || session.received_at.elapsed() > HEARTBEAT_INTERVAL * 3 / 2 {
+                let head = WireHead { ack, ..WireHead::new(vec![(*id, session.sent)], &WireMessage::Heartbeat) };
+                self.transmit(EnvelopeTarget::Node(&session.node), &head, &[]);
             }
         }
         if !sessions.is_empty() {
             let to = sessions.iter().map(|(id, session)| (*id, session.sent)).collect();
-            self.transmit(To::All, &Head { all: true, ..Head::new(to, &Message::Heartbeat) }, &[]);
+            self.transmit(
+                EnvelopeTarget::All,
+                &WireHead { all: true, ..WireHead::new(to, &WireMessage::Heartbeat) },
+                &[],
+            );
         }
         self.repeat_kicks(&sessions);
         ended
@@ -346,8 +371,8 @@ impl Wire {
         }
     }
 
-    fn repeat_kicks(&self, sessions: &Sessions) {
-        let in_doubt = self.kicks.lock().in_doubt(|id| Some(sessions.get(&id)?.heard_at));
+    fn repeat_kicks(&self, sessions: &WireSessions) {
+        let in_doubt = self.kicks.lock().in_doubt(|id| Some(sessions.get(&id)?.received_at));
         in_doubt.into_iter().for_each(|(session, members)| self.send_kicks(session, &members));
     }
 
@@ -355,20 +380,24 @@ impl Wire {
     /// with the session.
     fn send_kicks(&self, session: SessionId, members: &[u64]) {
         for kicked in members.chunks(self.max_body_bytes().div_ceil(ID_BYTES)).map(<[_]>::to_vec) {
-            self.transmit(To::All, &Head { kicked, ..Head::new(vec![(session, 0)], &Message::Reset) }, &[]);
+            self.transmit(
+                EnvelopeTarget::All,
+                &WireHead { kicked, ..WireHead::new(vec![(session, 0)], &WireMessage::Reset) },
+                &[],
+            );
         }
     }
 
     fn reset(&self, node: &str, id: SessionId) {
-        self.transmit(To::Node(node), &Head::new(vec![(id, 0)], &Message::Reset), &[]);
+        self.transmit(EnvelopeTarget::Node(node), &WireHead::new(vec![(id, 0)], &WireMessage::Reset), &[]);
     }
 }
 
 /// The methods that receive messages.
 impl Wire {
     /// Decodes an envelope, checks its sequence numbers, and reassembles a split body.
-    pub(crate) fn receive(&self, envelope: &Envelope) -> Received {
-        let (node, mut received) = (envelope.origin(), Received::default());
+    pub(crate) fn receive(&self, envelope: &Envelope) -> DecodedEnvelope {
+        let (node, mut received) = (envelope.origin(), DecodedEnvelope::default());
         let (mut head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
             Ok(decoded) => decoded,
             Err(error) => {
@@ -386,9 +415,9 @@ impl Wire {
             return received;
         }
         for &(id, number) in &head.to {
-            if head.message == Message::Open {
+            if head.message == WireMessage::Open {
                 received.ended.extend(self.end_earlier_session(&mut sessions, node, id));
-                self.handle_acks(id, sessions.entry(id).or_insert_with(|| Session::new(node.into(), false)), &head);
+                self.handle_acks(id, sessions.entry(id).or_insert_with(|| WireSession::new(node.into(), false)), &head);
                 continue;
             }
             let is_intact = match sessions.get_mut(&id).filter(|session| *session.node == *node) {
@@ -396,7 +425,7 @@ impl Wire {
                     received.session = is_next.then_some(id);
                     self.handle_acks(id, session, &head);
                 }),
-                None if head.all || head.message == Message::Reset => continue,
+                None if head.all || head.message == WireMessage::Reset => continue,
                 None => {
                     self.reset(node, id);
                     continue;
@@ -405,7 +434,7 @@ impl Wire {
             if is_intact.is_none() {
                 sessions.remove(&id);
                 received.ended.push(id);
-                if head.message == Message::Reset {
+                if head.message == WireMessage::Reset {
                     tracing::info!(node, "another node no longer shares its rooms with this one; members join again");
                 } else {
                     tracing::warn!(
@@ -417,10 +446,10 @@ impl Wire {
             }
         }
         let parts = match received.session.and_then(|id| sessions.get_mut(&id)) {
-            _ if head.message == Message::Part => return received,
+            _ if head.message == WireMessage::Part => return received,
             Some(session) if head.split => session.take_body(head.stream),
             Some(_) => Vec::new(),
-            None if head.all && !head.split && head.message != Message::Heartbeat => Vec::new(),
+            None if head.all && !head.split && head.message != WireMessage::Heartbeat => Vec::new(),
             None => return received,
         };
         drop(sessions);
@@ -440,7 +469,7 @@ impl Wire {
 
     /// Ends the earlier session of a guest that opens the session `id`, and returns the earlier id. The members of the
     /// earlier session must leave, and their kicks must arrive, before their clients join again.
-    fn end_earlier_session(&self, sessions: &mut Sessions, node: &str, id: SessionId) -> Option<SessionId> {
+    fn end_earlier_session(&self, sessions: &mut WireSessions, node: &str, id: SessionId) -> Option<SessionId> {
         let earlier = sessions.iter().find(|(other, it)| **other != id && !it.is_guest && *it.node == *node);
         let earlier = earlier.map(|(earlier, _)| *earlier);
         if let Some(earlier) = earlier {
@@ -453,19 +482,22 @@ impl Wire {
 
     /// Sends an acknowledgement if a received message asks for one. If the message contains an acknowledgement, frees
     /// that space in the window, and sends queued messages.
-    fn handle_acks(&self, id: SessionId, session: &mut Session, head: &Head<Message<'_>>) {
+    fn handle_acks(&self, id: SessionId, session: &mut WireSession, head: &WireHead<WireMessage<'_>>) {
         if !head.ack && head.got.is_none() {
             return;
         }
         if head.ack {
-            let ack = Head { got: Some(session.received), ..Head::new(vec![(id, session.sent)], &Message::Heartbeat) };
-            self.transmit(To::Node(&session.node), &ack, &[]);
+            let ack = WireHead {
+                got: Some(session.received),
+                ..WireHead::new(vec![(id, session.sent)], &WireMessage::Heartbeat)
+            };
+            self.transmit(EnvelopeTarget::Node(&session.node), &ack, &[]);
         }
-        let new = || Pacing { window: Window::new(self.part_bytes()), turns: Turns::new(self.part_bytes()) };
+        let new = || Pacing { window: SendWindow::new(self.part_bytes()), queue: FairQueue::new(self.part_bytes()) };
         let pacing = session.pacing.get_or_insert_with(new);
         if let Some(number) = head.got {
             pacing.window.handle_ack(number, Instant::now().into_std());
-            self.send_turns(id, session);
+            self.send_queued(id, session);
         }
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::pubsub::BoxFuture;
 
-use crate::cluster::lease::Tenure;
-use crate::node::Node;
+use crate::cluster::lease::RoomOwnership;
+use crate::node::NodeRooms;
 use crate::options::RoomOptions;
 use crate::room::RoomError;
 
@@ -32,16 +32,16 @@ pub(super) enum Interruption {
 }
 
 /// The values that decide how long a `handle_*` callback may wait.
-pub(super) struct Limits<'a> {
-    pub(super) node: &'a Node,
+pub(super) struct CallbackLimits<'a> {
+    pub(super) node: &'a NodeRooms,
     pub(super) options: &'a RoomOptions,
-    pub(super) tenure: Option<&'a Tenure>,
+    pub(super) tenure: Option<&'a RoomOwnership>,
 }
 
 /// Runs a `handle_*` callback. In a drain, its time limit is only the timeout of its caller, which leaves time for a
 /// save.
-pub(super) async fn run<T>(limits: Limits<'_>, callback: BoxFuture<'_, T>) -> Result<T, Interruption> {
-    let Limits { node, options, tenure } = limits;
+pub(super) async fn run<T>(limits: CallbackLimits<'_>, callback: BoxFuture<'_, T>) -> Result<T, Interruption> {
+    let CallbackLimits { node, options, tenure } = limits;
     guard(callback, move |waited| {
         let limit = if node.is_draining() { options.timeout } else { options.timeout.max(TIME_LIMIT) };
         match tenure {

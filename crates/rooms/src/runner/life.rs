@@ -9,15 +9,15 @@ use std::time::Duration;
 use wingbeat_base::Sentence;
 use wingbeat_channels::{Refusal, hooks};
 
-use super::{End, Phase, Runner, callback, now};
+use super::{RoomEnd, Runner, RunnerPhase, callback, now};
 use crate::cluster::keeper::NotGranted;
 use crate::cluster::message::Dismissal;
 use crate::metrics;
-use crate::refused::{NOT_LOADED, Refused};
-use crate::request::Request;
+use crate::refused::{NOT_LOADED, ServerRefusal};
+use crate::request::RoomRequest;
 use crate::schedule::Schedule;
 use crate::slot::Work;
-use crate::summary::{Event, report};
+use crate::summary::{RoomEvent, report};
 
 /// The longest delay between two attempts to save a room that has to end.
 const MAX_LAST_RETRY: Duration = Duration::from_millis(500);
@@ -31,8 +31,8 @@ enum NotOpened {
     NotNeeded,
 }
 
-impl From<Refused> for NotOpened {
-    fn from(refused: Refused) -> Self {
+impl From<ServerRefusal> for NotOpened {
+    fn from(refused: ServerRefusal) -> Self {
         Self::Refused(refused.into())
     }
 }
@@ -55,12 +55,14 @@ impl Runner {
 
     async fn try_open(&mut self, first: &mut Work) -> Result<(), NotOpened> {
         self.claim(first).await?;
-        if !matches!(first, Work::Request(first) if first.needs_room()) && !self.slot.has_request(Request::needs_room) {
+        if !matches!(first, Work::Request(first) if first.needs_room())
+            && !self.slot.has_request(RoomRequest::needs_room)
+        {
             return Err(NotOpened::NotNeeded);
         }
         let (kind, topic) = (&self.slot.kind, self.slot.topic.as_str());
         let (room, max_rooms) = (kind.type_name, kind.options.max_rooms);
-        self.phase = Phase::Loading;
+        self.phase = RunnerPhase::Loading;
         if kind.rooms.fetch_add(1, Ordering::Relaxed) >= max_rooms {
             if self.node.unload_empty_rooms(kind) {
                 return Err(NotOpened::Elsewhere(None));
@@ -69,12 +71,12 @@ impl Runner {
                 let text = "this node has too many rooms; see RoomOptions::with_max_rooms";
                 tracing::warn!(room, topic, max_rooms, suppressed, "{text}");
             }
-            return Err(Refused::TooManyRooms.into());
+            return Err(ServerRefusal::TooManyRooms.into());
         }
         if let Err(error) = callback::run_store(self.instance.load()).await {
             let refusal = Refusal::from(error);
             let has_failed = refusal.source().is_some();
-            if has_failed && self.node.summary.admit(Event::NotLoaded) {
+            if has_failed && self.node.summary.admit(RoomEvent::NotLoaded) {
                 hooks::log_refusal(&refusal, "load", room, topic);
             }
             metrics::count("wingbeat_rooms_loads_total", "result", if has_failed { "failed" } else { "refused" });
@@ -85,7 +87,8 @@ impl Runner {
         report!(self.node.summary, Loaded, info, room, topic, generation = audience.generation, "{text}");
         metrics::count("wingbeat_rooms_loads_total", "result", "ok");
         metrics::add_loaded(1);
-        (self.phase, self.schedule) = (Phase::Loaded(End::Cancelled), Schedule::new(kind.options.tick, now()));
+        (self.phase, self.schedule) =
+            (RunnerPhase::Loaded(RoomEnd::Cancelled), Schedule::new(kind.options.tick, now()));
         Ok(())
     }
 
@@ -96,13 +99,13 @@ impl Runner {
         };
         let slot = &self.slot;
         let is_wanted = move || {
-            matches!(first, Work::Request(first) if !first.is_abandoned()) || slot.has_request(Request::has_caller)
+            matches!(first, Work::Request(first) if !first.is_abandoned()) || slot.has_request(RoomRequest::has_caller)
         };
         let tenure =
             cluster.keeper.claim(&self.slot.topic, is_wanted).await.map_err(|not_granted| match not_granted {
                 NotGranted::Held(owner) => NotOpened::Elsewhere(Some(owner)),
                 NotGranted::NotYet => NotOpened::Elsewhere(None),
-                NotGranted::BrokerAway => Refused::Unavailable.into(),
+                NotGranted::BrokerAway => ServerRefusal::Unavailable.into(),
             })?;
         // The order matters. Once the generation is stored, this node admits no more members to another node's room of
         // this topic. So the next line ends the last of those members.
@@ -117,13 +120,13 @@ impl Runner {
 
     /// Saves the room, and sends the replies that wait for the save. If the save fails, returns the delay until the
     /// next attempt.
-    pub(super) async fn save(&mut self) -> Result<Option<Duration>, End> {
+    pub(super) async fn save(&mut self) -> Result<Option<Duration>, RoomEnd> {
         if self.slot.is_superseded() || planted!(NoSaveInDrain) && self.node.is_draining() {
-            return Err(End::Lost);
+            return Err(RoomEnd::Lost);
         }
         let saved = callback::run_store(self.instance.save()).await;
         self.instance.audience().failed_saves += u32::from(saved.is_err());
-        let refusal = if saved.is_ok() { self.refusal_without_lease() } else { Some(Refused::NotSaved) };
+        let refusal = if saved.is_ok() { self.refusal_without_lease() } else { Some(ServerRefusal::NotSaved) };
         self.send_unsaved(refusal);
         let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
         metrics::count("wingbeat_rooms_saves_total", "result", if saved.is_ok() { "ok" } else { "failed" });
@@ -146,13 +149,13 @@ impl Runner {
     /// that lease are saved successfully, because the store is then only overloaded.
     ///
     /// `next` is work that the room has taken from its queue, but has not begun.
-    pub(super) async fn finish(mut self: Box<Self>, mut end: End, next: Option<Work>) {
+    pub(super) async fn finish(mut self: Box<Self>, mut end: RoomEnd, next: Option<Work>) {
         // A callback that was cancelled may have changed the room.
         if !planted!(ForgetsCancelledCallback) {
             self.note_change();
         }
         let audience = self.instance.audience();
-        if end == End::Drain && audience.has_tasks() {
+        if end == RoomEnd::Drain && audience.has_tasks() {
             let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
             let text = "the drain cannot wait longer for the tasks of a room; they are cancelled";
             report!(self.node.summary, TasksCancelled, warn, room, topic, "{text}");
@@ -160,11 +163,11 @@ impl Runner {
         audience.agenda = None;
         // The members must get `phx_close` before their waiting calls are refused. A refused call would end the channel
         // with `phx_error`, and the client would join again.
-        if end == End::Finished {
+        if end == RoomEnd::Finished {
             audience.end_members(Some(Dismissal::Normal));
         }
         next.and_then(Work::into_request).into_iter().chain(self.slot.end()).for_each(|request| request.miss(None));
-        if end == End::Hung {
+        if end == RoomEnd::Hung {
             let (room, topic, text) = (
                 self.slot.kind.type_name,
                 self.slot.topic.as_str(),
@@ -172,19 +175,19 @@ impl Runner {
             );
             report!(self.node.summary, Hung, error, room, topic, "{text}");
         }
-        if end == End::Lost {
+        if end == RoomEnd::Lost {
             self.instance.audience().dismiss();
         }
         let lease = self.tenure.as_ref().map(|tenure| tenure.lease.clone());
         let count_saves = || lease.as_ref().map(|lease| lease.saves.load(Ordering::Relaxed));
         let mut saves = count_saves();
-        while self.schedule.is_changed() && end != End::Panic {
+        while self.schedule.is_changed() && end != RoomEnd::Panic {
             let attempt = self.save().await;
             let have_others_saved = std::mem::replace(&mut saves, count_saves()) != saves;
             match attempt {
                 Ok(None) => {}
                 Ok(Some(_)) if lease.as_ref().is_some_and(|lease| lease.is_over()) && !have_others_saved => {
-                    end = End::Lost;
+                    end = RoomEnd::Lost;
                     break;
                 }
                 Ok(Some(delay)) => {
@@ -199,24 +202,24 @@ impl Runner {
                 }
             }
         }
-        self.phase = Phase::Loaded(end);
+        self.phase = RunnerPhase::Loaded(end);
     }
 
-    fn report(&self, end: End) {
+    fn report(&self, end: RoomEnd) {
         let (summary, room, topic) = (&self.node.summary, self.slot.kind.type_name, self.slot.topic.as_str());
         let cause = match end {
-            End::Idle => "idle",
-            End::Finished => "ended",
-            End::Drain => "drain",
-            End::Panic | End::TaskPanic => "panic",
-            End::Hung => "hung",
-            End::Lost => "lost",
-            End::Cancelled => "cancelled",
+            RoomEnd::Idle => "idle",
+            RoomEnd::Finished => "ended",
+            RoomEnd::Drain => "drain",
+            RoomEnd::Panic | RoomEnd::TaskPanic => "panic",
+            RoomEnd::Hung => "hung",
+            RoomEnd::Lost => "lost",
+            RoomEnd::Cancelled => "cancelled",
         };
         metrics::count("wingbeat_rooms_ends_total", "cause", cause);
         metrics::add_loaded(-1);
         match end {
-            End::Panic => {
+            RoomEnd::Panic => {
                 let text = "a room panicked; it is loaded again, without its unsaved changes";
                 report!(summary, Panicked, error, room, topic, "{text}");
             }
@@ -224,11 +227,11 @@ impl Runner {
                 let text = "a room ends without a save; its last changes are lost";
                 report!(summary, ChangesLost, error, room, topic, cause, "{text}");
             }
-            End::TaskPanic => {
+            RoomEnd::TaskPanic => {
                 let text = "a task of a room panicked; the room is saved and loaded again";
                 report!(summary, Panicked, error, room, topic, "{text}");
             }
-            End::Lost => {
+            RoomEnd::Lost => {
                 let text = "this node has lost the lease for a room; its members join again";
                 report!(summary, Lost, warn, room, topic, "{text}");
             }
@@ -249,12 +252,12 @@ impl Drop for Runner {
         if catch_unwind(AssertUnwindSafe(|| self.instance.unload())).is_err() {
             tracing::error!(room = self.slot.kind.type_name, "a Drop panicked");
         }
-        self.send_unsaved(Some(Refused::NoAnswer));
+        self.send_unsaved(Some(ServerRefusal::NoAnswer));
         self.instance.audience().dismiss();
-        if let Phase::Loaded(end) = self.phase {
+        if let RunnerPhase::Loaded(end) = self.phase {
             self.report(end);
         }
-        if self.phase != Phase::Claiming {
+        if self.phase != RunnerPhase::Claiming {
             self.slot.kind.rooms.fetch_sub(1, Ordering::Relaxed);
         }
         if let Some(tenure) = &self.tenure {

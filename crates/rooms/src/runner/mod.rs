@@ -12,21 +12,21 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
-use callback::{Interruption, Limits};
+use callback::{CallbackLimits, Interruption};
 use wingbeat_channels::hooks;
 use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_transport::TaskGuard;
 
 use crate::audience::Audience;
-use crate::cluster::lease::Tenure;
+use crate::cluster::lease::RoomOwnership;
 use crate::instance::Instance;
-use crate::node::Node;
-use crate::request::{Caller, Origin, Reply, Request};
+use crate::node::NodeRooms;
+use crate::request::{CallOrigin, RoomReply, RoomRequest, WaitingCaller};
 use crate::schedule::Schedule;
-use crate::slot::{Slot, Work};
+use crate::slot::{RoomSlot, Work};
 
 /// After this many requests in a row, a room lets its worker do other things.
-const WORK_PER_TURN: usize = 16;
+const WORK_PER_YIELD: usize = 16;
 
 /// How often the timer may run in a row before the waiting requests run. Several of the application's deadlines may
 /// have passed, and each run sets the timer for the next one.
@@ -41,33 +41,33 @@ const MAX_URGENT_DELAY: Duration = Duration::from_millis(500);
 
 /// One room, and all its state that needs no lock because only one callback runs at a time.
 pub(crate) struct Runner {
-    node: Arc<Node>,
-    slot: Arc<Slot>,
+    node: Arc<NodeRooms>,
+    slot: Arc<RoomSlot>,
     instance: Box<dyn Instance>,
-    phase: Phase,
+    phase: RunnerPhase,
     /// This node's ownership of the room. Set in a cluster, once the broker has granted the claim.
-    tenure: Option<Tenure>,
+    tenure: Option<RoomOwnership>,
     schedule: Schedule,
     /// The time for which the room's alarm is set.
     alarm: Option<Instant>,
     /// The replies that wait for a save.
-    unsaved: Vec<(Caller, Reply)>,
+    unsaved: Vec<(WaitingCaller, RoomReply)>,
     /// Makes a drain wait until the room has ended.
     guard: TaskGuard,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum RunnerPhase {
     Claiming,
     /// From this phase on, the room counts towards `max_rooms`.
     Loading,
     /// The room is loaded. The value is the cause of its end that is reported if the runner is dropped now.
-    Loaded(End),
+    Loaded(RoomEnd),
 }
 
 /// Why a room ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
+enum RoomEnd {
     Idle,
     /// The room has ended itself.
     Finished,
@@ -84,7 +84,7 @@ enum End {
     Cancelled,
 }
 
-impl From<Interruption> for End {
+impl From<Interruption> for RoomEnd {
     fn from(interruption: Interruption) -> Self {
         match interruption {
             Interruption::Panic => Self::Panic,
@@ -95,9 +95,9 @@ impl From<Interruption> for End {
 }
 
 impl Runner {
-    pub(crate) fn new(node: Arc<Node>, slot: Arc<Slot>, guard: TaskGuard) -> Box<Self> {
+    pub(crate) fn new(node: Arc<NodeRooms>, slot: Arc<RoomSlot>, guard: TaskGuard) -> Box<Self> {
         let instance = (slot.kind.new)(Audience::new(node.endpoint.clone(), slot.clone()));
-        let (phase, schedule, unsaved) = (Phase::Claiming, Schedule::default(), Vec::new());
+        let (phase, schedule, unsaved) = (RunnerPhase::Claiming, Schedule::default(), Vec::new());
         Box::new(Self { node, slot, instance, phase, tenure: None, schedule, alarm: None, unsaved, guard })
     }
 
@@ -123,7 +123,7 @@ impl Runner {
 
     async fn run(mut self: Box<Self>, mut work: Work) {
         let slot = self.slot.clone();
-        if self.phase == Phase::Claiming {
+        if self.phase == RunnerPhase::Claiming {
             let Some(first) = Box::pin(self.open(work)).await else { return };
             work = first;
         }
@@ -146,14 +146,14 @@ impl Runner {
             self.set_alarm();
             let Some(next) = slot.next(self) else { return };
             (self, work) = next;
-            if count % WORK_PER_TURN == 0 {
+            if count % WORK_PER_YIELD == 0 {
                 tokio::task::yield_now().await;
             }
         }
     }
 
-    async fn step(&mut self, work: Work) -> Result<(), End> {
-        let is_use = !matches!(work, Work::Wake | Work::Request(Request::Call(Origin::RouteIfLoaded, ..)));
+    async fn step(&mut self, work: Work) -> Result<(), RoomEnd> {
+        let is_use = !matches!(work, Work::Wake | Work::Request(RoomRequest::Call(CallOrigin::RouteIfLoaded, ..)));
         match work {
             Work::Request(request) if !self.serves() => request.miss(None),
             Work::Request(request) => self.handle(request).await?,
@@ -170,12 +170,12 @@ impl Runner {
         }
         self.plan_unload(is_use);
         if !self.serves() {
-            return Err(End::Lost);
+            return Err(RoomEnd::Lost);
         }
         // In a drain, the room stays while it has members on this node, because their channels may still have calls to
         // make.
-        if self.must_move() && !self.instance.audience().has_members_here() {
-            return Err(End::Drain);
+        if self.must_leave_node() && !self.instance.audience().has_members_here() {
+            return Err(RoomEnd::Drain);
         }
         Ok(())
     }
@@ -191,15 +191,15 @@ impl Runner {
 
     /// Runs `handle_timer` while the timer is due, up to the limits for runs in a row. `has_request` is whether the
     /// caller has already taken a request out of the queue.
-    async fn run_timer(&mut self, has_request: bool) -> Result<(), End> {
+    async fn run_timer(&mut self, has_request: bool) -> Result<(), RoomEnd> {
         self.follow_agenda().await?;
-        let turn_ends_at = now() + MAX_TIME_FOR_TIMERS;
+        let stop_at = now() + MAX_TIME_FOR_TIMERS;
         for _ in 0..MAX_TIMERS_IN_A_ROW {
-            if !self.has_due_agenda() || now() >= turn_ends_at {
+            if !self.has_due_agenda() || now() >= stop_at {
                 break;
             }
             if !self.serves() {
-                return Err(End::Lost);
+                return Err(RoomEnd::Lost);
             }
             self.instance.audience().agenda().set_timer(None);
             self.run_callback(|room| room.handle_timer()).await?;
@@ -218,7 +218,7 @@ impl Runner {
     }
 
     /// Carries out the kicks and the end that the last callback has requested. Drops the agenda if it is then empty.
-    async fn follow_agenda(&mut self) -> Result<(), End> {
+    async fn follow_agenda(&mut self) -> Result<(), RoomEnd> {
         while let Some(attendee) = self.instance.audience().agenda().kicked.pop() {
             self.handle_leave(&attendee.member).await?;
         }
@@ -227,7 +227,7 @@ impl Runner {
             // A room that ends itself is always saved, even if it does so in `load`, or in a callback that has called
             // `skip_save`.
             self.save_within(Duration::ZERO);
-            return Err(End::Finished);
+            return Err(RoomEnd::Finished);
         }
         audience.agenda.take_if(|agenda| agenda.is_empty());
         Ok(())
@@ -252,14 +252,14 @@ impl Runner {
     }
 
     /// Whether the room must leave this node: the node drains, and does not wait for a task of this room.
-    fn must_move(&mut self) -> bool {
+    fn must_leave_node(&mut self) -> bool {
         self.node.is_draining() && (!self.instance.audience().has_tasks() || self.node.is_drain_late())
     }
 
-    async fn handle_wake(&mut self) -> Result<(), End> {
+    async fn handle_wake(&mut self) -> Result<(), RoomEnd> {
         self.cancel_alarm();
         if !self.serves() {
-            return Err(End::Lost);
+            return Err(RoomEnd::Lost);
         }
         if let Some(elapsed) = self.slot.kind.options.tick.and_then(|tick| self.schedule.take_tick(tick, now())) {
             self.run_callback(|room| room.handle_tick(elapsed)).await?;
@@ -274,7 +274,7 @@ impl Runner {
             self.save().await?;
         }
         let is_idle = self.schedule.is_unload_due(now()) && !self.schedule.is_changed() && !self.slot.has_requests();
-        if is_idle && !self.is_held() { Err(End::Idle) } else { Ok(()) }
+        if is_idle && !self.is_held() { Err(RoomEnd::Idle) } else { Ok(()) }
     }
 
     /// Schedules an immediate save and unload, if the room has neither members nor tasks, and its last save has not
@@ -297,7 +297,8 @@ impl Runner {
         begin: impl FnOnce(&'a mut dyn Instance) -> BoxFuture<'a, T>,
     ) -> impl Future<Output = Result<T, Interruption>> {
         self.instance.audience().is_changing = true;
-        let limits = Limits { node: &self.node, options: &self.slot.kind.options, tenure: self.tenure.as_ref() };
+        let limits =
+            CallbackLimits { node: &self.node, options: &self.slot.kind.options, tenure: self.tenure.as_ref() };
         callback::run(limits, begin(&mut *self.instance))
     }
 

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::Runner;
-use crate::refused::Refused;
-use crate::request::{Caller, Reply};
+use crate::refused::ServerRefusal;
+use crate::request::{RoomReply, WaitingCaller};
 
 /// How long a save that replies wait for is delayed while further requests are queued, so that their replies can share
 /// it.
@@ -18,7 +18,7 @@ const MAX_RETRY_WHILE_CALLED: Duration = Duration::from_secs(1);
 
 impl Runner {
     /// Sends the result of a callback, now or after the next save.
-    pub(super) fn reply(&mut self, caller: Caller, reply: Reply) {
+    pub(super) fn reply(&mut self, caller: WaitingCaller, reply: RoomReply) {
         let refusal = self.refusal_while_saves_fail();
         if refusal.is_none() && self.must_save_first() {
             self.save_within(MAX_BATCH_TIME);
@@ -35,21 +35,21 @@ impl Runner {
 
     /// Returns `NotSaved` if a reply needs a save, and the last save has failed. Another save for each caller would
     /// flood the store, and waiting for the next retry would pile up the client's pushes.
-    pub(super) fn refusal_while_saves_fail(&mut self) -> Option<Refused> {
+    pub(super) fn refusal_while_saves_fail(&mut self) -> Option<ServerRefusal> {
         (self.must_save_first() && self.schedule.is_failing()).then(|| {
             self.save_within(MAX_RETRY_WHILE_CALLED);
-            Refused::NotSaved
+            ServerRefusal::NotSaved
         })
     }
 
     /// Returns `NoAnswer` if the room has lost its lease. Another node may already own the room, so this node must not
     /// confirm any call.
-    pub(super) fn refusal_without_lease(&mut self) -> Option<Refused> {
-        (!self.serves()).then_some(Refused::NoAnswer)
+    pub(super) fn refusal_without_lease(&mut self) -> Option<ServerRefusal> {
+        (!self.serves()).then_some(ServerRefusal::NoAnswer)
     }
 
     /// Sends the replies that have waited for a save, or the `refusal` in their place.
-    pub(super) fn send_unsaved(&mut self, refusal: Option<Refused>) {
+    pub(super) fn send_unsaved(&mut self, refusal: Option<ServerRefusal>) {
         std::mem::take(&mut self.unsaved).into_iter().for_each(|(caller, reply)| caller.reply(reply, refusal));
     }
 }

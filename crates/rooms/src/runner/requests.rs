@@ -5,32 +5,34 @@ use std::sync::Arc;
 use wingbeat_channels::{Payload, Refusal, hooks};
 
 use super::callback::{self, Interruption};
-use super::{End, Runner};
+use super::{RoomEnd, Runner};
 use crate::call::Call;
 use crate::member::Member;
-use crate::refused::Refused;
-use crate::request::{Attendee, Caller, Reply, Request, TaskEnd};
+use crate::refused::ServerRefusal;
+use crate::request::{LocatedMember, RoomReply, RoomRequest, TaskEnd, WaitingCaller};
 use crate::summary::report;
 
 impl Runner {
-    pub(super) async fn handle(&mut self, request: Request) -> Result<(), End> {
+    pub(super) async fn handle(&mut self, request: RoomRequest) -> Result<(), RoomEnd> {
         match request {
             request if request.is_abandoned() => {}
-            Request::Call(origin, call, caller) => self.handle_call(origin.member(), call, caller).await?,
-            request @ Request::Join(_, Caller::Guest { .. }) if self.must_move() => request.miss(None),
-            Request::Join(attendee, caller) => Box::pin(self.handle_join(attendee, caller)).await?,
+            RoomRequest::Call(origin, call, caller) => self.handle_call(origin.member(), call, caller).await?,
+            request @ RoomRequest::Join(_, WaitingCaller::Guest { .. }) if self.must_leave_node() => request.miss(None),
+            RoomRequest::Join(attendee, caller) => Box::pin(self.handle_join(attendee, caller)).await?,
             // A member's call was dropped from the queue, so the member must join again. Its later calls may depend on
             // the dropped call, and its client must learn that the call has not run.
-            Request::Withdrawn(Some(id)) if !planted!(IgnoresWithdrawnCall) => self.instance.audience().kick(id, None),
-            Request::Withdrawn(_) => {}
-            Request::Update(update) => {
+            RoomRequest::Withdrawn(Some(id)) if !planted!(IgnoresWithdrawnCall) => {
+                self.instance.audience().kick(id, None);
+            }
+            RoomRequest::Withdrawn(_) => {}
+            RoomRequest::Update(update) => {
                 self.run_callback(|room| room.update(update)).await?;
                 self.note_change();
             }
-            Request::TaskEnd(_, TaskEnd::Panic) => return Err(End::TaskPanic),
-            Request::TaskEnd(_, TaskEnd::LeaseLost) => return Err(End::Lost),
-            Request::TaskEnd(id, TaskEnd::Normal) => drop(self.instance.audience().agenda().tasks.remove(&id)),
-            Request::Leave(id) => {
+            RoomRequest::TaskEnd(_, TaskEnd::Panic) => return Err(RoomEnd::TaskPanic),
+            RoomRequest::TaskEnd(_, TaskEnd::LeaseLost) => return Err(RoomEnd::Lost),
+            RoomRequest::TaskEnd(id, TaskEnd::Normal) => drop(self.instance.audience().agenda().tasks.remove(&id)),
+            RoomRequest::Leave(id) => {
                 if let Some(attendee) = self.instance.audience().remove(id, None) {
                     Box::pin(self.handle_leave(&attendee.member)).await?;
                 }
@@ -39,11 +41,11 @@ impl Runner {
         Ok(())
     }
 
-    async fn handle_call(&mut self, from: Option<u64>, call: Call, caller: Caller) -> Result<(), End> {
+    async fn handle_call(&mut self, from: Option<u64>, call: Call, caller: WaitingCaller) -> Result<(), RoomEnd> {
         let attendee = from.and_then(|id| self.instance.audience().attendee(id).cloned());
         if from.is_some() && attendee.is_none() {
             // The member has entered an earlier generation, or was removed.
-            caller.answer(Refused::Unavailable);
+            caller.answer(ServerRefusal::Unavailable);
             return Ok(());
         }
         let member = attendee.as_ref().map(|attendee| &attendee.member);
@@ -52,15 +54,15 @@ impl Runner {
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
         if planted!(ConfirmsRetryAtOnce) && !self.instance.audience().is_changing {
-            caller.reply(Reply::Outcome(outcome), self.refusal_without_lease());
+            caller.reply(RoomReply::Outcome(outcome), self.refusal_without_lease());
             return Ok(());
         }
         self.note_change();
-        self.reply(caller, Reply::Outcome(outcome));
+        self.reply(caller, RoomReply::Outcome(outcome));
         Ok(())
     }
 
-    async fn handle_join(&mut self, attendee: Arc<Attendee>, caller: Caller) -> Result<(), End> {
+    async fn handle_join(&mut self, attendee: Arc<LocatedMember>, caller: WaitingCaller) -> Result<(), RoomEnd> {
         // Refuse before `handle_join` runs. Otherwise the room would see a join and a leave for each retry of the
         // client.
         if let Some(refusal) = self.refusal_while_saves_fail() {
@@ -75,11 +77,11 @@ impl Runner {
         self.note_change();
         if let Err(refusal) = admitted {
             hooks::log_refusal(&refusal, "handle_join", self.slot.kind.type_name, self.slot.topic.as_str());
-            self.reply(caller, Reply::Outcome(refusal.into()));
+            self.reply(caller, RoomReply::Outcome(refusal.into()));
             return Ok(());
         }
         match self.snapshot(member).await {
-            _ if !self.serves() => Request::Join(attendee, caller).miss(None),
+            _ if !self.serves() => RoomRequest::Join(attendee, caller).miss(None),
             Ok(snapshot) => {
                 let is_unsaved = self.must_save_first() && !planted!(SendsUnsavedSnapshot);
                 if let Some(reply) = self.instance.audience().add(attendee, snapshot, is_unsaved) {
@@ -106,7 +108,7 @@ impl Runner {
                     let text = "a snapshot is too large; see RoomOptions::with_max_snapshot_bytes";
                     tracing::error!(room, topic, bytes, max_bytes, suppressed, "{text}");
                 }
-                return Err(Refused::SnapshotTooLarge.into());
+                return Err(ServerRefusal::SnapshotTooLarge.into());
             }
             Ok(Err(error)) => error.outline(),
             Err(_) => "the callback panicked".to_owned(),
@@ -116,14 +118,14 @@ impl Runner {
         Err(Refusal::reason("internal error"))
     }
 
-    pub(super) async fn handle_leave(&mut self, member: &Member) -> Result<(), End> {
+    pub(super) async fn handle_leave(&mut self, member: &Member) -> Result<(), RoomEnd> {
         self.run_callback(|room| room.handle_leave(member)).await?;
         self.note_change();
         Ok(())
     }
 }
 
-fn refuse(caller: Caller, interruption: Interruption) -> End {
-    caller.answer(if interruption == Interruption::Panic { Refused::Crashed } else { Refused::NoAnswer });
+fn refuse(caller: WaitingCaller, interruption: Interruption) -> RoomEnd {
+    caller.answer(if interruption == Interruption::Panic { ServerRefusal::Crashed } else { ServerRefusal::NoAnswer });
     interruption.into()
 }

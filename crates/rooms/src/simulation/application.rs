@@ -1,5 +1,5 @@
 //! The application on each node: a room that keeps a list of changes, and its channel. Both record their actions in
-//! `Truth`, against which the rules are checked.
+//! `ScheduleRecord`, against which the rules are checked.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use wingbeat_channels::{
 
 use super::network::MAX_ENVELOPE_BYTES;
 use super::store;
-use super::truth::{CallId, Loaded, Recipients, RoomId, Rule, TOPICS};
-use super::world::{Millis, NodeId, Outage, World, wait, world};
+use super::truth::{CallId, Recipients, RoomId, RoomRecord, RoomRule, TOPICS};
+use super::world::{Millis, NodeId, OutageKind, World, wait, world};
 use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
 
 /// A call of the simulated room.
@@ -21,17 +21,17 @@ use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(super) enum Edit {
     /// Makes a change, and broadcasts it. A retry changes nothing if the room has the change of the first attempt.
-    Add(Body),
+    Add(PaddedBody),
     /// Broadcasts to all but the caller.
-    Point(Body),
+    Point(PaddedBody),
     /// Pushes to one member.
-    Whisper(Body),
+    Whisper(PaddedBody),
 }
 
 /// The payload of all messages. Each kind of message uses some of the fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Body {
+pub(super) struct PaddedBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) call: Option<CallId>,
     /// For a retry: the earlier call that was refused with `not saved`.
@@ -58,7 +58,7 @@ pub(super) struct Snapshot {
     pub(super) is_unsaved: bool,
 }
 
-impl Body {
+impl PaddedBody {
     /// Creates a body. Some bodies get so much padding that they need two or three envelopes. The padding repeats its
     /// own length, so that the receiver can detect damage.
     pub(super) fn new(call: Option<CallId>, world: &mut World) -> Self {
@@ -94,7 +94,7 @@ impl Board {
     /// Delays a callback now and then. During an outage of callbacks, the callback may also hang or panic.
     async fn stumble(&self, node: NodeId) {
         let time = world(|world| {
-            if !world.is_hit(Outage::Callbacks) {
+            if !world.is_hit(OutageKind::Callbacks) {
                 return Some(if world.random.chance(8) { world.random.within(1..40) } else { 0 });
             }
             if world.random.chance(25) {
@@ -138,17 +138,19 @@ impl Board {
 
     fn check_timer(&self) {
         if self.is_timer_due() && !self.is_timer_repeated {
-            world(|world| world.truth.fail(Rule::Timer, format!("a request gets past the timer of room {}", self.id)));
+            world(|world| {
+                world.truth.fail(RoomRule::Timer, format!("a request gets past the timer of room {}", self.id));
+            });
         }
     }
 
-    /// Records a broadcast or a push in `Truth`, and returns its payload.
+    /// Records a broadcast or a push in `ScheduleRecord`, and returns its payload.
     fn announce(&self, to: Recipients, change: Option<CallId>) -> Payload {
         let body = world(|world| {
             let is_outdated = world.truth.is_outdated(self.id);
             let sent = &mut world.truth.rooms[self.id].sent;
             sent.push((to, is_outdated));
-            Body { place: Some((self.id, sent.len() - 1)), ..Body::new(change, world) }
+            PaddedBody { place: Some((self.id, sent.len() - 1)), ..PaddedBody::new(change, world) }
         });
         Payload::json(&body).expect("a body is JSON")
     }
@@ -164,7 +166,7 @@ impl Room for Board {
         world(|world| world.truth.note_load(node, topic, generation));
         let changes = store::load(node, topic, generation).await?;
         let id = world(|World { truth, .. }| {
-            truth.rooms.push(Loaded { node, topic, generation, changes: changes.clone(), ..Loaded::default() });
+            truth.rooms.push(RoomRecord { node, topic, generation, changes: changes.clone(), ..RoomRecord::default() });
             truth.rooms.len() - 1
         });
         let (unanswered, deadline, is_timer_repeated, has_failed_save) = Default::default();
@@ -182,7 +184,11 @@ impl Room for Board {
             let (member, changes) = (member.id(), self.changes.clone());
             let is_unsaved = world.truth.unsaved_change(self.id, changes.len()).is_some();
             let snapshot = Some(Snapshot { member, changes, is_outdated, is_unsaved });
-            Body { place: Some((self.id, world.truth.rooms[self.id].sent.len())), snapshot, ..Body::new(None, world) }
+            PaddedBody {
+                place: Some((self.id, world.truth.rooms[self.id].sent.len())),
+                snapshot,
+                ..PaddedBody::new(None, world)
+            }
         })
     }
 
@@ -198,7 +204,7 @@ impl Room for Board {
             truth.note_run(call, self.id);
             truth.reach_if(is_known && self.has_failed_save, "a retry finds its change while saves fail");
             if members != truth.rooms[self.id].members {
-                truth.fail(Rule::Recovery, format!("{members:?} are not those that have joined and not left"));
+                truth.fail(RoomRule::Recovery, format!("{members:?} are not those that have joined and not left"));
             }
         });
         self.stumble(*cx.state()).await;
@@ -227,7 +233,7 @@ impl Room for Board {
         let reply = world(|world| {
             world.truth.calls[call].is_outdated = world.truth.is_outdated(self.id);
             world.truth.calls[call].changes = self.changes.len();
-            Body::new(Some(call), world)
+            PaddedBody::new(Some(call), world)
         });
         Outcome::ok(Payload::json(&reply).expect("a body is JSON"))
     }
@@ -238,7 +244,7 @@ impl Room for Board {
             cx.skip_save();
         }
         self.stumble(*cx.state()).await;
-        if world(|world| world.is_hit(Outage::Callbacks)) {
+        if world(|world| world.is_hit(OutageKind::Callbacks)) {
             return Err(Refusal::reason("not now"));
         }
         world(|world| world.truth.rooms[self.id].members.insert(member.id()));
@@ -298,9 +304,9 @@ impl Drop for Board {
     }
 }
 
-pub(super) struct Visitor;
+pub(super) struct BoardSocket;
 
-impl Socket for Visitor {
+impl Socket for BoardSocket {
     type State = NodeId;
 
     fn channels(routes: &mut Routes<Self>) {
@@ -315,7 +321,7 @@ impl Socket for Visitor {
 struct BoardChannel(Membership<Board>);
 
 impl Channel for BoardChannel {
-    type Socket = Visitor;
+    type Socket = BoardSocket;
     type In = Edit;
 
     /// Sometimes waits after it has entered the room. During an outage of callbacks, it may then refuse the join.
@@ -323,12 +329,13 @@ impl Channel for BoardChannel {
         let (membership, snapshot) = enter(cx, Payload::empty()).await?;
         if let Some(time) = world(|world| world.random.chance(25).then(|| world.random.within(1..600))) {
             wait(*cx.state(), time).await;
-            let (room, next) = snapshot.parse().ok().and_then(|body: Body| body.place).expect("a snapshot has a place");
+            let (room, next) =
+                snapshot.parse().ok().and_then(|body: PaddedBody| body.place).expect("a snapshot has a place");
             world(|World { truth, .. }| {
                 let has_backlog = truth.rooms[room].node == *cx.state() && truth.rooms[room].sent.len() > next;
                 truth.reach_if(has_backlog, "a broadcast waits for the reply to a join");
             });
-            if world(|world| world.is_hit(Outage::Callbacks)) {
+            if world(|world| world.is_hit(OutageKind::Callbacks)) {
                 return Err(Refusal::reason("not now"));
             }
         }

@@ -7,13 +7,13 @@ use std::hash::Hash as _;
 
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 
-use super::world::{Fate, Millis, NodeId, Outage, World, world};
+use super::world::{Millis, NodeId, OutageKind, RequestFate, World, world};
 
 /// For this long after a renewal, a node treats its lease as valid, even if its clock is fast.
 const CERTAINLY_SERVES: Millis = 7_500;
 
 #[derive(Default)]
-pub(super) struct Broker {
+pub(super) struct LeaseBroker {
     epoch: u64,
     /// When the broker last lost its data.
     forgot_at: Option<Millis>,
@@ -25,7 +25,7 @@ pub(super) struct Broker {
     generation: u64,
 }
 
-impl Broker {
+impl LeaseBroker {
     /// Loses all leases and owners. The epoch, by which nodes detect such a loss, changes unless `keeps_epoch` is set.
     /// That case is a broker that restarts from an old copy of its data.
     pub(super) fn forget(&mut self, now: Millis, keeps_epoch: bool) {
@@ -59,9 +59,9 @@ impl BrokerClient {
         let node = self.node;
         let answer = world(|world| {
             let fate = if world.now < world.links[node].no_broker_until {
-                Fate::Failed { effect: None, answer: world.random.within(1..4_000) }
+                RequestFate::Failed { effect: None, answer: world.random.within(1..4_000) }
             } else {
-                world.fate(Outage::Broker, 6_000)
+                world.fate(OutageKind::Broker, 6_000)
             };
             world.request(node, fate, move |world| {
                 let answer = apply(world);

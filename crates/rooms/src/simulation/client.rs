@@ -7,18 +7,18 @@ use serde_json::value::RawValue;
 use wingbeat_channels::testing::TestSocket;
 use wingbeat_transport::{Message, OwnedMessage};
 
-use super::application::{Body, Snapshot};
-use super::truth::{CallId, Recipients, RoomId, Rule, TOPICS, Truth};
+use super::application::{PaddedBody, Snapshot};
+use super::truth::{CallId, Recipients, RoomId, RoomRule, ScheduleRecord, TOPICS};
 use super::world::{Millis, NodeId, World, world};
 
 /// After this time without a reply, the client leaves and joins again, as npm `phoenix` does.
 const JOIN_TIMEOUT: Millis = 10_000;
 
 #[derive(Default)]
-pub(super) struct Client {
+pub(super) struct BoardClient {
     pub(super) topic: usize,
     pub(super) connection: Option<(NodeId, TestSocket)>,
-    pub(super) view: Option<View>,
+    pub(super) view: Option<BoardView>,
     /// When the client sends its next join. `None` while it is a member.
     pub(super) join_at: Option<Millis>,
     /// The last call that was confirmed.
@@ -34,7 +34,7 @@ pub(super) struct Client {
 
 /// A member's view of its room.
 #[derive(Debug)]
-pub(super) struct View {
+pub(super) struct BoardView {
     pub(super) room: RoomId,
     pub(super) member: u64,
     join_ref: u64,
@@ -44,20 +44,20 @@ pub(super) struct View {
 }
 
 #[derive(Deserialize)]
-struct Reply<'a> {
+struct BoardReply<'a> {
     status: &'a str,
-    response: Body,
+    response: PaddedBody,
 }
 
-impl View {
+impl BoardView {
     /// The index of the next message that the room has sent to this member.
-    fn expected(&self, truth: &Truth) -> Option<usize> {
+    fn expected(&self, truth: &ScheduleRecord) -> Option<usize> {
         let sent = &truth.rooms[self.room].sent;
         (self.next..sent.len()).find(|index| sent[*index].0.include(self.member))
     }
 
     /// Whether the member has the state of the room's owner.
-    pub(super) fn is_current(&self, truth: &Truth) -> bool {
+    pub(super) fn is_current(&self, truth: &ScheduleRecord) -> bool {
         let room = &truth.rooms[self.room];
         !room.has_ended
             && !truth.is_outdated(self.room)
@@ -67,7 +67,7 @@ impl View {
 }
 
 /// The methods that send messages.
-impl Client {
+impl BoardClient {
     pub(super) fn new(topic: usize, join_at: Millis) -> Self {
         Self { topic, join_at: Some(join_at), ..Self::default() }
     }
@@ -97,7 +97,7 @@ impl Client {
             let (call, body) = world(|world| {
                 let call = world.truth.new_call();
                 world.truth.calls[call].previous = self.called.replace(call);
-                let mut body = Body::new(Some(call), world);
+                let mut body = PaddedBody::new(Some(call), world);
                 body.retries = self.unsaved.take_if(|_| event == "add");
                 (call, body)
             });
@@ -124,7 +124,7 @@ impl Client {
 }
 
 /// The methods that receive messages.
-impl Client {
+impl BoardClient {
     /// Handles all messages that have arrived.
     pub(super) fn receive(&mut self) {
         let Some((node, socket)) = self.connection.clone() else { return };
@@ -145,7 +145,7 @@ impl Client {
         let join_ref = join_ref.and_then(|join_ref| join_ref.parse().ok());
         match event {
             "phx_reply" => {
-                let Reply { status, response } = serde_json::from_str(payload.get()).expect("a reply");
+                let BoardReply { status, response } = serde_json::from_str(payload.get()).expect("a reply");
                 assert!(response.is_whole(), "the body of a reply is damaged");
                 world(|world| match (message_ref, join_ref, message_ref.and_then(|call| call.parse().ok())) {
                     (Some("join"), Some(join_ref), _) => self.handle_join_reply(node, join_ref, response, world),
@@ -158,7 +158,9 @@ impl Client {
                         world.truth.check_confirmed(call);
                         world.truth.check_no_hole(call);
                     }
-                    (_, _, Some(call)) => world.truth.fail(Rule::AtMostOnce, format!("call {call} gets {response:?}")),
+                    (_, _, Some(call)) => {
+                        world.truth.fail(RoomRule::AtMostOnce, format!("call {call} gets {response:?}"));
+                    }
                     _ => {}
                 });
             }
@@ -177,14 +179,14 @@ impl Client {
         }
     }
 
-    fn handle_join_reply(&mut self, node: NodeId, join_ref: u64, reply: Body, world: &mut World) {
+    fn handle_join_reply(&mut self, node: NodeId, join_ref: u64, reply: PaddedBody, world: &mut World) {
         if let Some(((room, next), snapshot)) = reply.place.zip(reply.snapshot) {
             let (Snapshot { member, changes, is_outdated, is_unsaved }, truth) = (snapshot, &mut world.truth);
             truth.check_owner(is_outdated, room, "a snapshot");
             truth.check_reported(room, changes.len());
             let was_held = is_unsaved && truth.saves_before_reply && truth.rooms[room].node != node;
             truth.reach_if(was_held, "a snapshot for another node waits for a save");
-            self.view = Some(View { room, member, join_ref, next, changes });
+            self.view = Some(BoardView { room, member, join_ref, next, changes });
         }
         if join_ref == self.joins {
             (self.awaits_join, self.join_at) = (false, None);
@@ -194,14 +196,15 @@ impl Client {
         }
     }
 
-    fn handle_change(&mut self, node: NodeId, body: &Body, truth: &mut Truth) {
+    fn handle_change(&mut self, node: NodeId, body: &PaddedBody, truth: &mut ScheduleRecord) {
         let (room, index) = body.place.expect("a broadcast has a place");
         let (recipients, was_outdated) = truth.rooms[room].sent[index];
         truth.check_owner(was_outdated, room, "a broadcast");
-        let is_next = |view: &&mut View| view.room == room && view.expected(truth) == Some(index) && body.is_whole();
+        let is_next =
+            |view: &&mut BoardView| view.room == room && view.expected(truth) == Some(index) && body.is_whole();
         let Some(view) = self.view.as_mut().filter(is_next) else {
             return truth
-                .fail(Rule::View, format!("a client gets message {index} of room {room} with {:?}", self.view));
+                .fail(RoomRule::View, format!("a client gets message {index} of room {room} with {:?}", self.view));
         };
         let is_left_out =
             truth.rooms[room].sent[view.next..index].iter().any(|(to, _)| matches!(to, Recipients::Except(_)));

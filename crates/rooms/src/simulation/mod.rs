@@ -1,7 +1,7 @@
 //! Runs whole endpoints with rooms in one thread, each with its own runtime and clock. Only their surroundings are
 //! simulated: the network, the broker, the store and the clients. All of these fail, and nodes are paused, killed,
-//! drained and started. No [`Rule`] may be broken. Each [`Fault`] breaks a rule on purpose, and the simulation must
-//! detect that.
+//! drained and started. No [`RoomRule`] may be broken. Each [`PlantedBug`] breaks a rule on purpose, and the simulation
+//! must detect that.
 //!
 //! A schedule is one random sequence of events, which its seed determines completely. `ROOMS_SCHEDULES=n` runs n
 //! schedules. `ROOMS_SEED=n` runs only the schedule with this seed, and prints its log.
@@ -19,7 +19,7 @@ mod world;
 use std::cell::Cell;
 use std::hash::Hasher as _;
 
-use truth::{Broken, Reach, Rule};
+use truth::{BrokenRule, CaseCounts, RoomRule};
 pub(crate) use world::seeded_id;
 
 const SCHEDULES: u64 = 10_000;
@@ -56,7 +56,7 @@ const CASES: &[&str] = &[
     "a retry finds its change while saves fail",
     "a snapshot for another node waits for a save",
     "a timer becomes due during a save",
-    "a body is sent in turns",
+    "a body is sent in a stream of parts",
     "a session has a broadcast of its own",
     "a node starts under an old name",
     "a request takes effect after its failure",
@@ -75,13 +75,13 @@ const CASES: &[&str] = &[
 
 /// A mistake that `planted!` switches on in the server's code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum PlantedBug {
     /// A node treats its lease as valid until the broker reports that it has expired.
     ServesPastLease,
     /// A node claims rooms right after the broker has lost its data.
     IgnoresEpoch,
     /// A session goes on after a lost message.
-    IgnoresHole,
+    IgnoresLostMessage,
     /// A session goes on although a heartbeat shows that its last message was lost.
     IgnoresHeartbeatNumber,
     /// A reply does not wait for the save, although the options say so.
@@ -115,10 +115,10 @@ pub(crate) enum Fault {
 }
 
 thread_local! {
-    static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
+    static PLANTED: Cell<Option<PlantedBug>> = const { Cell::new(None) };
 }
 
-impl Fault {
+impl PlantedBug {
     pub(crate) fn is_planted(self) -> bool {
         PLANTED.get() == Some(self)
     }
@@ -139,11 +139,11 @@ fn run_part(part: u64) {
         return;
     }
     let schedules = env("ROOMS_SCHEDULES").unwrap_or(SCHEDULES);
-    let (mut reach, mut failures) = (Reach::new(), Vec::new());
+    let (mut reach, mut failures) = (CaseCounts::new(), Vec::new());
     for seed in (part..schedules).step_by(PARTS as usize) {
         match script::run(seed) {
             Ok(cases) => cases.into_iter().for_each(|(case, count)| *reach.entry(case).or_default() += count),
-            Err(Broken(rule, how)) => failures.push(format!("ROOMS_SEED={seed}: {rule:?}: {how}")),
+            Err(BrokenRule(rule, how)) => failures.push(format!("ROOMS_SEED={seed}: {rule:?}: {how}")),
         }
     }
     println!("{reach:#?}");
@@ -174,13 +174,13 @@ fn no_schedule_breaks_a_rule_4_of_4() {
 
 /// Switches on `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand
 /// schedules, and running so many takes minutes. So the search begins at `first_seed`, which is known to work.
-fn assert_noticed(fault: Fault, rule: Rule, first_seed: u64) {
+fn assert_noticed(fault: PlantedBug, rule: RoomRule, first_seed: u64) {
     /// The fault must show within this many schedules. A longer search could time out on a busy machine, so it fails
     /// the test, and only serves to print a new `first_seed`.
     const QUICK_SEARCH: u64 = 200;
     PLANTED.set(Some(fault));
     let mut seeds = first_seed..first_seed + SCHEDULES;
-    let found = seeds.find(|seed| matches!(script::run(*seed), Err(Broken(broken, _)) if broken == rule));
+    let found = seeds.find(|seed| matches!(script::run(*seed), Err(BrokenRule(broken, _)) if broken == rule));
     PLANTED.set(None);
     let seed = found.unwrap_or_else(|| panic!("{fault:?} does not break {rule:?} in any schedule"));
     assert!(seed < first_seed + QUICK_SEARCH, "the schedules have changed: begin the search for {fault:?} at {seed}");
@@ -189,56 +189,56 @@ fn assert_noticed(fault: Fault, rule: Rule, first_seed: u64) {
 
 #[test]
 fn a_second_owner_is_noticed() {
-    assert_noticed(Fault::ServesPastLease, Rule::OneOwner, 85);
-    assert_noticed(Fault::IgnoresEpoch, Rule::OneOwner, 473);
+    assert_noticed(PlantedBug::ServesPastLease, RoomRule::OneOwner, 85);
+    assert_noticed(PlantedBug::IgnoresEpoch, RoomRule::OneOwner, 473);
 }
 
 #[test]
 fn a_wrong_view_is_noticed() {
-    assert_noticed(Fault::IgnoresHole, Rule::View, 0);
-    assert_noticed(Fault::IgnoresHeartbeatNumber, Rule::View, 369);
-    assert_noticed(Fault::BroadcastOvertakes, Rule::View, 1508);
+    assert_noticed(PlantedBug::IgnoresLostMessage, RoomRule::View, 0);
+    assert_noticed(PlantedBug::IgnoresHeartbeatNumber, RoomRule::View, 369);
+    assert_noticed(PlantedBug::BroadcastOvertakes, RoomRule::View, 1508);
 }
 
 #[test]
 fn a_lost_change_is_noticed() {
-    assert_noticed(Fault::RepliesBeforeSave, Rule::Saved, 0);
-    assert_noticed(Fault::NoSaveInDrain, Rule::Saved, 0);
-    assert_noticed(Fault::NoSaveInDoubt, Rule::Saved, 54);
+    assert_noticed(PlantedBug::RepliesBeforeSave, RoomRule::Saved, 0);
+    assert_noticed(PlantedBug::NoSaveInDrain, RoomRule::Saved, 0);
+    assert_noticed(PlantedBug::NoSaveInDoubt, RoomRule::Saved, 54);
 }
 
 #[test]
 fn a_reply_that_reports_an_unsaved_change_is_noticed() {
-    assert_noticed(Fault::ConfirmsRetryAtOnce, Rule::Saved, 0);
-    assert_noticed(Fault::SendsUnsavedSnapshot, Rule::Saved, 215);
+    assert_noticed(PlantedBug::ConfirmsRetryAtOnce, RoomRule::Saved, 0);
+    assert_noticed(PlantedBug::SendsUnsavedSnapshot, RoomRule::Saved, 215);
 }
 
 #[test]
 fn a_hung_callback_without_a_save_is_noticed() {
-    assert_noticed(Fault::ForgetsCancelledCallback, Rule::Saved, 0);
+    assert_noticed(PlantedBug::ForgetsCancelledCallback, RoomRule::Saved, 0);
 }
 
 #[test]
 fn a_call_that_gets_past_the_timer_is_noticed() {
-    assert_noticed(Fault::WaitsForAlarm, Rule::Timer, 0);
+    assert_noticed(PlantedBug::WaitsForAlarm, RoomRule::Timer, 0);
 }
 
 #[test]
 fn a_call_that_runs_too_often_is_noticed() {
-    assert_noticed(Fault::RepeatsCall, Rule::AtMostOnce, 0);
-    assert_noticed(Fault::DeniesUnansweredCall, Rule::AtMostOnce, 0);
+    assert_noticed(PlantedBug::RepeatsCall, RoomRule::AtMostOnce, 0);
+    assert_noticed(PlantedBug::DeniesUnansweredCall, RoomRule::AtMostOnce, 0);
 }
 
 #[test]
 fn a_hole_in_the_calls_of_a_member_is_noticed() {
-    assert_noticed(Fault::IgnoresWithdrawnCall, Rule::NoHole, 367);
+    assert_noticed(PlantedBug::IgnoresWithdrawnCall, RoomRule::NoSkippedCall, 367);
 }
 
 #[test]
 fn what_stays_for_ever_is_noticed() {
-    assert_noticed(Fault::KeepsGhosts, Rule::Recovery, 0);
-    assert_noticed(Fault::GivesUpRelease, Rule::Recovery, 231);
-    assert_noticed(Fault::WaitsForCallback, Rule::Recovery, 0);
+    assert_noticed(PlantedBug::KeepsGhosts, RoomRule::Recovery, 0);
+    assert_noticed(PlantedBug::GivesUpRelease, RoomRule::Recovery, 231);
+    assert_noticed(PlantedBug::WaitsForCallback, RoomRule::Recovery, 0);
 }
 
 #[test]

@@ -9,16 +9,16 @@ use wingbeat_channels::Adapter;
 use wingbeat_channels::pubsub::{AdapterError, Inbound, Leases};
 
 use super::broker::BrokerClient;
-use super::world::{Input, NodeId, Outage, World, world};
+use super::world::{NodeId, NodeInput, OutageKind, World, world};
 
 pub(super) const MAX_ENVELOPE_BYTES: usize = 2400;
 
-pub(super) struct Network {
+pub(super) struct FaultyAdapter {
     pub(super) node: NodeId,
     pub(super) name: String,
 }
 
-impl Adapter for Network {
+impl Adapter for FaultyAdapter {
     fn node_name(&self) -> &str {
         &self.name
     }
@@ -73,9 +73,9 @@ impl World {
         }
         let envelope = &if self.has_acks { envelope.clone() } else { without(envelope, br#""ack":true,"#) };
         (self.now, from, name, envelope).hash(&mut self.truth.trace);
-        self.truth.reach_if(find(envelope, br#""stream":"#).is_some(), "a body is sent in turns");
+        self.truth.reach_if(find(envelope, br#""stream":"#).is_some(), "a body is sent in a stream of parts");
         self.truth.reach_if(find(envelope, br#""apart":"#).is_some(), "a session has a broadcast of its own");
-        if self.is_hit(Outage::Refusal) {
+        if self.is_hit(OutageKind::Refusal) {
             tracing::debug!(head = head(envelope), "refused");
             self.truth.reach("an envelope is refused");
             return Err(AdapterError::Full);
@@ -100,11 +100,11 @@ impl World {
             at = at.max(self.links[from].no_network_until);
         }
         let is_cut = [from, to].iter().any(|node| at < self.links[*node].no_network_until);
-        if is_cut || self.is_hit(Outage::Loss) {
+        if is_cut || self.is_hit(OutageKind::Loss) {
             tracing::debug!(to, head = head(&envelope), "lost");
             return self.truth.reach("an envelope is lost");
         }
-        let is_late = self.is_hit(Outage::Delay);
+        let is_late = self.is_hit(OutageKind::Delay);
         if is_late {
             let longest = if self.random.chance(10) { 13_000 } else { 1_500 };
             at += self.random.within(0..longest);
@@ -122,7 +122,7 @@ impl World {
         self.plan(at, move |world| {
             let to = world.links.iter().rposition(|link| link.name == world.links[to].name).unwrap_or(to);
             world.links[to].is_woken |= !envelope.ends_with(b"\"heartbeat\"}\n");
-            world.links[to].inbox.push(Input::Envelope(envelope));
+            world.links[to].inbox.push(NodeInput::Envelope(envelope));
         });
     }
 }

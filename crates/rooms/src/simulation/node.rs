@@ -14,10 +14,10 @@ use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, MountOptions};
 use wingbeat_transport::Drain;
 
-use super::application::{Board, Body, Edit, Visitor};
-use super::network::Network;
+use super::application::{Board, BoardSocket, Edit, PaddedBody};
+use super::network::FaultyAdapter;
 use super::truth::TOPICS;
-use super::world::{Input, Link, Millis, NodeId, World, world};
+use super::world::{Millis, NodeConnectivity, NodeId, NodeInput, World, world};
 use crate::{RoomOptions, WithRoom};
 
 /// The settings of all nodes of a schedule.
@@ -31,10 +31,10 @@ pub(super) struct Setup {
 }
 
 /// Dropping a node kills it.
-pub(super) struct Node {
+pub(super) struct BoardNode {
     pub(super) id: NodeId,
     pub(super) paused_until: Millis,
-    pub(super) next_turn: Millis,
+    pub(super) next_run_at: Millis,
     interval: Millis,
     /// The simulation's time at the node's start, and the time of the node's own clock at that moment.
     started: (Millis, Instant),
@@ -46,10 +46,10 @@ pub(super) struct Node {
     runtime: Runtime,
 }
 
-impl Node {
+impl BoardNode {
     pub(super) fn start(name: String, setup: &Setup) -> Self {
         let (id, now, millis_per_second) = world(|world| {
-            world.links.push(Link { name: name.clone(), ..Link::default() });
+            world.links.push(NodeConnectivity { name: name.clone(), ..NodeConnectivity::default() });
             (world.links.len() - 1, world.now, [980, 1000, 1020, world.random.within(980..1021)][world.random.index(4)])
         });
         tracing::debug!(now, id, name, millis_per_second, "a node starts");
@@ -63,18 +63,18 @@ impl Node {
         // does not determine it.
         let drainer = Drainer::new(DrainOptions::default().with_batches(usize::MAX, Duration::ZERO));
         let endpoint = Endpoint::new(setup.config.clone()).with_presence_shards(1).with_state(id);
-        let mut endpoint = endpoint.socket_with::<Visitor>("/socket", MountOptions::new().with_drainer(drainer));
+        let mut endpoint = endpoint.socket_with::<BoardSocket>("/socket", MountOptions::new().with_drainer(drainer));
         if setup.has_adapter {
-            endpoint = endpoint.with_adapter(Network { node: id, name });
+            endpoint = endpoint.with_adapter(FaultyAdapter { node: id, name });
         }
         let endpoint = TestEndpoint::start(endpoint.with_room::<Board>("board:*", setup.options.clone()));
         let (started, inbound) = ((now, Instant::now()), world(|world| world.links[id].inbound.take()));
         drop(entered);
-        let (paused_until, next_turn, interval) = (0, now, setup.interval);
+        let (paused_until, next_run_at, interval) = (0, now, setup.interval);
         Self {
             id,
             paused_until,
-            next_turn,
+            next_run_at,
             interval,
             started,
             millis_per_second,
@@ -91,23 +91,23 @@ impl Node {
 
     /// Whether the node must run now.
     pub(super) fn is_due(&self, world: &World) -> bool {
-        self.paused_until <= world.now && (self.next_turn <= world.now || world.links[self.id].is_woken)
+        self.paused_until <= world.now && (self.next_run_at <= world.now || world.links[self.id].is_woken)
     }
 
     /// Advances the node's clock, delivers its input, and runs the node until no task has work. Returns whether its
     /// drain has finished.
-    pub(super) fn take_turn(&mut self) -> bool {
+    pub(super) fn run_once(&mut self) -> bool {
         let (now, inputs, timers_are_first) = world(|world| {
-            (self.next_turn, world.links[self.id].is_woken) = (world.now + self.interval, false);
+            (self.next_run_at, world.links[self.id].is_woken) = (world.now + self.interval, false);
             (world.now, std::mem::take(&mut world.links[self.id].inbox), world.random.chance(50))
         });
         let _span = tracing::debug_span!("", now, node = self.id).entered();
         let (lag, mut inputs, mut is_drained) = (self.lag(now), inputs.into_iter(), false);
         let mut hand_over = || {
             inputs.by_ref().for_each(|input| match (input, &self.inbound) {
-                (Input::Envelope(envelope), Some(inbound)) => inbound.deliver(&envelope).expect("a valid envelope"),
-                (Input::Envelope(_), None) => unreachable!("only a node with an adapter gets envelopes"),
-                (Input::Answer(answer), _) => answer(),
+                (NodeInput::Envelope(envelope), Some(inbound)) => inbound.deliver(&envelope).expect("a valid envelope"),
+                (NodeInput::Envelope(_), None) => unreachable!("only a node with an adapter gets envelopes"),
+                (NodeInput::Answer(answer), _) => answer(),
             });
         };
         if !timers_are_first {
@@ -141,7 +141,7 @@ impl Node {
         let lag = self.lag(now);
         self.runtime.block_on(async {
             advance(lag).await;
-            self.endpoint.connecting::<Visitor>().heartbeats().await.expect("the node admits all")
+            self.endpoint.connecting::<BoardSocket>().heartbeats().await.expect("the node admits all")
         })
     }
 
@@ -150,15 +150,15 @@ impl Node {
         let (node, endpoint) = (self.id, self.endpoint.handle().clone());
         let (call, body) = world(|world| {
             let call = world.truth.new_call();
-            (call, Body::new(Some(call), world))
+            (call, PaddedBody::new(Some(call), world))
         });
-        self.next_turn = 0;
+        self.next_run_at = 0;
         self.runtime.spawn(async move {
             let answer = crate::call::<Board>(&endpoint, TOPICS[topic], Edit::Add(body)).await;
             tracing::debug!(call, refusal = ?answer.as_ref().err(), "a route has its answer");
             match answer {
                 Ok(reply) => {
-                    assert!(reply.parse().is_ok_and(|body: Body| body.call == Some(call) && body.is_whole()));
+                    assert!(reply.parse().is_ok_and(|body: PaddedBody| body.call == Some(call) && body.is_whole()));
                     world(|World { truth, .. }| {
                         truth.check_confirmed(call);
                         let is_remote = truth.calls[call].ran_in.is_some_and(|room| truth.rooms[room].node != node);
@@ -176,11 +176,11 @@ impl Node {
         world(|world| world.links[self.id].is_draining = true);
         let endpoint = self.endpoint.clone();
         self.drain.get_or_insert_with(|| Box::pin(async move { endpoint.drain(Drain::default()).await }));
-        self.next_turn = 0;
+        self.next_run_at = 0;
     }
 }
 
-impl Drop for Node {
+impl Drop for BoardNode {
     fn drop(&mut self) {
         world(|world| world.links[self.id].is_dead = true);
     }

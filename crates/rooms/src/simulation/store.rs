@@ -2,22 +2,22 @@
 //! or take effect late.
 
 use super::truth::{CallId, TOPICS};
-use super::world::{NodeId, Outage, World, world};
+use super::world::{NodeId, OutageKind, World, world};
 use crate::RoomError;
 
 /// One row for each topic.
 #[derive(Default)]
-pub(super) struct Store([Row; TOPICS.len()]);
+pub(super) struct BoardStore([StoredBoard; TOPICS.len()]);
 
 #[derive(Default)]
-struct Row {
+struct StoredBoard {
     generation: u64,
     changes: Vec<CallId>,
     /// The generation of the last load. It only decides which of the simulation's `CASES` a refused save counts as.
     loaded: u64,
 }
 
-impl Store {
+impl BoardStore {
     pub(super) fn changes(&self, topic: usize) -> &[CallId] {
         &self.0[topic].changes
     }
@@ -63,7 +63,7 @@ async fn request<T: 'static>(
     let answer = world(|world| {
         // Some requests take longer than a lease lasts, and a few take longer than the server's timeout of 30 s.
         let longest = [1_000, 1_000, 3_000, 3_000, 3_000, 15_000, 15_000, 40_000][world.random.index(8)];
-        let fate = world.fate(Outage::Store, longest);
+        let fate = world.fate(OutageKind::Store, longest);
         world.request(node, fate, apply)
     });
     answer.await?.ok_or_else(|| "the store has a newer row".into())

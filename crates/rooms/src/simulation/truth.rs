@@ -9,24 +9,24 @@ pub(super) const TOPICS: [&str; 3] = ["board:0", "board:1", "board:2"];
 /// The index of a node in `World::links`. A node that starts under an old name gets a new index.
 pub(super) type NodeId = usize;
 
-/// An index of [`Truth::calls`]. A change is named after the call that has made it.
+/// An index of [`ScheduleRecord::calls`]. A change is named after the call that has made it.
 pub(super) type CallId = usize;
 
-/// An index of [`Truth::rooms`].
+/// An index of [`ScheduleRecord::rooms`].
 pub(super) type RoomId = usize;
 
 /// How often each of the [`CASES`](super::CASES) has happened.
-pub(super) type Reach = BTreeMap<&'static str, u64>;
+pub(super) type CaseCounts = BTreeMap<&'static str, u64>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(super) enum RoomRule {
     /// No answer, snapshot or broadcast leaves a room once a newer generation has begun to load.
     OneOwner,
     /// A member gets its snapshot, and then all that the room sends to it, once and in order, up to the last message.
     View,
-    /// A saved change is in every later snapshot. If replies wait for saves, no reply and no snapshot reports an unsaved
-    /// change. A room that ends while the store works, as in a drain or without a broker, has saved all its changes.
-    /// It saves them early while renewals fail, and tries to save those of a callback that hangs.
+    /// A saved change is in every later snapshot. If replies wait for saves, no reply and no snapshot reports an
+    /// unsaved change. A room that ends while the store works, as in a drain or without a broker, has saved all its
+    /// changes. It saves them early while renewals fail, and tries to save those of a callback that hangs.
     Saved,
     /// No join or call begins while the room's timer is due, unless `handle_timer` itself has set the timer without a
     /// delay.
@@ -35,7 +35,7 @@ pub(super) enum Rule {
     AtMostOnce,
     /// If a call of a member has not run, no later call of that member runs. The exception is a call that the
     /// application's own limit of waiting calls has refused.
-    NoHole,
+    NoSkippedCall,
     /// Soon after the last fault all clients are members and get answers, and nobody else is a member. Rooms without
     /// members are unloaded, and released at the broker.
     Recovery,
@@ -45,18 +45,18 @@ pub(super) enum Rule {
 
 /// The first rule that a schedule has broken, and how.
 #[derive(Debug)]
-pub(super) struct Broken(pub(super) Rule, pub(super) String);
+pub(super) struct BrokenRule(pub(super) RoomRule, pub(super) String);
 
 #[derive(Default)]
-pub(super) struct Truth {
+pub(super) struct ScheduleRecord {
     pub(super) saves_before_reply: bool,
     /// Whether two owners are allowed in this schedule, because the broker has lost its data and a node could not
     /// detect that.
     pub(super) allows_two_owners: bool,
-    pub(super) rooms: Vec<Loaded>,
-    pub(super) calls: Vec<Call>,
-    pub(super) reach: Reach,
-    pub(super) broken: Option<Broken>,
+    pub(super) rooms: Vec<RoomRecord>,
+    pub(super) calls: Vec<CallRecord>,
+    pub(super) reach: CaseCounts,
+    pub(super) broken: Option<BrokenRule>,
     /// The hash of all envelopes, answers of the broker and messages to clients, with their times.
     pub(super) trace: DefaultHasher,
     /// For each topic: the greatest generation that has begun to load, and all changes that were ever stored.
@@ -65,7 +65,7 @@ pub(super) struct Truth {
 
 /// One generation of a room.
 #[derive(Debug, Default)]
-pub(super) struct Loaded {
+pub(super) struct RoomRecord {
     pub(super) node: NodeId,
     pub(super) topic: usize,
     pub(super) generation: u64,
@@ -100,7 +100,7 @@ impl Recipients {
 }
 
 #[derive(Default)]
-pub(super) struct Call {
+pub(super) struct CallRecord {
     pub(super) ran_in: Option<RoomId>,
     /// Whether a newer generation of the room had begun to load when the call's answer was due.
     pub(super) is_outdated: bool,
@@ -113,10 +113,10 @@ pub(super) struct Call {
     pub(super) previous: Option<CallId>,
 }
 
-impl Truth {
-    pub(super) fn fail(&mut self, rule: Rule, how: String) {
+impl ScheduleRecord {
+    pub(super) fn fail(&mut self, rule: RoomRule, how: String) {
         tracing::error!(?rule, how, "BROKEN");
-        self.broken.get_or_insert(Broken(rule, how));
+        self.broken.get_or_insert(BrokenRule(rule, how));
     }
 
     pub(super) fn reach(&mut self, case: &'static str) {
@@ -132,7 +132,7 @@ impl Truth {
     pub(super) fn note_load(&mut self, node: NodeId, topic: usize, generation: u64) {
         let newest = &mut self.topics[topic].0;
         *newest = generation.max(*newest);
-        if let Some(&Loaded { node: last, has_ended, .. }) = self.rooms.iter().rfind(|room| room.topic == topic) {
+        if let Some(&RoomRecord { node: last, has_ended, .. }) = self.rooms.iter().rfind(|room| room.topic == topic) {
             self.reach_if(last != node, "a room moves to another node");
             self.reach_if(!has_ended, "a room is loaded while an older generation is in memory");
         }
@@ -149,7 +149,7 @@ impl Truth {
         if was_outdated && !self.allows_two_owners {
             let generation = self.rooms[room].generation;
             self.fail(
-                Rule::OneOwner,
+                RoomRule::OneOwner,
                 format!("{what} has left generation {generation} after a newer one began to load"),
             );
         }
@@ -161,18 +161,18 @@ impl Truth {
 
     pub(super) fn check_has_saved_changes(&mut self, topic: usize, changes: &[CallId]) {
         if let Some(lost) = self.topics[topic].1.iter().find(|saved| !changes.contains(saved)) {
-            self.fail(Rule::Saved, format!("the saved change {lost} is not in {changes:?}"));
+            self.fail(RoomRule::Saved, format!("the saved change {lost} is not in {changes:?}"));
         }
     }
 
     pub(super) fn new_call(&mut self) -> CallId {
-        self.calls.push(Call::default());
+        self.calls.push(CallRecord::default());
         self.calls.len() - 1
     }
 
     pub(super) fn note_run(&mut self, call: CallId, room: RoomId) {
         if self.calls[call].ran_in.replace(room).is_some() || self.calls[call].is_denied {
-            self.fail(Rule::AtMostOnce, format!("call {call} runs again, or after its refusal"));
+            self.fail(RoomRule::AtMostOnce, format!("call {call} runs again, or after its refusal"));
         }
     }
 
@@ -181,14 +181,14 @@ impl Truth {
     pub(super) fn check_no_hole(&mut self, call: CallId) {
         let Some(previous) = self.calls[call].previous else { return };
         if self.calls[previous].ran_in.is_none() && !self.calls[previous].is_refused_as_busy {
-            self.fail(Rule::NoHole, format!("call {call} has run, but not {previous} before it"));
+            self.fail(RoomRule::NoSkippedCall, format!("call {call} has run, but not {previous} before it"));
         }
     }
 
     /// Checks the `ok` reply to `call`.
     pub(super) fn check_confirmed(&mut self, call: CallId) {
-        let Call { ran_in: Some(room), is_outdated, changes, .. } = self.calls[call] else {
-            return self.fail(Rule::AtMostOnce, format!("call {call} is confirmed, but has not run"));
+        let CallRecord { ran_in: Some(room), is_outdated, changes, .. } = self.calls[call] else {
+            return self.fail(RoomRule::AtMostOnce, format!("call {call} is confirmed, but has not run"));
         };
         self.check_owner(is_outdated, room, "an answer");
         self.reach_if(self.saves_before_reply && self.rooms[room].changes.contains(&call), "a reply waits for a save");
@@ -199,13 +199,13 @@ impl Truth {
     /// saved.
     pub(super) fn check_reported(&mut self, room: RoomId, changes: usize) {
         if let Some(change) = self.unsaved_change(room, changes).filter(|_| self.saves_before_reply) {
-            self.fail(Rule::Saved, format!("a reply reports the change {change}, which is not saved"));
+            self.fail(RoomRule::Saved, format!("a reply reports the change {change}, which is not saved"));
         }
     }
 
     /// One of the first `changes` of `room` that the store has never had.
     pub(super) fn unsaved_change(&self, room: RoomId, changes: usize) -> Option<CallId> {
-        let Loaded { topic, changes: all, .. } = &self.rooms[room];
+        let RoomRecord { topic, changes: all, .. } = &self.rooms[room];
         all[..changes].iter().copied().find(|change| !self.topics[*topic].1.contains(change))
     }
 
@@ -218,7 +218,7 @@ impl Truth {
         self.calls[call].is_refused_as_busy = reason == "room busy";
         self.calls[call].is_denied = NOT_RUN.contains(&reason);
         if self.calls[call].is_denied && self.calls[call].ran_in.is_some() {
-            self.fail(Rule::AtMostOnce, format!("call {call} has run, but is refused with {reason:?}"));
+            self.fail(RoomRule::AtMostOnce, format!("call {call} has run, but is refused with {reason:?}"));
         }
     }
 }

@@ -9,10 +9,10 @@ use tokio::sync::oneshot;
 use wingbeat_base::SeededRandom;
 use wingbeat_channels::pubsub::Inbound;
 
-use super::broker::Broker;
-use super::store::Store;
+use super::broker::LeaseBroker;
+use super::store::BoardStore;
 pub(super) use super::truth::NodeId;
-use super::truth::{RoomId, Rule, Truth};
+use super::truth::{RoomId, RoomRule, ScheduleRecord};
 
 /// Milliseconds of the simulation's time: a moment since the beginning of the schedule, or a duration.
 pub(super) type Millis = u64;
@@ -36,26 +36,26 @@ pub(super) struct World {
     pub(super) routes_by_topic: bool,
     /// Whether sessions use acknowledgements. If not, the nodes talk to each other as they do to an earlier release.
     pub(super) has_acks: bool,
-    pub(super) links: Vec<Link>,
-    pub(super) broker: Broker,
-    pub(super) store: Store,
-    pub(super) truth: Truth,
+    pub(super) links: Vec<NodeConnectivity>,
+    pub(super) broker: LeaseBroker,
+    pub(super) store: BoardStore,
+    pub(super) truth: ScheduleRecord,
     /// The end of the last fault that may keep a room from being saved.
     pub(super) troubled_until: Millis,
     /// The end of the last fault of any kind.
     pub(super) faults_until: Millis,
-    /// For each [`Outage`]: its end, and how many percent of the operations it hits.
+    /// For each [`OutageKind`]: its end, and how many percent of the operations it hits.
     outages: [(Millis, u64); 6],
     /// The planned events, sorted by their time and then by the order in which they were planned.
-    events: BTreeMap<(Millis, u64), Event>,
+    events: BTreeMap<(Millis, u64), PlannedEvent>,
     planned: u64,
 }
 
-type Event = Box<dyn FnOnce(&mut World)>;
+type PlannedEvent = Box<dyn FnOnce(&mut World)>;
 
 /// A time in which one kind of operation often fails, on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outage {
+pub(super) enum OutageKind {
     Loss,
     Delay,
     Refusal,
@@ -66,13 +66,13 @@ pub(super) enum Outage {
 
 /// The state of one node's connections to the network and the broker.
 #[derive(Default)]
-pub(super) struct Link {
+pub(super) struct NodeConnectivity {
     pub(super) name: String,
     /// Whether the node has ended. Nothing that it still does, for example in the `Drop` of its tasks, has an effect.
     pub(super) is_dead: bool,
     pub(super) is_draining: bool,
     pub(super) inbound: Option<Inbound>,
-    pub(super) inbox: Vec<Input>,
+    pub(super) inbox: Vec<NodeInput>,
     /// Whether the node must run at the next step, because its inbox has input. Heartbeats do not set this flag, which
     /// makes the simulation much faster.
     pub(super) is_woken: bool,
@@ -91,7 +91,7 @@ pub(super) struct Link {
 }
 
 /// Something that has arrived at a node.
-pub(super) enum Input {
+pub(super) enum NodeInput {
     Envelope(Bytes),
     Answer(Box<dyn FnOnce()>),
 }
@@ -99,7 +99,7 @@ pub(super) enum Input {
 /// What happens to a request for the broker or the store: when it takes effect, and when it is answered. The times
 /// count from the request.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Fate {
+pub(super) enum RequestFate {
     Instant,
     Answered { effect: Millis, answer: Millis },
     Failed { effect: Option<Millis>, answer: Millis },
@@ -118,7 +118,7 @@ pub(crate) fn seeded_id() -> Option<u64> {
 
 impl World {
     /// Gives this thread a new world.
-    pub(super) fn begin(random: SeededRandom, truth: Truth) {
+    pub(super) fn begin(random: SeededRandom, truth: ScheduleRecord) {
         static HOOK: Once = Once::new();
         HOOK.call_once(report_panics);
         let (links, broker, store, outages, events) = Default::default();
@@ -142,7 +142,7 @@ impl World {
         WORLD.set(Some(world));
     }
 
-    pub(super) fn end() -> Truth {
+    pub(super) fn end() -> ScheduleRecord {
         WORLD.take().expect("a schedule runs").truth
     }
 
@@ -161,13 +161,13 @@ impl World {
         }
     }
 
-    pub(super) fn begin_outage(&mut self, outage: Outage, until: Millis, percent: u64) {
+    pub(super) fn begin_outage(&mut self, outage: OutageKind, until: Millis, percent: u64) {
         self.outages[outage as usize] = (until, percent);
-        self.note_fault(until, outage == Outage::Store);
+        self.note_fault(until, outage == OutageKind::Store);
     }
 
     /// Whether `outage` hits the current operation.
-    pub(super) fn is_hit(&mut self, outage: Outage) -> bool {
+    pub(super) fn is_hit(&mut self, outage: OutageKind) -> bool {
         let (until, percent) = self.outages[outage as usize];
         self.now < until && self.random.chance(percent)
     }
@@ -190,7 +190,9 @@ impl World {
             return;
         }
         if room.has_hung && room.unsaved_since.is_some() && !self.truth.is_outdated(id) {
-            return self.truth.fail(Rule::Saved, format!("room {id} ends after a hung callback, and tries no save"));
+            return self
+                .truth
+                .fail(RoomRule::Saved, format!("room {id} ends after a hung callback, and tries no save"));
         }
         if is_troubled {
             return;
@@ -199,7 +201,7 @@ impl World {
         let stored = self.store.changes(room.topic);
         if let Some(lost) = room.changes.iter().find(|change| !stored.contains(change)) {
             let how = format!("generation {} ends without a fault, but has not saved {lost}", room.generation);
-            self.truth.fail(Rule::Saved, how);
+            self.truth.fail(RoomRule::Saved, how);
         }
     }
 
@@ -211,28 +213,28 @@ impl World {
         let is_troubled = self.troubled_until > 0 && since < self.troubled_until + AFTERMATH;
         if !is_troubled && self.now > since.max(renewed_at) + URGENT_SAVE {
             let how = format!("a change from {since} is saved at {}, with the last renewal at {renewed_at}", self.now);
-            self.truth.fail(Rule::Saved, how);
+            self.truth.fail(RoomRule::Saved, how);
         }
     }
 
     /// Chooses what happens to a request. If `outage` hits the request, it fails, or takes up to `longest`.
-    pub(super) fn fate(&mut self, outage: Outage, longest: Millis) -> Fate {
+    pub(super) fn fate(&mut self, outage: OutageKind, longest: Millis) -> RequestFate {
         let (short, long) = (self.random.within(1..20), self.random.within(20..longest));
         if !self.is_hit(outage) {
             return if self.random.chance(75) {
-                Fate::Instant
+                RequestFate::Instant
             } else {
-                Fate::Answered { effect: short / 2, answer: short }
+                RequestFate::Answered { effect: short / 2, answer: short }
             };
         }
-        self.note_fault(self.now + long, outage == Outage::Store);
+        self.note_fault(self.now + long, outage == OutageKind::Store);
         match self.random.within(0..7) {
-            0 | 1 => Fate::Failed { effect: None, answer: short },
-            2 => Fate::Failed { effect: None, answer: long },
-            3 => Fate::Failed { effect: Some(0), answer: short },
-            4 => Fate::Failed { effect: Some(long), answer: short },
-            5 => Fate::Answered { effect: 0, answer: long },
-            _ => Fate::Answered { effect: long, answer: long },
+            0 | 1 => RequestFate::Failed { effect: None, answer: short },
+            2 => RequestFate::Failed { effect: None, answer: long },
+            3 => RequestFate::Failed { effect: Some(0), answer: short },
+            4 => RequestFate::Failed { effect: Some(long), answer: short },
+            5 => RequestFate::Answered { effect: 0, answer: long },
+            _ => RequestFate::Answered { effect: long, answer: long },
         }
     }
 
@@ -241,18 +243,18 @@ impl World {
     pub(super) fn request<T: 'static>(
         &mut self,
         node: NodeId,
-        fate: Fate,
+        fate: RequestFate,
         apply: impl FnOnce(&mut Self) -> T + 'static,
     ) -> oneshot::Receiver<T> {
         let ((sender, receiver), now) = (oneshot::channel(), self.now);
         match fate {
             _ if self.links[node].is_dead => {}
-            Fate::Instant => drop(sender.send(apply(self))),
-            Fate::Answered { effect, answer } => self.plan(now + effect, move |world| {
+            RequestFate::Instant => drop(sender.send(apply(self))),
+            RequestFate::Answered { effect, answer } => self.plan(now + effect, move |world| {
                 let value = apply(world);
                 world.answer(node, now + answer, move || drop(sender.send(value)));
             }),
-            Fate::Failed { effect, answer } => {
+            RequestFate::Failed { effect, answer } => {
                 self.answer(node, now + answer, move || drop(sender));
                 if let Some(effect) = effect {
                     self.truth.reach_if(effect > answer, "a request takes effect after its failure");
@@ -265,7 +267,7 @@ impl World {
 
     fn answer(&mut self, node: NodeId, at: Millis, answer: impl FnOnce() + 'static) {
         self.plan(at, move |world| {
-            world.links[node].inbox.push(Input::Answer(Box::new(answer)));
+            world.links[node].inbox.push(NodeInput::Answer(Box::new(answer)));
             world.links[node].is_woken = true;
         });
     }
@@ -273,7 +275,7 @@ impl World {
 
 /// Waits for `time` on the simulation's clock, which is more exact than a timer of the node.
 pub(super) async fn wait(node: NodeId, time: Millis) {
-    let _ = world(|world| world.request(node, Fate::Answered { effect: time, answer: time }, |_| ())).await;
+    let _ = world(|world| world.request(node, RequestFate::Answered { effect: time, answer: time }, |_| ())).await;
 }
 
 /// Installs a panic hook that fails the running schedule, because tokio and the server would catch and hide a panic.
@@ -283,7 +285,7 @@ fn report_panics() {
     std::panic::set_hook(Box::new(move |panic| {
         let _ = WORLD.try_with(|world| {
             if let Ok(Some(world)) = world.try_borrow_mut().as_deref_mut() {
-                world.truth.fail(Rule::NoPanic, panic.to_string());
+                world.truth.fail(RoomRule::NoPanic, panic.to_string());
             }
         });
         print(panic);

@@ -12,7 +12,7 @@ use super::{named, values};
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Args, Default, PartialEq)]
-pub(super) struct Keys {
+pub(super) struct VerifierOptions {
     /// Accepts tokens that are signed with this secret of at least 32 bytes; OLD,NEW accepts two secrets
     #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET", hide_env_values = true)]
     jwt_secret: Option<String>,
@@ -33,7 +33,7 @@ pub(super) struct Keys {
     audience_claim: Option<String>,
 }
 
-impl Keys {
+impl VerifierOptions {
     pub(super) fn verifier(&self) -> Result<Verifier, String> {
         if self.audience_claim.is_some() && self.audience.is_none() {
             return Err(named("audience-claim")("expected --audience AUDIENCE beside it, found none".into()));

@@ -16,11 +16,11 @@ use wingbeat::transport::Listener;
 use wingbeat::{ApiOptions, History};
 
 use crate::client::Client;
-use crate::gate::Gate;
+use crate::gate::AccessRules;
 use crate::member::CLIENT_EVENT;
-use crate::rules::Rule;
+use crate::rules::TopicRule;
 use crate::webhook::{self, Webhook};
-use keys::Keys;
+use keys::VerifierOptions;
 
 /// How long a user stays in a list of presences after the connection has ended, so that other members do not see the
 /// user leave during a page reload.
@@ -34,7 +34,7 @@ pub struct Options {
     #[arg(long, env = "WINGBEAT_STANDALONE", value_parser = switch)]
     standalone: bool,
     #[command(flatten)]
-    keys: Keys,
+    keys: VerifierOptions,
     /// Gives rights to each valid token, such as 'inbox:{sub}' or 'doc:*=presence,send'; the default right is join
     #[arg(long, value_name = "PATTERN[=RIGHTS]", env = "WINGBEAT_ALLOW")]
     allow: Vec<String>,
@@ -136,16 +136,18 @@ impl Options {
         Ok(endpoint.with_state(()))
     }
 
-    fn gate(&self, revoke_for: Option<Duration>) -> Result<Gate, String> {
+    fn gate(&self, revoke_for: Option<Duration>) -> Result<AccessRules, String> {
         let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
         let public = each(&self.public, values::shared).map_err(named("public"))?;
-        let has_users =
-            public.is_empty() || !allowed.is_empty() || self.webhook.is_some() || self.keys != Keys::default();
+        let has_users = public.is_empty()
+            || !allowed.is_empty()
+            || self.webhook.is_some()
+            || self.keys != VerifierOptions::default();
         let verifier = has_users.then(|| self.keys.verifier()).transpose()?;
-        Ok(Gate { verifier, revoke_for: revoke_for.filter(|_| has_users), public, allowed })
+        Ok(AccessRules { verifier, revoke_for: revoke_for.filter(|_| has_users), public, allowed })
     }
 
-    fn histories(&self) -> Result<Vec<(Rule, History)>, String> {
+    fn histories(&self) -> Result<Vec<(TopicRule, History)>, String> {
         let histories = each(&self.history, values::history)?;
         let patterns = Vec::from_iter(histories.iter().map(|(rule, _)| rule.pattern()));
         for (index, pattern) in patterns.iter().enumerate() {
@@ -189,7 +191,7 @@ impl Options {
             values::duration(self.offline_after.as_deref().unwrap_or("10s")).map_err(named("offline-after"))?;
         let Some(url) = &self.webhook else { return Ok(None) };
         let secrets = self.webhook_secret.as_deref().map_or(Ok(vec![""]), values::secrets);
-        let keys = secrets.and_then(|secrets| secrets.into_iter().map(webhook::Key::parse).collect());
+        let keys = secrets.and_then(|secrets| secrets.into_iter().map(webhook::WebhookKey::parse).collect());
         let webhook = Webhook::new(url, keys.map_err(named("webhook-secret"))?).map_err(named("webhook"))?;
         Ok(Some((webhook, offline_after)))
     }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use wingbeat::History;
 
 use crate::gate::is_reserved;
-use crate::rules::{Rights, Rule};
+use crate::rules::{Rights, TopicRule};
 
 const MAX_TIME: Duration = Duration::from_secs(365 * 86_400);
 const MILLISECONDS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 const BYTES: [(&str, u64); 4] = [("", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30)];
 
 /// Reads `PATTERN[=RIGHTS]`.
-pub(crate) fn allowed(text: &str) -> Result<Rule, String> {
+pub(crate) fn allowed(text: &str) -> Result<TopicRule, String> {
     let (pattern, rights) = text.split_once('=').unwrap_or((text, "join"));
     let rights = Rights::parse(rights.split(','))
         .map_err(|why| format!("{why}; the form is PATTERN or PATTERN=RIGHTS, such as doc:*=presence,send"))?;
@@ -21,7 +21,7 @@ pub(crate) fn allowed(text: &str) -> Result<Rule, String> {
 }
 
 /// Reads a pattern that is the same for all users, so it may have neither `{sub}` nor rights.
-pub(crate) fn shared(text: &str) -> Result<Rule, String> {
+pub(crate) fn shared(text: &str) -> Result<TopicRule, String> {
     if text.contains("{sub}") || text.contains('=') {
         return Err(format!("expected a pattern without {{sub}} and without rights, such as news:*, found {text:?}"));
     }
@@ -29,7 +29,7 @@ pub(crate) fn shared(text: &str) -> Result<Rule, String> {
 }
 
 /// Reads `PATTERN[=MESSAGES/AGE[/BYTES]]`.
-pub(crate) fn history(text: &str) -> Result<(Rule, History), String> {
+pub(crate) fn history(text: &str) -> Result<(TopicRule, History), String> {
     let Some((pattern, given)) = text.split_once('=') else { return Ok((shared(text)?, History::new())) };
     let form = "PATTERN[=MESSAGES/AGE[/BYTES]], such as doc:*=500/10m or doc:*=500/10m/128MiB";
     Ok((shared(pattern)?, limits(given).ok_or_else(|| format!("expected {form}, found {text:?}"))?))
@@ -60,10 +60,10 @@ pub(crate) fn secrets(text: &str) -> Result<Vec<&str>, String> {
 
 /// Builds a rule from a pattern of the command line. It refuses reserved topics, and the commas, braces and quotes that
 /// come from a mistake in an option: such a pattern would silently match nothing.
-fn rule(pattern: &str, rights: Rights) -> Result<Rule, String> {
+fn rule(pattern: &str, rights: Rights) -> Result<TopicRule, String> {
     let expected = match pattern.replace("{sub}", "").chars().find(|letter| ",{}'\"".contains(*letter)) {
         None if is_reserved(pattern) => "topics that the server does not reserve, such as doc:*",
-        None => return Rule::new(pattern, rights),
+        None => return TopicRule::new(pattern, rights),
         Some(',') => "spaces between patterns, such as news:* prices:*",
         Some('{' | '}') => "no other placeholder than {sub}, as in inbox:{sub}",
         Some(_) => "a pattern without quotes, such as doc:*",

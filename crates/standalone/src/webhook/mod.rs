@@ -18,7 +18,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
-use window::Window;
+use window::ConcurrencyLimit;
 use wingbeat::client::Bytes;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
 use wingbeat::online::{Change, Reporter, Retry};
@@ -33,39 +33,39 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 
 const CALLS: &str = "wingbeat_webhook_calls_total";
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+type WebhookError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Posts a signed request to the backend's URL for each user who comes online or goes offline. See the [module](self).
 pub(crate) struct Webhook {
     origin: String,
     /// The path and the query.
     target: String,
-    keys: Vec<Key>,
+    keys: Vec<WebhookKey>,
     /// The connections that no request uses at the moment.
     idle: Mutex<Vec<Connection>>,
-    window: Mutex<Window>,
+    window: Mutex<ConcurrencyLimit>,
 }
 
-/// A guard that counts one request as running in the `Window`, until the guard is dropped.
-struct Running<'a>(&'a Mutex<Window>);
+/// A guard that counts one request as running in the `ConcurrencyLimit`, until the guard is dropped.
+struct RunningRequest<'a>(&'a Mutex<ConcurrencyLimit>);
 
-impl<'a> Running<'a> {
-    fn start(window: &'a Mutex<Window>) -> Self {
+impl<'a> RunningRequest<'a> {
+    fn start(window: &'a Mutex<ConcurrencyLimit>) -> Self {
         window.lock().handle_start();
         Self(window)
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for RunningRequest<'_> {
     fn drop(&mut self) {
         self.0.lock().handle_end();
     }
 }
 
 /// A secret key that signs the requests of the webhook.
-pub(crate) struct Key(hmac::Key);
+pub(crate) struct WebhookKey(hmac::Key);
 
-impl Key {
+impl WebhookKey {
     /// Parses a secret of the form `whsec_BASE64`, as the libraries of Standard Webhooks do. The error does not show
     /// the secret.
     pub(crate) fn parse(secret: &str) -> Result<Self, String> {
@@ -88,7 +88,7 @@ impl Key {
 
 impl Webhook {
     /// Creates a webhook that posts to `url`. The error does not show `url`, which may hold a password.
-    pub(crate) fn new(url: &str, keys: Vec<Key>) -> Result<Self, String> {
+    pub(crate) fn new(url: &str, keys: Vec<WebhookKey>) -> Result<Self, String> {
         let invalid = |found: &str| format!("expected a URL such as https://example.com/hooks/wingbeat, found {found}");
         let uri: Uri = url.parse().map_err(|_| invalid("other text"))?;
         let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
@@ -109,11 +109,11 @@ impl Webhook {
             target,
             keys,
             idle: Mutex::default(),
-            window: Mutex::new(Window::new()),
+            window: Mutex::new(ConcurrencyLimit::new()),
         })
     }
 
-    fn request(&self, change: &Change) -> Result<Request<Bytes>, Failure> {
+    fn request(&self, change: &Change) -> Result<Request<Bytes>, WebhookError> {
         let body = json!({
             "type": if change.is_online() { "user.online" } else { "user.offline" },
             "timestamp": OffsetDateTime::from(change.time()).format(&Rfc3339)?,
@@ -132,8 +132,8 @@ impl Webhook {
 
     /// Posts one event within `TIMEOUT`, and adjusts the limit of concurrent requests. Returns the head of the
     /// response.
-    async fn post(&self, change: &Change) -> Result<Response<()>, Failure> {
-        let (_running, started_at) = (Running::start(&self.window), Instant::now());
+    async fn post(&self, change: &Change) -> Result<Response<()>, WebhookError> {
+        let (_running, started_at) = (RunningRequest::start(&self.window), Instant::now());
         let posted = timeout(TIMEOUT, self.connect_and_post(change)).await.inspect_err(|_| {
             self.window.lock().handle_timeout();
             // After a timeout, the idle connections are dropped: a firewall may have silently cut them, too.
@@ -146,7 +146,7 @@ impl Webhook {
 
     /// Posts one event on an idle connection, or else on a new connection. Returns the head of the response, and
     /// whether the connection has carried an earlier request.
-    async fn connect_and_post(&self, change: &Change) -> Result<(Response<()>, bool), Failure> {
+    async fn connect_and_post(&self, change: &Change) -> Result<(Response<()>, bool), WebhookError> {
         let idle = self.idle.lock().pop();
         // If the idle connection fails, the request is sent again at once on a new connection. The backend may just
         // have closed the idle connection, which is no reason to wait for a retry.
@@ -161,7 +161,7 @@ impl Webhook {
         Ok((self.post_on(connection, change).await?, false))
     }
 
-    async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, Failure> {
+    async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, WebhookError> {
         let mut exchange = connection.request(self.request(change)?).await?;
         while let Some(part) = exchange.recv().await? {
             let Part::Head(head) = part else { continue };

@@ -16,12 +16,12 @@ const MAX: usize = 64;
 const FAST: Duration = Duration::from_secs(5);
 
 /// How many requests the backend may get at a time, and how many are running. See the [module](self).
-pub(super) struct Window {
+pub(super) struct ConcurrencyLimit {
     size: usize,
     running: usize,
 }
 
-impl Window {
+impl ConcurrencyLimit {
     pub(super) fn new() -> Self {
         Self { size: START, running: 0 }
     }
@@ -63,7 +63,7 @@ mod tests {
 
     /// Sends 1,000 requests to a backend with this many threads. Returns the number of timeouts and the last size.
     fn run(threads: usize, millis: u64, keeps_alive: bool) -> (usize, usize) {
-        let (mut window, mut free_at) = (Window::new(), vec![Duration::ZERO; threads]);
+        let (mut window, mut free_at) = (ConcurrencyLimit::new(), vec![Duration::ZERO; threads]);
         let (mut now, mut ends, mut timeouts) = (Duration::ZERO, BTreeSet::<(Duration, Duration, usize)>::new(), 0);
         for request in 0..1_000 {
             while ends.len() >= window.size() {

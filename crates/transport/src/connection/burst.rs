@@ -33,7 +33,7 @@ impl ConnectionMut<'_> {
             return;
         }
         self.probe_progress();
-        let queued_bytes = self.connection.output.lasting_bytes();
+        let queued_bytes = self.connection.output.undroppable_bytes();
         let is_in_transfer = self.connection.stream.transfer().is_some();
         let Some(burst) = self.connection.output.burst_mut() else { return };
         burst.check_at = self.turn.deadlines.after(CHECK_INTERVAL);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::closed::{Cause, Closed};
-use crate::connection::{Connection, ConnectionMut, Phase};
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 use crate::send_error::SendError;
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. With the full close
@@ -63,13 +63,13 @@ impl Connection {
 impl ConnectionMut<'_> {
     /// Sends a Close, and starts to wait for the peer's (RFC 6455 §7.1.2).
     pub(crate) fn close(&mut self, cause: Cause, code: CloseCode, reason: &str) {
-        if self.connection.phase != Phase::Open {
+        if self.connection.phase != ConnectionPhase::Open {
             return;
         }
         self.abort_message();
         self.write_corked(0, |connection, cork| {
             connection.protocol.close(Some(CloseFrame::new(code, reason)), cork);
-            connection.phase = Phase::Closing;
+            connection.phase = ConnectionPhase::Closing;
             connection.closing = Some((cause, code));
             connection.paused = false;
         });
@@ -106,17 +106,17 @@ impl ConnectionMut<'_> {
     /// Gives up the connection, because its socket has failed or the server does not wait for the peer any longer. The
     /// caller must then remove the connection.
     pub(crate) fn lose(&mut self) {
-        self.connection.phase = Phase::Lingering;
+        self.connection.phase = ConnectionPhase::Lingering;
         self.connection.settle_waiting(Err(SendError::Closed));
     }
 
     /// Stops receiving messages. The output is still written, then a FIN. Returns `false` if this was already done.
     pub(crate) fn linger(&mut self) -> bool {
         let connection = &mut *self.connection;
-        if connection.phase == Phase::Lingering {
+        if connection.phase == ConnectionPhase::Lingering {
             return false;
         }
-        connection.phase = Phase::Lingering;
+        connection.phase = ConnectionPhase::Lingering;
         connection.paused = false;
         connection.discard_input();
         connection.settle_waiting(Err(SendError::Closed));

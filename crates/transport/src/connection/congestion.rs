@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use crate::connection::turn_state::Event;
-use crate::connection::{ConnectionMut, Phase};
-use crate::output::policy::Dropped;
+use crate::connection::turn_state::DeferredEvent;
+use crate::connection::{ConnectionMut, ConnectionPhase};
+use crate::output::policy::DroppedMessages;
 
 /// The minimum time between two reports of dropped messages while a connection stays congested.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn note_drain(&mut self) {
         let connection = &mut *self.connection;
-        if connection.phase != Phase::Open {
+        if connection.phase != ConnectionPhase::Open {
             return;
         }
         if connection.output.len() <= connection.options.congested_bytes / 2 {
@@ -51,7 +51,7 @@ impl ConnectionMut<'_> {
             return;
         }
         let id = self.id();
-        self.turn.events.push_back(Event::Drained(id));
+        self.turn.events.push_back(DeferredEvent::Drained(id));
     }
 
     /// Whether to report dropped messages although the connection is still congested. The congestion may never end if a
@@ -60,7 +60,10 @@ impl ConnectionMut<'_> {
         let (connection, deadlines) = (&mut *self.connection, &self.turn.deadlines);
         let most = connection.options.congested_bytes / 2;
         let Some(rare) = &mut connection.rare else { return false };
-        if rare.missed.is_empty() || connection.output.lasting_bytes() > most || deadlines.now < rare.report_drops_at {
+        if rare.missed.is_empty()
+            || connection.output.undroppable_bytes() > most
+            || deadlines.now < rare.report_drops_at
+        {
             return false;
         }
         rare.report_drops_at = deadlines.after(DROP_REPORT_INTERVAL);
@@ -78,7 +81,7 @@ impl ConnectionMut<'_> {
     /// Counts dropped messages. The first drop on a connection is also reported as a reached limit. If the messages
     /// belong to a group, `handle_drained` is called once the peer reads again.
     #[cold]
-    pub(crate) fn count_dropped(&mut self, Dropped { group, messages }: Dropped) {
+    pub(crate) fn count_dropped(&mut self, DroppedMessages { group, messages }: DroppedMessages) {
         self.note_drop(messages);
         self.turn.stats.messages_dropped += messages;
         if self.rare_mut().dropped == 0 {
@@ -107,7 +110,7 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         connection.rare.as_ref()?.missed.first()?;
         let limits = connection.output_limits();
-        if connection.phase == Phase::Open && !connection.output.fits(DROP_REPORT_BYTES, limits) {
+        if connection.phase == ConnectionPhase::Open && !connection.output.fits(DROP_REPORT_BYTES, limits) {
             connection.congested = true;
             return None;
         }

@@ -11,11 +11,11 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use wingbeat_websocket::{self as websocket, Message};
 
-use crate::connection::sending::Sender;
+use crate::connection::sending::SenderKind;
 use crate::connection::{Connection, ConnectionMut, SpaceNotifier};
 use crate::output::PAUSE_OUTPUT_BYTES;
 use crate::output::answers::HEADER_BYTES;
-use crate::output::policy::{Dropped, Policy};
+use crate::output::policy::{DropPolicy, DroppedMessages};
 use crate::send_error::SendError;
 
 /// The sender of a message in fragments: [`HANDLER`] for the connection's handler, else the number of a
@@ -28,7 +28,7 @@ pub(crate) const HANDLER: FragmentSenderId = 0;
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedMessage {
     by: FragmentSenderId,
-    held: VecDeque<(Bytes, Sender<'static>)>,
+    held: VecDeque<(Bytes, SenderKind<'static>)>,
     held_bytes: usize,
     waiting: Vec<SpaceNotifier>,
 }
@@ -119,13 +119,13 @@ impl ConnectionMut<'_> {
 
     /// Keeps a frame until the message that is being sent in fragments has ended.
     #[cold]
-    pub(crate) fn hold_back(&mut self, frame: &Bytes, sender: Sender<'_>) -> Result<(), SendError> {
+    pub(crate) fn hold_back(&mut self, frame: &Bytes, sender: SenderKind<'_>) -> Result<(), SendError> {
         self.check_open()?;
         // A group's limits are available only during its broadcast, so a held frame uses the limits of the connection.
         let sender = match sender {
-            Sender::Handler => Sender::Handler,
-            Sender::Waiting => Sender::Waiting,
-            Sender::Group(_) | Sender::Other => Sender::Other,
+            SenderKind::Handler => SenderKind::Handler,
+            SenderKind::Waiting => SenderKind::Waiting,
+            SenderKind::Group(_) | SenderKind::Other => SenderKind::Other,
         };
         let limits = self.connection.options.output_limits();
         let Some(message) = &mut self.connection.rare_mut().unfinished else { return Err(SendError::Closed) };
@@ -135,8 +135,8 @@ impl ConnectionMut<'_> {
             message.held.push_back((frame.clone(), sender));
             return Ok(());
         }
-        if let Policy::Drop { group, .. } = sender.policy(self.connection) {
-            self.count_dropped(Dropped { group, messages: 1 });
+        if let DropPolicy::Drop { group, .. } = sender.policy(self.connection) {
+            self.count_dropped(DroppedMessages { group, messages: 1 });
             return Err(SendError::Dropped);
         }
         self.close_as_too_slow();

@@ -20,7 +20,7 @@ const PAYLOAD_BYTES: usize = PING_PREFIX.len() + 4;
 
 /// What to do about a silent peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Silence {
+pub(crate) enum SilenceVerdict {
     /// Check again at this tick.
     Until(Tick),
     /// The last Ping was not answered within `timeout`.
@@ -68,15 +68,15 @@ impl KeepAliveState {
     }
 
     /// Decides what to do about a peer that has sent nothing since `heard`.
-    pub(crate) fn judge(&mut self, heard: Tick, now: Tick) -> Silence {
+    pub(crate) fn judge(&mut self, heard: Tick, now: Tick) -> SilenceVerdict {
         match self.ping_timeout_at(heard) {
-            Some(at) if at <= now => Silence::TooLong { timeout: self.timeout },
-            Some(at) => Silence::Until(at),
+            Some(at) if at <= now => SilenceVerdict::TooLong { timeout: self.timeout },
+            Some(at) => SilenceVerdict::Until(at),
             // The worker was too busy to send a Ping in time. Make the Ping due now, and give the peer the full
             // timeout.
             None => {
                 self.ping_at = now;
-                Silence::Until(now.saturating_add(self.timeout))
+                SilenceVerdict::Until(now.saturating_add(self.timeout))
             }
         }
     }

@@ -1,6 +1,6 @@
 //! One connection: its state, and the operations on it during a turn of its worker. A connection has no task, no timer
 //! and, while idle, no buffer. It has no reference to its handler, which the worker calls. Each idle connection takes
-//! the whole size of `Connection`, so state that only some connections need belongs in `RareState`.
+//! the whole size of `Connection`, so state that only some connections need belongs in `RareConnectionState`.
 
 pub(crate) mod burst;
 pub(crate) mod closing;
@@ -31,7 +31,7 @@ use crate::closed::Cause;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::deflate_pools::PoolId;
 use crate::connection::quota::ConnectionPermit;
-use crate::connection::rare::RareState;
+use crate::connection::rare::RareConnectionState;
 use crate::connection::turn_state::TurnState;
 use crate::id::ConnectionId;
 use crate::observer::limits::{ReachedLimit, count_limit};
@@ -42,7 +42,7 @@ use crate::stream::Stream;
 
 /// The phase of a connection. It decides what the connection's deadline means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum ConnectionPhase {
     /// The server reads the PROXY header, which comes before everything else. Deadline: the handshake timeout.
     Preamble,
     /// The server reads the request head. Deadline: the handshake timeout.
@@ -60,7 +60,7 @@ pub(crate) enum Phase {
 
 /// How much input the recent reads of a connection have found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Volume {
+pub(crate) enum InputVolume {
     /// The last read has emptied the socket, and was not large.
     Small,
     /// The last read has left input in the socket.
@@ -80,7 +80,7 @@ pub(crate) struct Connection {
     pub(crate) options: Arc<SocketOptions>,
     pub(crate) stream: Stream,
     pub(crate) generation: u32,
-    pub(crate) phase: Phase,
+    pub(crate) phase: ConnectionPhase,
     /// The worker's pool that compresses for this connection; `None` if compression was not negotiated.
     pub(crate) pool: Option<PoolId>,
     /// A message is being sent in fragments. No other message may be sent between them.
@@ -112,7 +112,7 @@ pub(crate) struct Connection {
     /// How often the size of a read has doubled; see `read_shared`.
     pub(crate) read_doublings: u8,
     /// How much the peer sends at once. The worker serves the peers that send little first.
-    pub(crate) volume: Volume,
+    pub(crate) volume: InputVolume,
     /// The connection is in one of the worker's `ReadQueues`.
     pub(crate) is_queued: bool,
     /// The connection is in the worker's queue of postponed writes. Its output may have been written meanwhile.
@@ -131,7 +131,7 @@ pub(crate) struct Connection {
     /// Senders that wait until the output has space.
     waiting: Vec<SpaceNotifier>,
     /// State that only some connections need.
-    pub(crate) rare: Option<Box<RareState>>,
+    pub(crate) rare: Option<Box<RareConnectionState>>,
     pub(crate) deadline: Tick,
     /// When the deadline queue checks this connection next.
     scheduled: Tick,
@@ -177,9 +177,9 @@ impl ConnectionMut<'_> {
     /// Counts that the peer has reached `limit`, and logs it at most once a second.
     #[cold]
     pub(crate) fn note_limit(&mut self, limit: &'static str) {
-        if let Some(unsaid) = count_limit(limit) {
+        if let Some(suppressed) = count_limit(limit) {
             let (id, peer) = (self.id(), self.peer_addr());
-            self.turn.reached_limits.push(ReachedLimit { id, peer, limit, unsaid });
+            self.turn.reached_limits.push(ReachedLimit { id, peer, limit, suppressed });
         }
     }
 
@@ -207,14 +207,14 @@ impl Connection {
             deadline: NEVER,
             scheduled: NEVER,
             idle_ticks: NEVER,
-            phase: Phase::Head,
+            phase: ConnectionPhase::Head,
             listener: 0,
             pool: None,
             compression: Compression::Auto,
             takes_parts: false,
             receives_large: false,
             read_doublings: 0,
-            volume: Volume::Small,
+            volume: InputVolume::Small,
             is_queued: false,
             closing: None,
             asks_for_head: false,
@@ -235,16 +235,18 @@ impl Connection {
     #[inline]
     pub(crate) fn may_read(&self) -> bool {
         match self.phase {
-            Phase::Preamble | Phase::Head | Phase::Lingering => true,
-            Phase::Deciding => false,
-            Phase::Open | Phase::Closing => self.receives_messages(),
+            ConnectionPhase::Preamble | ConnectionPhase::Head | ConnectionPhase::Lingering => true,
+            ConnectionPhase::Deciding => false,
+            ConnectionPhase::Open | ConnectionPhase::Closing => self.receives_messages(),
         }
     }
 
     /// Whether the connection receives messages now.
     #[inline]
     pub(crate) fn receives_messages(&self) -> bool {
-        matches!(self.phase, Phase::Open | Phase::Closing) && !self.paused && (self.has_space() || self.must_read())
+        matches!(self.phase, ConnectionPhase::Open | ConnectionPhase::Closing)
+            && !self.paused
+            && (self.has_space() || self.must_read())
     }
 
     /// Whether to read from the peer although much output is queued. Long polling needs this, because a client's POST
@@ -273,7 +275,7 @@ impl Connection {
             return true;
         }
         let (length, most) = (self.output.len(), PAUSE_OUTPUT_BYTES.min(self.options.max_output_bytes));
-        length <= most || self.output.lasting_bytes() <= most
+        length <= most || self.output.undroppable_bytes() <= most
     }
 
     /// Adds senders that wait until the output has space.

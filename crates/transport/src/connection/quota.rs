@@ -22,7 +22,7 @@ pub(crate) struct ConnectionQuota {
     taken: Arc<AtomicUsize>,
     most: usize,
     /// The group of all connections whose address is not counted.
-    uncounted: Arc<Group>,
+    uncounted: Arc<PermitGroup>,
     addresses: Option<Arc<Addresses>>,
     log: Arc<LogThrottle>,
 }
@@ -38,11 +38,11 @@ pub(crate) enum QuotaExceeded {
 
 /// Counts one connection towards the limits until the permit is dropped. A permit is only one pointer, to save memory.
 #[derive(Debug)]
-pub(crate) struct ConnectionPermit(Arc<Group>);
+pub(crate) struct ConnectionPermit(Arc<PermitGroup>);
 
 /// Connections with a common count: those of one address, or all whose address is not counted.
 #[derive(Debug)]
-struct Group {
+struct PermitGroup {
     taken: Arc<AtomicUsize>,
     address: Option<(Arc<Addresses>, u128)>,
 }
@@ -52,19 +52,19 @@ struct Addresses {
     most: usize,
     exempts_private: bool,
     hasher: RandomState,
-    shards: [Mutex<HashMap<u128, Counted>>; SHARDS],
+    shards: [Mutex<HashMap<u128, AddressCount>>; SHARDS],
 }
 
 #[derive(Debug)]
-struct Counted {
-    group: Arc<Group>,
+struct AddressCount {
+    group: Arc<PermitGroup>,
     connections: usize,
 }
 
 impl ConnectionQuota {
     pub(crate) fn new(most: usize, most_per_address: Option<usize>, exempts_private: bool) -> Self {
         let taken: Arc<AtomicUsize> = Arc::default();
-        let uncounted = Arc::new(Group { taken: taken.clone(), address: None });
+        let uncounted = Arc::new(PermitGroup { taken: taken.clone(), address: None });
         let addresses = most_per_address.map(|most| Addresses {
             most,
             exempts_private,
@@ -79,8 +79,8 @@ impl ConnectionQuota {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// Whether the server, or the address of `permit`, is in the last quarter of its limit. `descriptors` is the limit of
-    /// the process.
+    /// Whether the server, or the address of `permit`, is in the last quarter of its limit. `descriptors` is the limit
+    /// of the process.
     pub(crate) fn is_nearly_used_up(&self, permit: &ConnectionPermit, descriptors: usize) -> bool {
         let is_near = |taken, most: usize| taken > most - most.div_ceil(4);
         is_near(self.taken(), self.most.min(descriptors))
@@ -122,8 +122,8 @@ impl ConnectionQuota {
             return true;
         }
         let mut shard = addresses.shard(key);
-        let counted = shard.entry(key).or_insert_with(|| Counted {
-            group: Arc::new(Group { taken: self.taken.clone(), address: Some((addresses.clone(), key)) }),
+        let counted = shard.entry(key).or_insert_with(|| AddressCount {
+            group: Arc::new(PermitGroup { taken: self.taken.clone(), address: Some((addresses.clone(), key)) }),
             connections: 0,
         });
         if counted.connections >= addresses.most {
@@ -146,15 +146,15 @@ impl ConnectionQuota {
     /// Logs which limit has refused a connection, at most once a second.
     #[cold]
     fn log_refusal(&self, limit: &'static str, peer: Option<IpAddr>) {
-        if let Some(unsaid) = self.log.admit() {
+        if let Some(suppressed) = self.log.admit() {
             let peer = peer.map(|peer| tracing::field::display(peer.to_canonical()));
-            tracing::warn!(peer, limit, unsaid, "a client exceeded a limit");
+            tracing::warn!(peer, limit, suppressed, "a client exceeded a limit");
         }
     }
 }
 
 impl Addresses {
-    fn shard(&self, key: u128) -> MutexGuard<'_, HashMap<u128, Counted>> {
+    fn shard(&self, key: u128) -> MutexGuard<'_, HashMap<u128, AddressCount>> {
         let shard = self.hasher.hash_one(key) as usize % SHARDS;
         self.shards[shard].lock()
     }

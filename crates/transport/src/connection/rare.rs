@@ -1,5 +1,5 @@
 //! State that only some connections need. It is behind one pointer, and allocated on first use. The state is freed when
-//! `RareState::is_empty` returns `true`, so that method must check every field whose value must not be lost.
+//! `RareConnectionState::is_empty` returns `true`, so that method must check every field whose value must not be lost.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use crate::observer::RequestHead;
 
 /// The part of a connection's state that few connections need.
 #[derive(Debug, Default)]
-pub(crate) struct RareState {
+pub(crate) struct RareConnectionState {
     /// The server's Pings.
     pub(crate) keep_alive: Option<KeepAliveState>,
     /// When the message that is arriving must be complete.
@@ -47,7 +47,7 @@ pub(crate) struct RareState {
     pub(crate) request: Option<Box<RequestHead>>,
 }
 
-impl RareState {
+impl RareConnectionState {
     fn is_empty(&self) -> bool {
         self.keep_alive.is_none()
             && self.message_by.is_none()
@@ -71,7 +71,7 @@ impl RareState {
 }
 
 impl Connection {
-    pub(crate) fn rare_mut(&mut self) -> &mut RareState {
+    pub(crate) fn rare_mut(&mut self) -> &mut RareConnectionState {
         self.rare.get_or_insert_default()
     }
 

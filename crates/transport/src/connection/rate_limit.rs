@@ -44,7 +44,7 @@ impl TickBucket {
 
 /// Whether the peer is within its rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rate {
+pub(crate) enum RateVerdict {
     Within,
     /// The server stops reading from the peer for a while.
     Paused,
@@ -79,14 +79,14 @@ impl RateMeter {
     }
 
     /// Decides whether the next message may be received, and what happens if not.
-    pub(crate) fn judge(&mut self, now: Tick) -> Rate {
+    pub(crate) fn judge(&mut self, now: Tick) -> RateVerdict {
         let ticks = self.ticks_to_wait(now);
         match self.action {
-            _ if ticks == 0 => Rate::Within,
-            RateLimitAction::Close => Rate::Exceeded,
+            _ if ticks == 0 => RateVerdict::Within,
+            RateLimitAction::Close => RateVerdict::Exceeded,
             RateLimitAction::Pause => {
                 (self.paused_until, self.is_paused_by_app) = (Some(now.saturating_add(ticks)), false);
-                Rate::Paused
+                RateVerdict::Paused
             }
         }
     }

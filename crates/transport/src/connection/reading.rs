@@ -2,9 +2,9 @@
 
 use std::io;
 
-use crate::connection::timers::End;
-use crate::connection::{ConnectionMut, Phase, Volume};
-use crate::system::Input;
+use crate::connection::timers::EndAction;
+use crate::connection::{ConnectionMut, ConnectionPhase, InputVolume};
+use crate::system::ReadOutcome;
 
 /// The size of the first read after a large message, because another large message may follow. After 64 KiB of a
 /// message, the protocol provides memory for the rest, which then bypasses the shared buffer.
@@ -14,12 +14,12 @@ const FIRST_READ_BYTES: usize = 72 << 10;
 /// is paused. So during a pause, a connection keeps hardly more input than it has handled before.
 const SMALL_READ_BYTES: usize = 16 << 10;
 
-/// The size from which a read counts as [`Volume::Bulk`].
+/// The size from which a read counts as [`InputVolume::Bulk`].
 const BULK_READ_BYTES: usize = 64 << 10;
 
 impl ConnectionMut<'_> {
     /// If a large message is arriving, reads its rest directly into its own memory.
-    pub(crate) fn read_payload(&mut self) -> Option<io::Result<Input>> {
+    pub(crate) fn read_payload(&mut self) -> Option<io::Result<ReadOutcome>> {
         let connection = &mut *self.connection;
         // With an observer, delivery in fragments or a rate limit, all input must pass through the shared buffer.
         if !connection.protocol.is_receiving() || connection.is_metered() || self.turn.watcher.is_on() {
@@ -33,7 +33,7 @@ impl ConnectionMut<'_> {
 
     /// Reads into the shared `buffer`, after the input that is left from the last read. `buffer` must be longer than
     /// that input: a read of no bytes would look like the end of the stream.
-    pub(crate) fn read_shared(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
+    pub(crate) fn read_shared(&mut self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         let connection = &mut *self.connection;
         let (rest, space) = buffer.split_at_mut(connection.rest.len());
         rest.copy_from_slice(&connection.rest);
@@ -41,7 +41,7 @@ impl ConnectionMut<'_> {
         let most = if std::mem::take(&mut connection.receives_large) { FIRST_READ_BYTES } else { allowed };
         // The worker reads connections with little input before all others, so limit this read to keep the others from
         // waiting long.
-        let most = if connection.volume == Volume::Small { most.min(FIRST_READ_BYTES) } else { most };
+        let most = if connection.volume == InputVolume::Small { most.min(FIRST_READ_BYTES) } else { most };
         let most = most.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
         connection.read_doublings += u8::from(input.count == allowed);
@@ -49,17 +49,17 @@ impl ConnectionMut<'_> {
     }
 
     /// Records a read.
-    pub(crate) fn note_read(&mut self, input: Input) {
+    pub(crate) fn note_read(&mut self, input: ReadOutcome) {
         self.turn.stats.bytes_received += input.count as u64;
         let connection = &mut *self.connection;
         connection.readable = !input.is_drained || connection.hung_up;
         connection.volume = match input {
-            Input { count: BULK_READ_BYTES.., .. } => Volume::Bulk,
-            Input { is_drained: true, .. } => Volume::Small,
-            _ => connection.volume.max(Volume::Medium),
+            ReadOutcome { count: BULK_READ_BYTES.., .. } => InputVolume::Bulk,
+            ReadOutcome { is_drained: true, .. } => InputVolume::Small,
+            _ => connection.volume.max(InputVolume::Medium),
         };
-        if connection.phase == Phase::Open {
-            connection.note_heard(self.turn.deadlines.now);
+        if connection.phase == ConnectionPhase::Open {
+            connection.note_input(self.turn.deadlines.now);
         }
     }
 
@@ -95,23 +95,24 @@ impl ConnectionMut<'_> {
 
     /// The peer has closed its sending side, or a read has failed with `error`.
     #[cold]
-    pub(crate) fn handle_end(&mut self, error: Option<io::Error>) -> End {
+    pub(crate) fn handle_end(&mut self, error: Option<io::Error>) -> EndAction {
         if let Some(error) = error {
             let connection = &mut *self.connection;
-            let is_new = matches!(connection.phase, Phase::Preamble | Phase::Head) && connection.rest.is_empty();
+            let is_new = matches!(connection.phase, ConnectionPhase::Preamble | ConnectionPhase::Head)
+                && connection.rest.is_empty();
             if is_new && connection.stream.is_encrypted() && error.kind() == io::ErrorKind::InvalidData {
                 self.turn.stats.tls_failures += 1;
             }
             connection.record_error(&error);
-            return End::Lose;
+            return EndAction::Lose;
         }
         // The peer may have closed only its sending side, and can then still get the queued data.
         self.write();
         let connection = &mut *self.connection;
         if (connection.output.is_empty() && !connection.output.is_blocked) || connection.lost {
-            return End::Lose;
+            return EndAction::Lose;
         }
         (connection.readable, connection.hung_up) = (false, true);
-        End::Finish
+        EndAction::Finish
     }
 }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{Message, Opcode, encode_server_frame, encode_server_header};
 
-use crate::connection::{Connection, ConnectionMut, Phase};
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 use crate::message::{EncodedMessage, with_prefix};
 use crate::output::SHARED_FROM_BYTES;
 use crate::output::answers::HEADER_BYTES;
-use crate::output::policy::{Policy, Shedding, Verdict};
+use crate::output::policy::{DropPolicy, Shedding, SpaceVerdict};
 use crate::send_error::SendError;
 
 /// The maximum payload of a control frame, in bytes (RFC 6455 §5.5).
@@ -23,7 +23,7 @@ const LARGE_BYTES: usize = 64 << 10;
 /// Where the frames of a broadcast are in the cork, the turn's shared write buffer; `None` until a frame is copied
 /// there. The ranges are valid only until the cork is cleared, so do not keep them beyond one broadcast.
 #[derive(Default)]
-pub(crate) struct Corked {
+pub(crate) struct CorkedFrames {
     plain: Option<Range<u32>>,
     /// The frame that is compressed for a window of `bits`. Nearly all clients have the same window.
     deflated: Option<Range<u32>>,
@@ -33,41 +33,41 @@ pub(crate) struct Corked {
 /// The sender of a message, which selects the policy for a peer that does not read. Keep this type within two
 /// registers: a larger type costs extra instructions for each receiver of a broadcast.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Sender<'a> {
+pub(crate) enum SenderKind<'a> {
     /// The connection's own handler, or a task that replies for it.
     Handler,
     /// A task that waits for space before it sends again.
     Waiting,
     /// The message belongs to a group, which has its own limits for queued messages.
-    Group(&'a Group<'a>),
+    Group(&'a MessageGroup<'a>),
     /// Any other sender.
     Other,
 }
 
 /// The group that a message belongs to on one connection. The queued messages of a group share their limits.
-pub(crate) struct Group<'a> {
+pub(crate) struct MessageGroup<'a> {
     pub(crate) number: u32,
     /// Gets the group's limits from the application. Call it only if the limits are needed.
     pub(crate) shedding: &'a dyn Fn() -> Shedding,
 }
 
-impl fmt::Debug for Group<'_> {
+impl fmt::Debug for MessageGroup<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Group").field("number", &self.number).finish_non_exhaustive()
     }
 }
 
-impl Sender<'_> {
+impl SenderKind<'_> {
     /// Whether the policy allows dropping the message. Does not ask for the limits of a group.
     fn may_drop(self, connection: &Connection) -> bool {
-        matches!(self, Self::Group(_)) || matches!(self.policy(connection), Policy::Drop { .. })
+        matches!(self, Self::Group(_)) || matches!(self.policy(connection), DropPolicy::Drop { .. })
     }
 
-    pub(crate) fn policy(self, connection: &Connection) -> Policy {
+    pub(crate) fn policy(self, connection: &Connection) -> DropPolicy {
         match self {
-            Self::Handler => Policy::Keep,
-            Self::Waiting => Policy::Await,
-            Self::Group(group) => Policy::Drop { group: group.number, shedding: (group.shedding)() },
+            Self::Handler => DropPolicy::Keep,
+            Self::Waiting => DropPolicy::Await,
+            Self::Group(group) => DropPolicy::Drop { group: group.number, shedding: (group.shedding)() },
             Self::Other => connection.options.when_full.into(),
         }
     }
@@ -80,8 +80,8 @@ impl ConnectionMut<'_> {
     pub(crate) fn send_encoded(
         &mut self,
         message: &EncodedMessage,
-        sender: Sender<'_>,
-        corked: &mut Corked,
+        sender: SenderKind<'_>,
+        corked: &mut CorkedFrames,
     ) -> Result<(), SendError> {
         // The usual case in a broadcast: the frame is small, and was already copied into the cork buffer for an earlier
         // receiver.
@@ -102,8 +102,8 @@ impl ConnectionMut<'_> {
     fn send_encoded_slowly(
         &mut self,
         message: &EncodedMessage,
-        sender: Sender<'_>,
-        corked: &mut Corked,
+        sender: SenderKind<'_>,
+        corked: &mut CorkedFrames,
     ) -> Result<(), SendError> {
         let Some((frame, bits)) = self.deflated(message) else {
             return self.send_frame(message.as_frame(), sender, &mut corked.plain);
@@ -131,11 +131,11 @@ impl ConnectionMut<'_> {
         let deflated = self.deflated(rest);
         let (start, end) = with_prefix(prefix, deflated.map_or(rest.as_frame(), |(frame, _)| frame));
         if self.connection.is_streaming || end.len() < SHARED_FROM_BYTES {
-            self.send_frame(&[&start[..], &end[..]].concat().into(), Sender::Handler, &mut None)?;
+            self.send_frame(&[&start[..], &end[..]].concat().into(), SenderKind::Handler, &mut None)?;
         } else {
-            self.make_space(start.len() + end.len(), Sender::Handler)?;
+            self.make_space(start.len() + end.len(), SenderKind::Handler)?;
             self.write_corked(0, |_, cork| cork.extend_from_slice(&start));
-            self.connection.output.push_shared(&end, Policy::Keep, &mut self.turn.store);
+            self.connection.output.push_shared(&end, DropPolicy::Keep, &mut self.turn.store);
         }
         if deflated.is_some() {
             self.connection.protocol.reset_deflater();
@@ -150,7 +150,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn send_frame(
         &mut self,
         frame: &Bytes,
-        sender: Sender<'_>,
+        sender: SenderKind<'_>,
         corked: &mut Option<Range<u32>>,
     ) -> Result<(), SendError> {
         if self.connection.is_streaming {
@@ -161,7 +161,7 @@ impl ConnectionMut<'_> {
         let is_droppable = sender.may_drop(self.connection);
         let shared_from_bytes = match sender {
             _ if is_blocked && is_droppable => 0,
-            Sender::Handler | Sender::Other if !is_blocked && !is_droppable => LARGE_BYTES,
+            SenderKind::Handler | SenderKind::Other if !is_blocked && !is_droppable => LARGE_BYTES,
             _ => SHARED_FROM_BYTES,
         };
         if frame.len() < shared_from_bytes {
@@ -190,26 +190,26 @@ impl ConnectionMut<'_> {
     /// Makes space for a message of `bytes`. If that is impossible, drops the message, or closes the connection if the
     /// message must not be dropped.
     #[inline]
-    pub(crate) fn make_space(&mut self, bytes: usize, sender: Sender<'_>) -> Result<(), SendError> {
+    pub(crate) fn make_space(&mut self, bytes: usize, sender: SenderKind<'_>) -> Result<(), SendError> {
         if self.takes_at_once(bytes, sender) { Ok(()) } else { self.make_space_slowly(bytes, sender) }
     }
 
     /// Whether a message of `bytes` can be added without a write, and without a look at the sender's policy.
     #[inline(always)]
-    fn takes_at_once(&self, bytes: usize, sender: Sender<'_>) -> bool {
+    fn takes_at_once(&self, bytes: usize, sender: SenderKind<'_>) -> bool {
         let connection = &*self.connection;
         let (output, limits) = (&connection.output, connection.options.output_limits());
-        connection.phase == Phase::Open
+        connection.phase == ConnectionPhase::Open
             && !connection.is_streaming
             && match sender {
-                Sender::Group(_) => output.takes_grouped_at_once(bytes, limits),
+                SenderKind::Group(_) => output.takes_grouped_at_once(bytes, limits),
                 _ => output.takes_at_once(bytes, limits),
             }
     }
 
     /// Makes space with a write. If the socket does not accept all output, applies the sender's policy.
     #[cold]
-    fn make_space_slowly(&mut self, bytes: usize, sender: Sender<'_>) -> Result<(), SendError> {
+    fn make_space_slowly(&mut self, bytes: usize, sender: SenderKind<'_>) -> Result<(), SendError> {
         self.check_open()?;
         if self.connection.is_streaming {
             return Err(SendError::MessageNotFinished);
@@ -217,7 +217,7 @@ impl ConnectionMut<'_> {
         let (output, limits) = (&self.connection.output, self.connection.output_limits());
         // Try a write first. If the socket is blocked, a write only moves the output from the cork buffer to the
         // backlog and notes congestion. So skip it then, if the message fits or belongs to a group.
-        if !output.is_blocked || !(matches!(sender, Sender::Group(_)) || output.fits(bytes, limits)) {
+        if !output.is_blocked || !(matches!(sender, SenderKind::Group(_)) || output.fits(bytes, limits)) {
             self.write();
             self.check_open()?;
         }
@@ -226,14 +226,14 @@ impl ConnectionMut<'_> {
         }
         let (policy, mut dropped) = (sender.policy(self.connection), Vec::new());
         let mut verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
-        if verdict == Verdict::Full && self.begin_burst() {
+        if verdict == SpaceVerdict::Full && self.begin_burst() {
             verdict = self.connection.output.make_space(bytes, policy, self.output_limits(), &mut dropped);
         }
         dropped.into_iter().for_each(|dropped| self.count_dropped(dropped));
         match verdict {
-            Verdict::Taken => Ok(()),
-            Verdict::Dropped => Err(SendError::Dropped),
-            Verdict::Full => {
+            SpaceVerdict::Taken => Ok(()),
+            SpaceVerdict::Dropped => Err(SendError::Dropped),
+            SpaceVerdict::Full => {
                 self.note_drop(1);
                 self.close_as_too_slow();
                 Err(SendError::Full)
@@ -243,7 +243,7 @@ impl ConnectionMut<'_> {
 
     /// Fails once the connection is closing: no message may follow a Close (RFC 6455 §5.5.1).
     pub(crate) fn check_open(&self) -> Result<(), SendError> {
-        if self.connection.phase == Phase::Open { Ok(()) } else { Err(SendError::Closed) }
+        if self.connection.phase == ConnectionPhase::Open { Ok(()) } else { Err(SendError::Closed) }
     }
 }
 
@@ -252,7 +252,7 @@ impl ConnectionMut<'_> {
     /// Sends a message of the connection's own handler.
     pub(crate) fn send(&mut self, message: Message<'_>) -> Result<(), SendError> {
         let payload = message.as_bytes();
-        self.make_space(payload.len() + HEADER_BYTES, Sender::Handler)?;
+        self.make_space(payload.len() + HEADER_BYTES, SenderKind::Handler)?;
         if self.connection.pool.is_some() {
             return self.send_compressed(message, self.connection.compression);
         }
@@ -312,7 +312,7 @@ impl ConnectionMut<'_> {
         if self.connection.is_streaming {
             self.make_space_in_message(|connection| connection.output.fits(bytes, connection.output_limits()))?;
         } else {
-            self.make_space(bytes, Sender::Handler)?;
+            self.make_space(bytes, SenderKind::Handler)?;
         }
         self.write_corked(0, |_, cork| encode_server_frame(opcode, payload, cork));
         Ok(())

@@ -10,13 +10,13 @@ use wingbeat_websocket::CloseCode;
 
 use crate::closed::Cause;
 use crate::connection::deadlines::{NEVER, TICK, Tick, ticks};
-use crate::connection::keep_alive::Silence;
-use crate::connection::rate_limit::Rate;
-use crate::connection::{Connection, ConnectionMut, Phase};
+use crate::connection::keep_alive::SilenceVerdict;
+use crate::connection::rate_limit::RateVerdict;
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 
 /// How the worker has to end a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum EndAction {
     /// Call the handler's `handle_close`. The queued output is still written.
     Finish,
     /// Drop the socket.
@@ -26,7 +26,7 @@ pub(crate) enum End {
 impl Connection {
     /// The peer has sent something, so its timeout starts again.
     #[inline]
-    pub(crate) fn note_heard(&mut self, now: Tick) {
+    pub(crate) fn note_input(&mut self, now: Tick) {
         if self.idle_ticks != NEVER {
             self.deadline = now.saturating_add(self.idle_ticks);
         }
@@ -58,7 +58,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn set_idle_ticks(&mut self, idle_ticks: Tick) {
         self.connection.idle_ticks = idle_ticks;
         // The idle timeout applies only to an open connection. Each other phase has its own deadline.
-        if self.connection.phase == Phase::Open {
+        if self.connection.phase == ConnectionPhase::Open {
             let now = self.turn.deadlines.now;
             self.set_deadline(if idle_ticks == NEVER { NEVER } else { now.saturating_add(idle_ticks) });
         }
@@ -77,12 +77,12 @@ impl ConnectionMut<'_> {
             return None;
         }
         self.connection.scheduled = NEVER;
-        if self.connection.rare.is_some() && self.connection.phase == Phase::Open {
+        if self.connection.rare.is_some() && self.connection.phase == ConnectionPhase::Open {
             self.end_pause();
             self.ping_if_due();
             self.end_overdue_message();
         }
-        if self.connection.phase == Phase::Open {
+        if self.connection.phase == ConnectionPhase::Open {
             self.check_burst();
         }
         let deadline = self.connection.deadline;
@@ -96,16 +96,16 @@ impl ConnectionMut<'_> {
     pub(crate) fn schedule_timers(&mut self) {
         let next = self.connection.rare.as_ref().map_or(NEVER, |rare| rare.next_timer());
         let next = self.connection.output.burst().map_or(next, |burst| burst.check_at.min(next));
-        if next != NEVER && self.connection.phase == Phase::Open {
+        if next != NEVER && self.connection.phase == ConnectionPhase::Open {
             self.schedule(next.max(self.turn.deadlines.now + 1));
         }
     }
 
     /// Handles an expired deadline of a connection whose opening handshake is done.
-    pub(crate) fn handle_deadline(&mut self) -> Option<End> {
+    pub(crate) fn handle_deadline(&mut self) -> Option<EndAction> {
         match self.connection.phase {
-            Phase::Open if self.connection.keep_alive().is_some() => self.handle_silence(),
-            Phase::Open => {
+            ConnectionPhase::Open if self.connection.keep_alive().is_some() => self.handle_silence(),
+            ConnectionPhase::Open => {
                 self.handle_idleness();
                 None
             }
@@ -120,7 +120,7 @@ impl ConnectionMut<'_> {
     fn handle_idleness(&mut self) {
         let idle_ticks = self.connection.idle_ticks;
         // Restart the idle timeout if the application has paused reading, or if the peer still reads queued data.
-        if self.connection.is_kept_waiting() || self.takes_output(idle_ticks) {
+        if self.connection.is_kept_waiting() || self.is_peer_reading(idle_ticks) {
             return self.set_deadline(self.turn.deadlines.now.saturating_add(idle_ticks));
         }
         self.close(Cause::Idle, self.connection.options.idle_close, "");
@@ -128,19 +128,19 @@ impl ConnectionMut<'_> {
 
     /// Handles a peer that has sent nothing for the keep-alive interval plus its timeout.
     #[cold]
-    fn handle_silence(&mut self) -> Option<End> {
+    fn handle_silence(&mut self) -> Option<EndAction> {
         let now = self.turn.deadlines.now;
         let (heard, idle_ticks) = (self.connection.heard(), self.connection.idle_ticks);
         let keep_alive = self.connection.keep_alive_mut()?;
         let timeout = match keep_alive.judge(heard, now) {
-            Silence::TooLong { timeout } => timeout,
-            Silence::Until(at) => {
+            SilenceVerdict::TooLong { timeout } => timeout,
+            SilenceVerdict::Until(at) => {
                 self.ping_if_due();
                 self.set_deadline(at);
                 return None;
             }
         };
-        if self.connection.is_kept_waiting() || self.takes_output(timeout) {
+        if self.connection.is_kept_waiting() || self.is_peer_reading(timeout) {
             self.set_deadline(now.saturating_add(idle_ticks));
             return None;
         }
@@ -148,7 +148,7 @@ impl ConnectionMut<'_> {
         // answer.
         tracing::debug!(connection = ?self.id(), "the peer does not answer pings");
         self.close(Cause::Idle, self.connection.options.idle_close, "no answer to a ping");
-        Some(End::Finish)
+        Some(EndAction::Finish)
     }
 
     /// Sends a Ping if one is due, unless the socket is full. In that case, the peer shows that it is alive by reading
@@ -168,7 +168,7 @@ impl ConnectionMut<'_> {
     /// Whether the peer has read some of the queued data since the last call. The first call returns `true`, unless the
     /// peer's system has acknowledged nothing for `within`.
     #[cold]
-    fn takes_output(&mut self, within: Tick) -> bool {
+    fn is_peer_reading(&mut self, within: Tick) -> bool {
         if self.writes_more() || self.connection.stream.transfer().is_some() {
             return true;
         }
@@ -191,14 +191,14 @@ impl ConnectionMut<'_> {
     /// The peer has not answered the server's Close in time, or not closed the TCP connection after it. While it still
     /// reads earlier data, it may not have seen the Close.
     #[cold]
-    fn handle_overdue_close(&mut self) -> Option<End> {
+    fn handle_overdue_close(&mut self) -> Option<EndAction> {
         let within = ticks(self.connection.options.close_timeout);
-        if self.takes_output(within) && self.prolong_closing() {
+        if self.is_peer_reading(within) && self.prolong_closing() {
             return None;
         }
         // Send a FIN first. If the peer still sends data, dropping the socket causes a reset, and the peer loses what
         // it has not read.
-        Some(if self.connection.phase == Phase::Closing { End::Finish } else { End::Lose })
+        Some(if self.connection.phase == ConnectionPhase::Closing { EndAction::Finish } else { EndAction::Lose })
     }
 
     /// Starts the close timeout again. Returns `false` if the delivery timeout is over.
@@ -253,8 +253,8 @@ impl ConnectionMut<'_> {
 
     /// Whether the rate limit allows the next message. If not, the server stops reading for a while, or closes the
     /// connection.
-    pub(crate) fn is_within_rate(&mut self) -> Result<bool, End> {
-        if self.connection.phase != Phase::Open {
+    pub(crate) fn is_within_rate(&mut self) -> Result<bool, EndAction> {
+        if self.connection.phase != ConnectionPhase::Open {
             return Ok(true);
         }
         let (is_paused, now) = (self.connection.paused, self.turn.deadlines.now);
@@ -263,17 +263,17 @@ impl ConnectionMut<'_> {
             return Ok(false);
         }
         match meter.judge(now) {
-            Rate::Within => Ok(true),
-            Rate::Paused => {
+            RateVerdict::Within => Ok(true),
+            RateVerdict::Paused => {
                 self.note_limit("rate");
                 self.connection.paused = true;
                 self.schedule_timers();
                 Ok(false)
             }
-            Rate::Exceeded => {
+            RateVerdict::Exceeded => {
                 self.note_limit("rate");
                 self.close(Cause::Protocol, CloseCode::POLICY, "too many messages");
-                Err(End::Finish)
+                Err(EndAction::Finish)
             }
         }
     }

@@ -13,9 +13,9 @@ use crate::observer::Observer;
 use crate::observer::limits::ReachedLimit;
 use crate::observer::redaction::Redaction;
 use crate::observer::stats::Stats;
-use crate::observer::watch::Watcher;
-use crate::output::answers::Answers;
-use crate::output::store::Store;
+use crate::observer::watch::FrameReporter;
+use crate::output::answers::AnswerBuffer;
+use crate::output::store::OutputStore;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,
@@ -23,9 +23,9 @@ pub(crate) struct TurnState {
     /// connection's output refers to ranges of it until the output is written.
     pub(crate) cork: Vec<u8>,
     /// The messages that the current callback has sent to its own connection.
-    pub(crate) answers: Answers,
+    pub(crate) answers: AnswerBuffer,
     /// The output that sockets have not accepted, and how much memory it may take.
-    pub(crate) store: Store,
+    pub(crate) store: OutputStore,
     pub(crate) budget_bytes: usize,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
@@ -36,7 +36,7 @@ pub(crate) struct TurnState {
     /// Connections that may have more input than the last read returned.
     pub(crate) unread: Vec<u32>,
     /// Events that are handled after the current callback.
-    pub(crate) events: VecDeque<Event>,
+    pub(crate) events: VecDeque<DeferredEvent>,
     pub(crate) deadlines: DeadlineQueue,
     pub(crate) pools: DeflatePools,
     pub(crate) large_buffers: LargeBuffers,
@@ -45,7 +45,7 @@ pub(crate) struct TurnState {
     /// data again.
     pub(crate) stalled: Vec<u32>,
     pub(crate) reached_limits: Vec<ReachedLimit>,
-    pub(crate) watcher: Watcher,
+    pub(crate) watcher: FrameReporter,
     /// Masks secrets for the log and the observer.
     pub(crate) redaction: Redaction,
     /// Called with the number of messages whenever messages of a group are dropped.
@@ -58,7 +58,7 @@ const ALLOWANCE_BYTES: u64 = 4 << 20;
 
 /// What the worker has to do for a connection after the current callback.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Event {
+pub(crate) enum DeferredEvent {
     /// Call `handle_drained`: the connection is no longer congested, or has dropped messages to report.
     Drained(ConnectionId),
     /// End the connection: its socket has failed, or the server has given it up.
@@ -76,8 +76,8 @@ impl TurnState {
         Self {
             worker,
             cork: Vec::new(),
-            answers: Answers::default(),
-            store: Store::default(),
+            answers: AnswerBuffer::default(),
+            store: OutputStore::default(),
             budget_bytes,
             touched: VecDeque::new(),
             postponed: VecDeque::new(),
@@ -90,7 +90,7 @@ impl TurnState {
             stats: Stats::default(),
             stalled: Vec::new(),
             reached_limits: Vec::new(),
-            watcher: Watcher::new(observer),
+            watcher: FrameReporter::new(observer),
             redaction,
             drop_listener: None,
         }

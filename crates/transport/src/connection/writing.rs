@@ -5,9 +5,9 @@
 use std::io;
 
 use crate::connection::deadlines::NEVER;
-use crate::connection::turn_state::Event;
-use crate::connection::{Connection, ConnectionMut, Phase};
-use crate::output::{Output, Written};
+use crate::connection::turn_state::DeferredEvent;
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::output::{Output, WriteOutcome};
 use crate::send_error::SendError;
 
 /// If more bytes than this are queued, they are written before the end of the turn.
@@ -49,7 +49,7 @@ impl ConnectionMut<'_> {
         let connection = &*self.connection;
         // With a rate limit, messages must be delivered one by one. A limit of 0 for the answers achieves that: the
         // delivery then stops after each message.
-        let is_free = connection.phase == Phase::Open
+        let is_free = connection.phase == ConnectionPhase::Open
             && !(connection.output.is_blocked | connection.is_streaming)
             && connection.pool.is_none()
             && !connection.is_metered();
@@ -193,10 +193,10 @@ impl ConnectionMut<'_> {
 
     /// Handles the result of a write. `bytes` and `messages` are the size of the output queue before the write.
     #[inline]
-    pub(crate) fn note_written(&mut self, written: io::Result<Written>, bytes: usize, messages: usize) {
+    pub(crate) fn note_written(&mut self, written: io::Result<WriteOutcome>, bytes: usize, messages: usize) {
         match written {
-            Ok(Written::All) => self.turn.stats.count_written(bytes, messages),
-            Ok(Written::Blocked) => {
+            Ok(WriteOutcome::All) => self.turn.stats.count_written(bytes, messages),
+            Ok(WriteOutcome::Blocked) => {
                 let output = &mut self.connection.output;
                 let (bytes, messages) =
                     (bytes.saturating_sub(output.len()), messages.saturating_sub(output.messages()));
@@ -215,7 +215,7 @@ impl ConnectionMut<'_> {
     #[inline]
     fn after_write(&mut self) {
         let connection = &*self.connection;
-        let is_plain = connection.phase == Phase::Open && !connection.is_waited_for && !connection.congested;
+        let is_plain = connection.phase == ConnectionPhase::Open && !connection.is_waited_for && !connection.congested;
         if !is_plain {
             self.after_rare_write();
         }
@@ -232,7 +232,7 @@ impl ConnectionMut<'_> {
         }
         let connection = &mut *self.connection;
         let is_written = connection.output.is_empty() && !connection.output.is_blocked;
-        if connection.phase == Phase::Lingering && is_written && !connection.is_shut {
+        if connection.phase == ConnectionPhase::Lingering && is_written && !connection.is_shut {
             connection.is_shut = connection.stream.shutdown_write();
             connection.output.is_blocked = !connection.is_shut;
             if connection.is_shut && connection.hung_up && !connection.readable {
@@ -251,11 +251,11 @@ impl ConnectionMut<'_> {
         if !connection.lost {
             connection.lost = true;
             // Leave the open phase, so that a callback that sends in a loop gets `SendError::Closed` and stops.
-            if connection.phase == Phase::Open {
-                connection.phase = Phase::Closing;
+            if connection.phase == ConnectionPhase::Open {
+                connection.phase = ConnectionPhase::Closing;
             }
             let id = self.id();
-            self.turn.events.push_back(Event::Lost(id));
+            self.turn.events.push_back(DeferredEvent::Lost(id));
         }
     }
 
@@ -296,8 +296,10 @@ impl ConnectionMut<'_> {
     /// The socket has accepted some of the queued data, so the peer is alive, even if it is slow.
     pub(crate) fn note_progress(&mut self) {
         match self.connection.phase {
-            Phase::Open if self.connection.idle_ticks != NEVER => self.connection.note_heard(self.turn.deadlines.now),
-            Phase::Closing | Phase::Lingering => drop(self.prolong_closing()),
+            ConnectionPhase::Open if self.connection.idle_ticks != NEVER => {
+                self.connection.note_input(self.turn.deadlines.now);
+            }
+            ConnectionPhase::Closing | ConnectionPhase::Lingering => drop(self.prolong_closing()),
             _ => {}
         }
     }

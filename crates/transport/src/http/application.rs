@@ -14,21 +14,21 @@ use crate::http::HttpService;
 use crate::mount::http_mount::BoxError;
 
 /// The future that returns the application's response.
-type Responding = Pin<Box<dyn Future<Output = http::Response<UnsyncBoxBody<Bytes, BodyFailure>>> + Send>>;
+type PendingResponse = Pin<Box<dyn Future<Output = http::Response<UnsyncBoxBody<Bytes, BodyFailure>>> + Send>>;
 
-type Respond = Box<dyn Fn(http::Request<Incoming>) -> Responding + Send>;
+type RespondFn = Box<dyn Fn(http::Request<Incoming>) -> PendingResponse + Send>;
 
 /// The service that the connections of one worker share. It has a lock only because a service need not be `Sync`.
 #[derive(Clone)]
-pub(crate) struct Application(Arc<Mutex<Respond>>);
+pub(crate) struct ErasedService(Arc<Mutex<RespondFn>>);
 
-impl Application {
+impl ErasedService {
     pub(crate) fn new<S, B>(service: S) -> Self
     where
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
-        let respond = move |request| -> Responding {
+        let respond = move |request| -> PendingResponse {
             let mut service = service.clone();
             Box::pin(async move {
                 let Ok(response) = service.call(request).await;
@@ -39,7 +39,7 @@ impl Application {
     }
 
     /// Passes `request` to a clone of the service.
-    pub(crate) fn respond(&self, request: http::Request<Incoming>) -> Responding {
+    pub(crate) fn respond(&self, request: http::Request<Incoming>) -> PendingResponse {
         self.0.lock()(request)
     }
 }

@@ -1,4 +1,4 @@
-//! Writes a response with a [`Feed`] over HTTP/1.1, after taking its connection out of hyper.
+//! Writes a response with a [`BodyFeed`] over HTTP/1.1, after taking its connection out of hyper.
 //!
 //! Such a response lasts for hours and is mostly idle. hyper would keep two buffers of 8 KiB for it, and would wait for
 //! ever for a client that does not read.
@@ -17,9 +17,9 @@ use wingbeat_websocket::handshake::write_response_head;
 use crate::clock::timeout;
 use crate::http::http2::MAX_UNSENT_BYTES;
 use crate::http::permit::HttpPermit;
-use crate::http::rewound::Rewound;
-use crate::http::upgrade::Response;
-use crate::mount::http_mount::Feed;
+use crate::http::rewound::RewoundStream;
+use crate::http::upgrade::MountResponse;
+use crate::mount::http_mount::BodyFeed;
 use crate::stream::AsyncStream;
 
 /// How long a client may read nothing after the in-memory connection that feeds its response has ended.
@@ -32,25 +32,25 @@ const MAX_UNACKNOWLEDGED: Duration = Duration::from_secs(45);
 /// A response whose head is not written yet.
 pub(super) struct FedResponse {
     head: Vec<u8>,
-    feed: Box<Feed>,
+    feed: Box<BodyFeed>,
     /// HTTP/1.0 has no chunks: the body ends with the connection (RFC 9112 §6.1, §6.3).
     is_chunked: bool,
 }
 
 /// The connection to the client.
-struct Writer {
+struct FeedWriter {
     stream: AsyncStream,
-    feed: Box<Feed>,
-    /// [`Feed::closed`] has finished.
+    feed: Box<BodyFeed>,
+    /// [`BodyFeed::closed`] has finished.
     is_closed: bool,
     /// Whether the client may close its sending side and still get the response.
     half_close: bool,
 }
 
 impl FedResponse {
-    /// Takes the [`Feed`] out of `response`, if it has one, and encodes the response head. `version` is the HTTP
+    /// Takes the [`BodyFeed`] out of `response`, if it has one, and encodes the response head. `version` is the HTTP
     /// version of the request.
-    pub(super) fn take(response: &mut Response, version: Version) -> Option<Self> {
+    pub(super) fn take(response: &mut MountResponse, version: Version) -> Option<Self> {
         let (feed, is_chunked) = (response.body_mut().feed.take()?, version >= Version::HTTP_11);
         let headers = response.headers_mut();
         headers.insert(DATE, httpdate::fmt_http_date(SystemTime::now()).try_into().expect("a date is text"));
@@ -64,7 +64,7 @@ impl FedResponse {
     }
 
     /// Writes the response in a new task, which takes much less memory than hyper's task for the connection.
-    pub(super) fn spawn(self, io: Rewound, mut permit: HttpPermit, half_close: bool) {
+    pub(super) fn spawn(self, io: RewoundStream, mut permit: HttpPermit, half_close: bool) {
         // Drop the connection if hyper's last write was blocked. The client has then pipelined its requests, and the
         // unwritten part of an earlier response was lost with hyper's buffer.
         if io.is_blocked {
@@ -73,7 +73,7 @@ impl FedResponse {
         let Ok(stream) = with_limits(io.stream) else { return };
         permit.uncount();
         let Self { head, feed, is_chunked } = self;
-        let mut writer = Writer { stream, feed, is_closed: false, half_close };
+        let mut writer = FeedWriter { stream, feed, is_closed: false, half_close };
         tokio::spawn(async move {
             if let Err(error) = writer.respond(head, is_chunked).await {
                 tracing::debug!(%error, "an HTTP connection ended");
@@ -95,7 +95,7 @@ fn with_limits(stream: AsyncStream) -> io::Result<AsyncStream> {
     AsyncStream::new(stream)
 }
 
-impl Writer {
+impl FeedWriter {
     async fn respond(&mut self, head: Vec<u8>, is_chunked: bool) -> io::Result<()> {
         self.write(&mut [IoSlice::new(&head)]).await?;
         drop(head);

@@ -1,6 +1,6 @@
 //! HTTP/2 on the server's own listeners. hyper serves the connection, and mounts answer the extended CONNECT requests
-//! (RFC 8441). A WebSocket keeps its `OpenStream` until it ends, so that the idle timeout does not close the connection
-//! below it.
+//! (RFC 8441). A WebSocket keeps its `OpenStreamGuard` until it ends, so that the idle timeout does not close the
+//! connection below it.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,24 +16,24 @@ use crate::http::config::Http2Config;
 use crate::http::endless::MaybeEndless;
 use crate::http::executor::{Executor, StreamWriter};
 use crate::http::permit::HttpPermit;
-use crate::http::rewound::Rewound;
-use crate::http::timer::{Timer, sleep};
+use crate::http::rewound::RewoundStream;
+use crate::http::timer::{HyperTimer, sleep};
 use crate::http::upgrade::{self, Placement};
-use crate::http::{Http, log_end, stopped};
-use crate::mount::http_mount::Feed;
-use crate::mount::request::Source;
+use crate::http::{HttpContext, log_end, stopped};
+use crate::mount::http_mount::BodyFeed;
+use crate::mount::request::RequestSource;
 use crate::server::descriptors::RESERVE_TIME;
 
 /// How many unsent bytes the kernel may buffer for the connection, and hyper for each stream. All further output of a
 /// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
 pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
 
-impl Http {
+impl HttpContext {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
     ///
     /// The task lives as long as the connection's WebSockets, so it captures only the values that it needs. The future
     /// of an `async fn` would also keep space for all its arguments, and for the arguments of its callers.
-    pub(crate) fn spawn_http2(self, mut io: Rewound, source: Source, permit: HttpPermit) {
+    pub(crate) fn spawn_http2(self, mut io: RewoundStream, source: RequestSource, permit: HttpPermit) {
         let idle_timeout = self.server.config.http2.idle_timeout.min(self.max_idle_timeout(&permit));
         let Self { application, server, worker, mut stop } = self;
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
@@ -41,7 +41,7 @@ impl Http {
         let stream_counts = counts.clone();
         let answer = service_fn(move |request: http::Request<Incoming>| {
             let (application, server, source) = (application.clone(), server.clone(), source.clone());
-            let open_stream = OpenStream::new(stream_counts.clone());
+            let open_stream = OpenStreamGuard::new(stream_counts.clone());
             async move {
                 let (mut head, body) = request.into_parts();
                 upgrade::join_cookies(&mut head);
@@ -69,7 +69,7 @@ impl Http {
                 Ok(response.map(Either::Right))
             }
         });
-        let timer = Timer::waiting_for(io.watch_progress());
+        let timer = HyperTimer::waiting_for(io.watch_progress());
         let mut connection = builder(config, max_head_bytes, timer).serve_connection(TokioIo::new(io), answer);
         tokio::spawn(async move {
             tokio::select! {
@@ -89,7 +89,7 @@ impl Http {
 
 /// Keeps `guard` until the connection of `feed` has ended. That needs a task, because hyper does not poll a body while
 /// its client reads nothing.
-fn keep_until_closed(feed: &mut Feed, guard: impl Send + 'static) {
+fn keep_until_closed(feed: &mut BodyFeed, guard: impl Send + 'static) {
     let closed = std::mem::replace(&mut feed.closed, Box::pin(std::future::pending()));
     tokio::spawn(async move {
         closed.await;
@@ -97,7 +97,11 @@ fn keep_until_closed(feed: &mut Feed, guard: impl Send + 'static) {
     });
 }
 
-fn builder(config: Http2Config, max_head_bytes: usize, timer: Timer) -> hyper::server::conn::http2::Builder<Executor> {
+fn builder(
+    config: Http2Config,
+    max_head_bytes: usize,
+    timer: HyperTimer,
+) -> hyper::server::conn::http2::Builder<Executor> {
     let mut builder = hyper::server::conn::http2::Builder::new(Executor);
     builder
         .timer(timer)
@@ -136,9 +140,9 @@ impl StreamCounts {
 }
 
 /// An open request or WebSocket.
-struct OpenStream(Arc<StreamCounts>);
+struct OpenStreamGuard(Arc<StreamCounts>);
 
-impl OpenStream {
+impl OpenStreamGuard {
     fn new(counts: Arc<StreamCounts>) -> Self {
         counts.open.fetch_add(1, Ordering::Relaxed);
         counts.begun.fetch_add(1, Ordering::Relaxed);
@@ -146,7 +150,7 @@ impl OpenStream {
     }
 }
 
-impl Drop for OpenStream {
+impl Drop for OpenStreamGuard {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Ordering::Relaxed);
     }

@@ -32,17 +32,17 @@ use tower_service::Service;
 
 use crate::budget::Claim;
 use crate::connection::quota::QuotaExceeded;
-use crate::http::application::Application;
+use crate::http::application::ErasedService;
 use crate::http::config::PREFACE;
 use crate::http::endless::MaybeEndless;
 use crate::http::fed_response::FedResponse;
 use crate::http::permit::HttpPermit;
-use crate::http::rewound::Rewound;
-use crate::http::timer::Timer;
+use crate::http::rewound::RewoundStream;
+use crate::http::timer::HyperTimer;
 use crate::http::upgrade::Placement;
 use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
-use crate::mount::request::Source;
+use crate::mount::request::RequestSource;
 use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, Stream};
 
@@ -89,8 +89,8 @@ impl<S, B> HttpService<B> for S where
 
 /// What hyper needs to serve a connection.
 #[derive(Clone)]
-pub(crate) struct Http {
-    pub(crate) application: Application,
+pub(crate) struct HttpContext {
+    pub(crate) application: ErasedService,
     pub(crate) server: Arc<ServerState>,
     pub(crate) worker: WorkerId,
     pub(crate) stop: watch::Receiver<bool>,
@@ -98,26 +98,26 @@ pub(crate) struct Http {
 
 /// The state that the requests of an HTTP/1.1 connection share with the connection's task.
 #[derive(Default)]
-struct Served {
+struct Http1State {
     /// The connection's permit; `None` once a WebSocket has taken the permit over.
     permit: Option<HttpPermit>,
     /// A streamed response that the server writes itself, after it has taken the connection out of hyper.
     fed: Option<Box<FedResponse>>,
 }
 
-impl Http {
+impl HttpContext {
     /// Serves `stream` until it ends, is upgraded, or the server stops. HTTP/2 continues in a task of its own.
-    pub(crate) async fn serve(self, mut stream: Stream, early: Bytes, source: Source, permit: HttpPermit) {
+    pub(crate) async fn serve(self, mut stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
         let is_http2 = early.starts_with(PREFACE);
         if is_http2 {
             stream.limit_unsent(http2::MAX_UNSENT_BYTES);
         }
         let Ok(stream) = AsyncStream::new(stream) else { return };
         if is_http2 {
-            return self.spawn_http2(Rewound::new(early, stream), source, permit);
+            return self.spawn_http2(RewoundStream::new(early, stream), source, permit);
         }
         let idle_timeout = self.server.config.http_idle_timeout.min(self.max_idle_timeout(&permit));
-        let served = Arc::new(parking_lot::Mutex::new(Served { permit: Some(permit), fed: None }));
+        let served = Arc::new(parking_lot::Mutex::new(Http1State { permit: Some(permit), fed: None }));
         let Self { application, server, worker, mut stop } = self;
         let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
         // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest
@@ -152,9 +152,9 @@ impl Http {
                 std::future::pending().await
             }
         });
-        let io = TokioIo::new(Rewound::new(early, stream));
+        let io = TokioIo::new(RewoundStream::new(early, stream));
         let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(Timer::default()).half_close(half_close).keep_alive(!is_in_reserve);
+        builder.timer(HyperTimer::default()).half_close(half_close).keep_alive(!is_in_reserve);
         builder.header_read_timeout(idle_timeout).max_buf_size(max_buffer_bytes);
         let mut connection = builder.serve_connection(io, answer).with_upgrades();
         let mut is_stopping = false;
@@ -169,7 +169,7 @@ impl Http {
             }
             Pin::new(&mut connection).graceful_shutdown();
         }
-        let Served { permit, fed } = std::mem::take(&mut *served.lock());
+        let Http1State { permit, fed } = std::mem::take(&mut *served.lock());
         if let (Some(fed), Some(permit), Some(parts)) = (fed, permit, connection.into_parts()) {
             fed.spawn(parts.io.into_inner(), permit, half_close);
         }

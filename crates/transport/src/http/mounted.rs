@@ -20,11 +20,11 @@ use tower_service::Service;
 use crate::connection::quota::QuotaExceeded;
 use crate::error::Error;
 use crate::http::permit::HttpPermit;
-use crate::http::upgrade::{self, Placement, Response};
+use crate::http::upgrade::{self, MountResponse, Placement};
 use crate::id::WorkerId;
 use crate::mount::http_mount::ResponseBody;
 use crate::mount::refusal::refuse;
-use crate::mount::request::Source;
+use crate::mount::request::RequestSource;
 use crate::server::Server;
 use crate::server::running::Running;
 use crate::server::state::ServerState;
@@ -42,7 +42,7 @@ pub struct Mounted {
     paths: Arc<[String]>,
     next: Arc<AtomicUsize>,
     stopped: watch::Receiver<bool>,
-    source: Source,
+    source: RequestSource,
 }
 
 impl Server {
@@ -62,7 +62,7 @@ impl Server {
             Box::new(|_, _, _, _| {})
         })?;
         let source =
-            Source { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false, worker: None };
+            RequestSource { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false, worker: None };
         let server = running.server.clone();
         Ok((Mounted { server, paths, next: Arc::default(), stopped, source }, running))
     }
@@ -114,7 +114,7 @@ impl Mounted {
         self.server.workers.ids().nth(at).expect("there is at least one worker")
     }
 
-    fn source_of(&self, head: &http::request::Parts) -> Source {
+    fn source_of(&self, head: &http::request::Parts) -> RequestSource {
         let mut source = self.source.clone();
         #[cfg(feature = "axum")]
         if let Some(info) = head.extensions.get::<axum::extract::ConnectInfo<SocketAddr>>() {
@@ -126,7 +126,7 @@ impl Mounted {
         source
     }
 
-    async fn answer<B>(self, request: http::Request<B>) -> Response
+    async fn answer<B>(self, request: http::Request<B>) -> MountResponse
     where
         B: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {

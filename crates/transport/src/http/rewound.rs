@@ -1,6 +1,6 @@
 //! A stream for hyper, from which the worker has already read some bytes. When a WebSocket opens, `upgrade.rs` finds
-//! this stream in hyper by its type, `TokioIo<Rewound>`. With any other wrapper around it, the WebSocket would still
-//! work, but its worker would poll the wrapper instead of the socket.
+//! this stream in hyper by its type, `TokioIo<RewoundStream>`. With any other wrapper around it, the WebSocket would
+//! still work, but its worker would poll the wrapper instead of the socket.
 
 use std::io;
 use std::pin::Pin;
@@ -9,39 +9,39 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::http::timer::Progress;
+use crate::http::timer::WriteProgress;
 use crate::stream::AsyncStream;
 
 /// A stream that first returns the bytes that were already read from it.
-pub(crate) struct Rewound {
+pub(crate) struct RewoundStream {
     pub(super) early: Bytes,
     pub(super) stream: AsyncStream,
     /// The end of the stream was seen.
     has_ended: bool,
     /// The stream had no space for the last write.
     pub(super) is_blocked: bool,
-    progress: Option<Progress>,
+    progress: Option<WriteProgress>,
 }
 
-impl Rewound {
+impl RewoundStream {
     pub(crate) fn new(early: Bytes, stream: AsyncStream) -> Self {
         Self { early, stream, has_ended: false, is_blocked: false, progress: None }
     }
 
     /// Counts from now on how often the stream accepts output again after it was full.
-    pub(super) fn watch_progress(&mut self) -> Progress {
+    pub(super) fn watch_progress(&mut self) -> WriteProgress {
         self.progress.get_or_insert_default().clone()
     }
 
     fn note_write(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if std::mem::replace(&mut self.is_blocked, written.is_pending()) && written.is_ready() {
-            self.progress.iter().for_each(Progress::note);
+            self.progress.iter().for_each(WriteProgress::note);
         }
         written
     }
 }
 
-impl AsyncRead for Rewound {
+impl AsyncRead for RewoundStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.early.is_empty() {
             let before = buf.filled().len();
@@ -63,7 +63,7 @@ impl AsyncRead for Rewound {
     }
 }
 
-impl AsyncWrite for Rewound {
+impl AsyncWrite for RewoundStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.note_write(written)

@@ -11,23 +11,23 @@ use std::time::{Duration, Instant};
 use crate::clock;
 
 #[derive(Clone, Default)]
-pub(crate) struct Timer(Option<Progress>);
+pub(crate) struct HyperTimer(Option<WriteProgress>);
 
 /// Counts how often a full socket has accepted output again, which shows that its peer is reading.
 #[derive(Clone, Default)]
-pub(crate) struct Progress(Arc<AtomicU64>);
+pub(crate) struct WriteProgress(Arc<AtomicU64>);
 
-struct Sleep(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
+struct HyperSleep(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
 
 /// Waits for `duration`. If the process was paused meanwhile, the wait is extended as in [`clock::timeout`].
 pub(crate) async fn sleep(duration: Duration) {
     let _ = clock::timeout(duration, pending::<()>()).await;
 }
 
-impl Timer {
+impl HyperTimer {
     /// Creates a timer that starts each wait again if `progress` has grown during it. A peer can answer a Ping only
     /// after it has read all output before the Ping.
-    pub(crate) fn waiting_for(progress: Progress) -> Self {
+    pub(crate) fn waiting_for(progress: WriteProgress) -> Self {
         Self(Some(progress))
     }
 
@@ -46,21 +46,23 @@ impl Timer {
     }
 }
 
-impl Progress {
+impl WriteProgress {
     pub(crate) fn note(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-impl hyper::rt::Timer for Timer {
+impl hyper::rt::Timer for HyperTimer {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn hyper::rt::Sleep>> {
-        Box::pin(Sleep(Box::pin(self.clone().wait(duration))))
+        Box::pin(HyperSleep(Box::pin(self.clone().wait(duration))))
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
         let timer = self.clone();
         // Compute the remaining time only at the first poll, because the wait begins then.
-        Box::pin(Sleep(Box::pin(async move { timer.wait(deadline.saturating_duration_since(clock::now())).await })))
+        Box::pin(HyperSleep(Box::pin(
+            async move { timer.wait(deadline.saturating_duration_since(clock::now())).await },
+        )))
     }
 
     fn now(&self) -> Instant {
@@ -68,7 +70,7 @@ impl hyper::rt::Timer for Timer {
     }
 }
 
-impl Future for Sleep {
+impl Future for HyperSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -76,4 +78,4 @@ impl Future for Sleep {
     }
 }
 
-impl hyper::rt::Sleep for Sleep {}
+impl hyper::rt::Sleep for HyperSleep {}

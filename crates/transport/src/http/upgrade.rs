@@ -16,21 +16,21 @@ use wingbeat_websocket::handshake::{ConnectError, ConnectRequest};
 
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::http::permit::HttpPermit;
-use crate::http::rewound::Rewound;
+use crate::http::rewound::RewoundStream;
 use crate::id::WorkerId;
 use crate::mount::decision::{ask, ask_http, decide};
 use crate::mount::handshake::protocol;
 use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
 use crate::mount::refusal::{TOO_MANY, refuse};
-use crate::mount::request::Source;
-use crate::mount::{PathParams, Request, Route, Upgrade};
+use crate::mount::request::RequestSource;
+use crate::mount::{AnyMount, PathParams, Request, Upgrade};
 use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
-use crate::stream::{AsyncStream, Polled, Stream};
+use crate::stream::{AsyncStream, PolledStream, Stream};
 use crate::system::{LocalStream, Socket};
 
 /// The response to a request.
-pub(crate) type Response = http::Response<ResponseBody>;
+pub(crate) type MountResponse = http::Response<ResponseBody>;
 
 /// The worker that gets an accepted WebSocket, with the permits and the guard that go with the connection.
 pub(crate) struct Placement {
@@ -47,7 +47,7 @@ pub(crate) struct Placement {
 ///
 /// # Errors
 /// The request is malformed, so the stream must be reset (RFC 9113 §8.1.1).
-pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<Response>, h2::Error> {
+pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<MountResponse>, h2::Error> {
     if head.method != http::Method::CONNECT {
         return Ok(None);
     }
@@ -79,7 +79,7 @@ pub(crate) fn mount_request(
     server: &ServerState,
     mut head: http::request::Parts,
     path_params: PathParams,
-    Source { peer_addr, scheme, listener, worker, .. }: Source,
+    RequestSource { peer_addr, scheme, listener, worker, .. }: RequestSource,
 ) -> Request {
     join_cookies(&mut head);
     let workers = server.workers.clone();
@@ -89,10 +89,10 @@ pub(crate) fn mount_request(
 }
 
 /// The response to a request that the server cannot take now.
-pub(crate) fn turn_away(route: &Route, request: &Request, refusal: http::Response<Bytes>) -> Response {
+pub(crate) fn turn_away(route: &AnyMount, request: &Request, refusal: http::Response<Bytes>) -> MountResponse {
     match route {
-        Route::Socket(_) => refusal.map(ResponseBody::new),
-        Route::Http(mount) => mount.turn_away(request, refusal),
+        AnyMount::Socket(_) => refusal.map(ResponseBody::new),
+        AnyMount::Http(mount) => mount.turn_away(request, refusal),
     }
 }
 
@@ -100,12 +100,12 @@ pub(crate) fn turn_away(route: &Route, request: &Request, refusal: http::Respons
 /// take a permit. If `place` fails, the request is refused and no permit is taken.
 pub(crate) async fn answer<B>(
     server: Arc<ServerState>,
-    route: Route,
+    route: AnyMount,
     path_params: PathParams,
     mut request: http::Request<B>,
-    source: Source,
+    source: RequestSource,
     place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
-) -> Response
+) -> MountResponse
 where
     B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
 {
@@ -116,8 +116,8 @@ where
         return turn_away(&route, &request, refusal);
     }
     let mount = match route {
-        Route::Socket(mount) => mount,
-        Route::Http(mount) => {
+        AnyMount::Socket(mount) => mount,
+        AnyMount::Http(mount) => {
             let (head, body) = request.into_parts();
             let body = RequestBody::new(body, &head, server.workers.budgets().input.clone());
             return answer_http(&server, mount, mount_request(&server, head, path_params, source), body).await;
@@ -152,7 +152,12 @@ where
     }
 }
 
-async fn answer_http(server: &ServerState, mount: Arc<dyn HttpMount>, request: Request, body: RequestBody) -> Response {
+async fn answer_http(
+    server: &ServerState,
+    mount: Arc<dyn HttpMount>,
+    request: Request,
+    body: RequestBody,
+) -> MountResponse {
     let request_head = server.note_request(&request);
     let response = ask_http(mount, request, body).await;
     if let Some(status) = response.body().refusal {
@@ -184,9 +189,9 @@ fn take_out(
     peer_addr: Option<SocketAddr>,
     guard: Option<Box<dyn Send>>,
 ) -> std::io::Result<(Stream, Vec<u8>)> {
-    let upgraded = match upgraded.downcast::<TokioIo<Rewound>>() {
+    let upgraded = match upgraded.downcast::<TokioIo<RewoundStream>>() {
         Ok(parts) => {
-            let Rewound { stream, early, .. } = parts.io.into_inner();
+            let RewoundStream { stream, early, .. } = parts.io.into_inner();
             return Ok((stream.into_stream()?, [parts.read_buf, early].concat()));
         }
         Err(upgraded) => upgraded,
@@ -199,7 +204,7 @@ fn take_out(
         Ok((stream, early)) => return Ok((Stream::Plain(Socket::local(stream)?), early)),
         Err(upgraded) => upgraded,
     };
-    Ok((Stream::Polled(Box::new(Polled::new(TokioIo::new(upgraded), peer_addr, guard))), Vec::new()))
+    Ok((Stream::Polled(Box::new(PolledStream::new(TokioIo::new(upgraded), peer_addr, guard))), Vec::new()))
 }
 
 /// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is copied,

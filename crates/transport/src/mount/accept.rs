@@ -114,10 +114,10 @@ impl fmt::Debug for Accept {
 }
 
 /// What the application decided: accepted, or refused with an HTTP response.
-pub(crate) type Decision = Result<Accept, http::Response<Bytes>>;
+pub(crate) type AcceptDecision = Result<Accept, http::Response<Bytes>>;
 
 /// The application's answer to a request, now or later.
-pub(crate) enum Opening {
-    Now(Decision),
-    Later(Pin<Box<dyn Future<Output = Decision> + Send>>),
+pub(crate) enum OpenAnswer {
+    Now(AcceptDecision),
+    Later(Pin<Box<dyn Future<Output = AcceptDecision> + Send>>),
 }

@@ -13,7 +13,7 @@ use crate::mount::{Request, Upgrade};
 use crate::options::SocketOptions;
 use crate::server::opening::Adoption;
 use crate::stream::memory::MemoryClient;
-use crate::stream::{Polled, Stream};
+use crate::stream::{PolledStream, Stream};
 use crate::worker::inbox::Workers;
 
 /// The connection was not opened, and its handler was not called.
@@ -74,7 +74,7 @@ impl Workers {
     ) -> Result<(), OpenError> {
         let (peer_addr, counted_for) = upgrade.client;
         let permit = self.take_permit(counted_for)?;
-        let stream = Stream::Polled(Box::new(Polled::new(stream, peer_addr, None)));
+        let stream = Stream::Polled(Box::new(PolledStream::new(stream, peer_addr, None)));
         let adoption = Adoption { stream, early: Vec::new(), upgrade, peer_addr, permit };
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
     }

@@ -28,7 +28,7 @@ pub enum ForwardedFields {
 
 /// Which proxies are trusted, and which fields they write.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Trust {
+pub(crate) struct TrustedProxies {
     pub(crate) networks: Vec<Network>,
     pub(crate) fields: ForwardedFields,
 }
@@ -48,7 +48,7 @@ struct ForwardedClient {
     host: Option<String>,
 }
 
-impl Trust {
+impl TrustedProxies {
     /// Whether the peer is trusted. A peer without an address came through a Unix socket, and is trusted: the file's
     /// permissions decide who may connect.
     pub(crate) fn includes(&self, peer: Option<SocketAddr>) -> bool {

@@ -10,17 +10,19 @@ use crate::mount::refusal::refuse;
 /// A request that may be accepted as a WebSocket: an upgrade of HTTP/1.1 (RFC 6455 §4.2) or an extended CONNECT of
 /// HTTP/2 (RFC 8441).
 #[derive(Clone)]
-pub struct Handshake(Kind);
+pub struct Handshake(ParsedHandshake);
 
 /// Shows no subprotocols, because browsers send tokens as subprotocols.
 impl std::fmt::Debug for Handshake {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Handshake").field("is_http2", &matches!(self.0, Kind::Connect(_))).finish_non_exhaustive()
+        f.debug_struct("Handshake")
+            .field("is_http2", &matches!(self.0, ParsedHandshake::Connect(_)))
+            .finish_non_exhaustive()
     }
 }
 
 #[derive(Clone)]
-enum Kind {
+enum ParsedHandshake {
     Upgrade(UpgradeRequest),
     Connect(ConnectRequest),
 }
@@ -33,8 +35,8 @@ impl Handshake {
     /// The request is not a valid opening handshake. [`OpeningError::response`] is the response to send.
     pub fn parse(head: &Parts) -> Result<Self, OpeningError> {
         match protocol(head) {
-            Some(protocol) => Ok(Self(Kind::Connect(ConnectRequest::parse(head, protocol)?))),
-            None => Ok(Self(Kind::Upgrade(UpgradeRequest::parse(head)?))),
+            Some(protocol) => Ok(Self(ParsedHandshake::Connect(ConnectRequest::parse(head, protocol)?))),
+            None => Ok(Self(ParsedHandshake::Upgrade(UpgradeRequest::parse(head)?))),
         }
     }
 
@@ -42,8 +44,8 @@ impl Handshake {
     #[must_use]
     pub fn subprotocols(&self) -> Vec<&str> {
         match &self.0 {
-            Kind::Upgrade(request) => request.subprotocols().collect(),
-            Kind::Connect(request) => request.subprotocols().collect(),
+            ParsedHandshake::Upgrade(request) => request.subprotocols().collect(),
+            ParsedHandshake::Connect(request) => request.subprotocols().collect(),
         }
     }
 
@@ -51,8 +53,8 @@ impl Handshake {
     #[must_use]
     pub fn extension_offers(&self) -> Vec<Extension<'_>> {
         match &self.0 {
-            Kind::Upgrade(request) => request.extension_offers().collect(),
-            Kind::Connect(request) => request.extension_offers().collect(),
+            ParsedHandshake::Upgrade(request) => request.extension_offers().collect(),
+            ParsedHandshake::Connect(request) => request.extension_offers().collect(),
         }
     }
 
@@ -63,21 +65,21 @@ impl Handshake {
         extensions: &[String],
     ) -> Result<http::Response<()>, OpeningError> {
         match self.0 {
-            Kind::Upgrade(request) => Ok(request.accept_with(subprotocol, extensions)?),
-            Kind::Connect(request) => Ok(request.accept(subprotocol, extensions)?),
+            ParsedHandshake::Upgrade(request) => Ok(request.accept_with(subprotocol, extensions)?),
+            ParsedHandshake::Connect(request) => Ok(request.accept(subprotocol, extensions)?),
         }
     }
 }
 
 impl From<UpgradeRequest> for Handshake {
     fn from(request: UpgradeRequest) -> Self {
-        Self(Kind::Upgrade(request))
+        Self(ParsedHandshake::Upgrade(request))
     }
 }
 
 impl From<ConnectRequest> for Handshake {
     fn from(request: ConnectRequest) -> Self {
-        Self(Kind::Connect(request))
+        Self(ParsedHandshake::Connect(request))
     }
 }
 

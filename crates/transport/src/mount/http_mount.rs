@@ -56,14 +56,14 @@ pub type HttpAnswer = Pin<Box<dyn Future<Output = http::Response<ResponseBody>> 
 
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-type Body = UnsyncBoxBody<Bytes, BoxError>;
+type BoxedBody = UnsyncBoxBody<Bytes, BoxError>;
 
 /// The body of a request. The server does not read it before you call [`read`](Self::read).
 ///
 /// If you respond without reading all of it, the server discards the rest for up to 30 s. Otherwise a client that still
 /// sends would get a reset instead of the response.
 pub struct RequestBody {
-    body: Body,
+    body: BoxedBody,
     /// The smallest size in bytes that the request head allows.
     announced: u64,
     /// Whether the client is sending the body, or is about to. `false` while the client waits for `100 Continue`.
@@ -169,7 +169,7 @@ impl Drop for RequestBody {
     }
 }
 
-async fn discard(mut body: Body) {
+async fn discard(mut body: BoxedBody) {
     while let Ok(Some(Ok(_))) = timeout(DISCARD_PAUSE, body.frame()).await {}
 }
 
@@ -184,7 +184,7 @@ impl AsRef<[u8]> for CountedBody {
     }
 }
 
-async fn next_frame(body: &mut Body, max_pause: Option<Duration>) -> Result<Option<Frame<Bytes>>, BodyError> {
+async fn next_frame(body: &mut BoxedBody, max_pause: Option<Duration>) -> Result<Option<Frame<Bytes>>, BodyError> {
     let frame = match max_pause {
         Some(max_pause) => timeout(max_pause, body.frame()).await.map_err(|_| BodyError::TooSlow)?,
         None => body.frame().await,
@@ -205,16 +205,16 @@ pub struct ResponseBody {
     on_taken: Option<Box<dyn FnOnce() + Send>>,
     pub(crate) refusal: Option<StatusCode>,
     /// Replaces `bytes` if the body counts in a memory budget.
-    pieces: Option<Pieces>,
+    pieces: Option<BodyPieces>,
     /// Replaces `bytes` if the length of the body is not known in advance.
-    pub(crate) feed: Option<Box<Feed>>,
+    pub(crate) feed: Option<Box<BodyFeed>>,
 }
 
 /// Returns the next piece of a body, or `None` at its end.
 type PollPiece = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send>;
 
 /// The output of a connection in memory, as the body of a response.
-pub(crate) struct Feed {
+pub(crate) struct BodyFeed {
     pub(crate) poll_piece: PollPiece,
     /// Ready when the in-memory connection has ended. The server then disconnects a client that does not read the rest
     /// of the body.
@@ -222,7 +222,7 @@ pub(crate) struct Feed {
 }
 
 /// The rest of a response body, which a task sends to hyper piece by piece.
-struct Pieces {
+struct BodyPieces {
     receiver: mpsc::Receiver<Bytes>,
     missing_bytes: usize,
 }
@@ -257,7 +257,7 @@ impl ResponseBody {
     pub fn with_claim(mut self, mut claim: Claim) -> Self {
         let (bytes, (sender, receiver)) = (mem::take(&mut self.bytes), mpsc::channel(1));
         claim.set(bytes.len());
-        self.pieces = Some(Pieces { receiver, missing_bytes: bytes.len() });
+        self.pieces = Some(BodyPieces { receiver, missing_bytes: bytes.len() });
         tokio::spawn(async move {
             for piece in bytes.chunks(PIECE_BYTES) {
                 tokio::select! {
@@ -274,7 +274,8 @@ impl ResponseBody {
     }
 
     /// For server-sent events: a body of unknown length, which lasts as long as a connection in memory. `poll_piece`
-    /// returns its pieces, which must not be empty, and `None` at its end. `closed` waits for the end of the connection.
+    /// returns its pieces, which must not be empty, and `None` at its end. `closed` waits for the end of the
+    /// connection.
     #[doc(hidden)]
     #[must_use]
     pub fn fed_by(
@@ -282,7 +283,7 @@ impl ResponseBody {
         closed: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
         Self {
-            feed: Some(Box::new(Feed { poll_piece: Box::new(poll_piece), closed: Box::pin(closed) })),
+            feed: Some(Box::new(BodyFeed { poll_piece: Box::new(poll_piece), closed: Box::pin(closed) })),
             ..Self::default()
         }
     }

@@ -69,7 +69,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// For server-sent events: the worker whose thread writes the response of an [`HttpMount`]. `None` in another server.
+    /// For server-sent events: the worker whose thread writes the response of an [`HttpMount`]. `None` in another
+    /// server.
     #[doc(hidden)]
     #[must_use]
     pub fn worker(&self) -> Option<WorkerId> {
@@ -167,23 +168,23 @@ impl fmt::Debug for Upgrade {
 
 /// A mount of either kind.
 #[derive(Clone)]
-pub(crate) enum Route {
+pub(crate) enum AnyMount {
     Socket(Arc<dyn Mount>),
     Http(Arc<dyn HttpMount>),
 }
 
 /// Which mount answers which path.
 #[derive(Default)]
-pub(crate) struct Routes {
-    exact: HashMap<String, Route>,
+pub(crate) struct MountTable {
+    exact: HashMap<String, AnyMount>,
     /// Paths with variables, without the leading `/`.
-    patterns: Vec<(String, Route)>,
+    patterns: Vec<(String, AnyMount)>,
 }
 
-impl Routes {
+impl MountTable {
     /// Adds a mount. A segment that begins with `:` matches any one segment that is not empty. If its name begins with
     /// `_`, the value is not kept.
-    pub(crate) fn insert(&mut self, path: &str, mount: Route) -> Result<(), Error> {
+    pub(crate) fn insert(&mut self, path: &str, mount: AnyMount) -> Result<(), Error> {
         let fail = |why| Error::Path { path: path.to_owned(), why };
         let Some(tail) = path.strip_prefix('/') else { return Err(fail("it does not begin with '/'")) };
         if !tail.split('/').any(|segment| segment.starts_with(':')) {
@@ -203,7 +204,7 @@ impl Routes {
 
     /// The mount for `path`, and the values of its variables. An exact path takes precedence over patterns, and a
     /// pattern over those that were added later.
-    pub(crate) fn find(&self, path: &str) -> Option<(&Route, PathParams)> {
+    pub(crate) fn find(&self, path: &str) -> Option<(&AnyMount, PathParams)> {
         if let Some(mount) = self.exact.get(path) {
             return Some((mount, Vec::new()));
         }
@@ -250,9 +251,9 @@ mod tests {
 
     #[test]
     fn ch_c3_path_variables() {
-        let mut routes = Routes::default();
+        let mut routes = MountTable::default();
         for path in ["/socket/websocket", "/ws/:uid/websocket", "/:_any/x"] {
-            routes.insert(path, Route::Socket(Arc::new(Nothing))).expect(path);
+            routes.insert(path, AnyMount::Socket(Arc::new(Nothing))).expect(path);
         }
         let found = |path| routes.find(path).map(|(_, values)| values);
         assert_eq!(found("/socket/websocket"), Some(vec![]));
@@ -262,9 +263,9 @@ mod tests {
             assert_eq!(found(path), None, "{path}");
         }
         for path in ["", "socket", "/a/:/b", "/socket/websocket"] {
-            assert!(routes.insert(path, Route::Socket(Arc::new(Nothing))).is_err(), "{path:?}");
+            assert!(routes.insert(path, AnyMount::Socket(Arc::new(Nothing))).is_err(), "{path:?}");
         }
-        routes.insert("/ws/:user/websocket", Route::Socket(Arc::new(Nothing))).expect("only a warning");
+        routes.insert("/ws/:user/websocket", AnyMount::Socket(Arc::new(Nothing))).expect("only a warning");
         assert!(are_same("ws/:uid", "ws/:user") && !are_same("ws/:uid", "ws/uid") && !are_same("ws/:uid", "ws/:a/b"));
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::mount::accept::{Accept, Decision, Opening};
+use crate::mount::accept::{Accept, AcceptDecision, OpenAnswer};
 use crate::mount::handshake::Handshake;
 use crate::mount::refusal::refuse;
 use crate::mount::{Answer, Mount, Request, Upgrade};
@@ -16,7 +16,7 @@ pub(crate) struct RawMount<M> {
 
 impl<M> Mount for RawMount<M>
 where
-    M: Fn(Request) -> Opening + Send + Sync + 'static,
+    M: Fn(Request) -> OpenAnswer + Send + Sync + 'static,
 {
     fn handle_request(&self, request: Request) -> Answer {
         let handshake = match Handshake::parse(&request.head) {
@@ -28,13 +28,15 @@ where
         }
         let options = self.options.clone();
         match (self.open)(request) {
-            Opening::Now(decision) => answer(decision, handshake, options),
-            Opening::Later(decision) => Answer::Later(Box::pin(async { answer(decision.await, handshake, options) })),
+            OpenAnswer::Now(decision) => answer(decision, handshake, options),
+            OpenAnswer::Later(decision) => {
+                Answer::Later(Box::pin(async { answer(decision.await, handshake, options) }))
+            }
         }
     }
 }
 
-fn answer(decision: Decision, handshake: Handshake, options: Arc<SocketOptions>) -> Answer {
+fn answer(decision: AcceptDecision, handshake: Handshake, options: Arc<SocketOptions>) -> Answer {
     let Accept { handler, subprotocol, headers, options: own } = match decision {
         Ok(accept) => accept,
         Err(response) => return Answer::Respond(response),

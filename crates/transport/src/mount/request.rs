@@ -10,7 +10,7 @@ use crate::mount::Request;
 
 /// Where a request came from, before the header fields of trusted proxies are applied.
 #[derive(Clone, Debug)]
-pub(crate) struct Source {
+pub(crate) struct RequestSource {
     pub(crate) peer_addr: Option<SocketAddr>,
     pub(crate) scheme: Scheme,
     /// The index of the server's listener; `None` if another server has received the request.

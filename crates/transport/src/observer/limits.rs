@@ -16,7 +16,7 @@ pub(crate) struct ReachedLimit {
     pub(crate) id: ConnectionId,
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) limit: &'static str,
-    pub(crate) unsaid: u64,
+    pub(crate) suppressed: u64,
 }
 
 /// For the crates of Wingbeat: counts that a peer has reached `limit`, and logs it at most once a second.
@@ -24,13 +24,13 @@ pub(crate) struct ReachedLimit {
 #[doc(hidden)]
 #[cold]
 pub fn note_limit(limit: &'static str, topic: Option<&str>) {
-    if let Some(unsaid) = count_limit(limit) {
-        log_limit(limit, topic, unsaid);
+    if let Some(suppressed) = count_limit(limit) {
+        log_limit(limit, topic, suppressed);
     }
 }
 
-pub(crate) fn log_limit(limit: &str, topic: Option<&str>, unsaid: u64) {
-    tracing::warn!(limit, topic, unsaid, "a client exceeded a limit");
+pub(crate) fn log_limit(limit: &str, topic: Option<&str>, suppressed: u64) {
+    tracing::warn!(limit, topic, suppressed, "a client exceeded a limit");
 }
 
 /// As [`note_limit`], for a caller that writes its own log line. Returns how many lines were suppressed since the last

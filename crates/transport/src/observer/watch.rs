@@ -17,9 +17,9 @@ const MAX_KEPT_BYTES: usize = 256 << 10;
 
 /// The observer of a worker's connections, if there is one. An observer that panics gets no more events.
 #[derive(Default)]
-pub(crate) struct Watcher(Option<Box<WatcherState>>);
+pub(crate) struct FrameReporter(Option<Box<ReporterState>>);
 
-struct WatcherState {
+struct ReporterState {
     observer: Arc<dyn Observer>,
     /// The open connections, by their index in the worker's slab.
     open: Vec<Option<Box<WatchedConnection>>>,
@@ -45,17 +45,17 @@ struct WatchedConnection {
     head_bytes: usize,
 }
 
-impl WatcherState {
+impl ReporterState {
     fn watched(&mut self, index: u32) -> Option<(&Arc<dyn Observer>, &mut WatchedConnection)> {
         Some((&self.observer, self.open.get_mut(index as usize)?.as_deref_mut()?))
     }
 }
 
-impl Watcher {
+impl FrameReporter {
     pub(crate) fn new(observer: Option<Arc<dyn Observer>>) -> Self {
         Self(observer.map(|observer| {
             let (came_at, is_taken) = (Instant::now(), true);
-            Box::new(WatcherState {
+            Box::new(ReporterState {
                 observer,
                 open: Vec::new(),
                 came_at,
@@ -76,7 +76,7 @@ impl Watcher {
         self.with(|watch| what(&*watch.observer));
     }
 
-    fn with(&mut self, act: impl FnOnce(&mut WatcherState)) {
+    fn with(&mut self, act: impl FnOnce(&mut ReporterState)) {
         let Some(mut watch) = self.0.take() else { return };
         if catch_unwind(AssertUnwindSafe(|| act(&mut watch))).is_ok() {
             self.0 = Some(watch);
@@ -112,7 +112,7 @@ impl Watcher {
     pub(crate) fn find_received(&mut self, index: u32, input: &mut [u8]) -> usize {
         let mut end = input.len();
         self.with(|watch| {
-            let WatcherState { observer, open, came_at, is_taken, unmasked, .. } = watch;
+            let ReporterState { observer, open, came_at, is_taken, unmasked, .. } = watch;
             let Some(WatchedConnection { id, received, untaken, .. }) =
                 open.get_mut(index as usize).and_then(Option::as_deref_mut)
             else {
@@ -166,8 +166,8 @@ impl Watcher {
         }
     }
 
-    /// Reports the sent frames. The socket has accepted the first `taken` bytes of `slices`. A payload in a slice of its
-    /// own is not copied.
+    /// Reports the sent frames. The socket has accepted the first `taken` bytes of `slices`. A payload in a slice of
+    /// its own is not copied.
     pub(crate) fn note_written(
         &mut self,
         index: u32,

@@ -28,7 +28,7 @@ const _: () = assert!(LENT_FROM_BYTES <= SHARED_FROM_BYTES);
 /// The messages that a handler has sent to its own connection during the current run of received messages. Outside of a
 /// run, this is empty and accepts none.
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
+pub(crate) struct AnswerBuffer {
     /// Bytes that can still be added without a check of the connection.
     space: usize,
     /// The worker stops delivering messages once `space` is below this value.
@@ -36,12 +36,12 @@ pub(crate) struct Answers {
     /// The position in the cork buffer where the answers begin.
     start: usize,
     messages: u32,
-    lent: Vec<Lent>,
+    lent: Vec<LentPayload>,
 }
 
 /// The payload of an answer that still lies in the input buffer, and was not copied.
 #[derive(Debug)]
-struct Lent {
+struct LentPayload {
     /// The position in the cork buffer where the payload belongs.
     at: usize,
     payload: Range<usize>,
@@ -49,7 +49,7 @@ struct Lent {
     messages: u32,
 }
 
-impl Answers {
+impl AnswerBuffer {
     /// Starts to collect answers, at the end of `cork`. The connection accepts `space` bytes without further checks.
     #[inline]
     pub(crate) fn begin(&mut self, space: usize, cork: &[u8]) {
@@ -105,7 +105,7 @@ impl Answers {
         }
         encode_server_header(message.kind().into(), payload.len(), cork);
         self.count(payload.len() + HEADER_BYTES);
-        self.lent.push(Lent { at: cork.len(), payload: start..start + payload.len(), messages: self.messages });
+        self.lent.push(LentPayload { at: cork.len(), payload: start..start + payload.len(), messages: self.messages });
         true
     }
 

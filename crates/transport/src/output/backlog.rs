@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use crate::output::burst::Burst;
-use crate::output::policy::{Dropped, WhenShed};
-use crate::output::store::{Charge, Piece, Store};
+use crate::output::policy::{DroppedMessages, WhenShed};
+use crate::output::store::{Charge, ChunkSlice, OutputStore};
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
@@ -38,50 +38,50 @@ pub(super) struct Droppable {
 
 #[derive(Debug)]
 pub(super) struct Segment {
-    pub(super) data: Data,
+    pub(super) data: SegmentData,
     /// Messages that end in this segment.
     messages: u32,
     /// If this is set, the segment is one message that may be dropped, and none of it is written yet.
-    tag: Option<Tag>,
+    tag: Option<DropTag>,
 }
 
 /// The group of a queued message that may be dropped, and the rule for dropping it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Tag {
+pub(super) struct DropTag {
     group: u32,
-    order: Order,
+    order: DropOrder,
     /// The key of [`WhenShed::LatestByKey`], else 0.
     key: u64,
 }
 
 /// Which queued messages are dropped first when a new message needs space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Order {
+enum DropOrder {
     OldestFirst,
     NewestFirst,
     /// As `OldestFirst`. In addition, a new message replaces the one with the same key.
     OldestFirstByKey,
 }
 
-impl Tag {
+impl DropTag {
     pub(super) fn new(group: u32, when_shed: WhenShed) -> Self {
         let (order, key) = match when_shed {
-            WhenShed::DropOldest => (Order::OldestFirst, 0),
-            WhenShed::DropNewest => (Order::NewestFirst, 0),
-            WhenShed::LatestByKey(key) => (Order::OldestFirstByKey, key),
+            WhenShed::DropOldest => (DropOrder::OldestFirst, 0),
+            WhenShed::DropNewest => (DropOrder::NewestFirst, 0),
+            WhenShed::LatestByKey(key) => (DropOrder::OldestFirstByKey, key),
         };
         Self { group, order, key }
     }
 }
 
 #[derive(Debug)]
-pub(super) enum Data {
+pub(super) enum SegmentData {
     Corked(Range<u32>),
-    Stored(Piece),
+    Stored(ChunkSlice),
 }
 
-impl Data {
-    pub(super) fn as_slice<'a>(&'a self, cork: &'a [u8], store: &'a Store) -> &'a [u8] {
+impl SegmentData {
+    pub(super) fn as_slice<'a>(&'a self, cork: &'a [u8], store: &'a OutputStore) -> &'a [u8] {
         match self {
             Self::Corked(range) => &cork[range.start as usize..range.end as usize],
             Self::Stored(piece) => store.bytes(piece),
@@ -115,7 +115,7 @@ impl Excess {
 }
 
 impl Backlog {
-    pub(super) fn push(&mut self, data: Data, messages: u32, tag: Option<Tag>) {
+    pub(super) fn push(&mut self, data: SegmentData, messages: u32, tag: Option<DropTag>) {
         self.bytes += data.len();
         self.messages += messages as usize;
         if let Some(tag) = tag {
@@ -134,7 +134,7 @@ impl Backlog {
     }
 
     /// Updates the store's count of the memory that the backlog takes besides its chunks.
-    pub(super) fn update_charge(&mut self, store: &Store) {
+    pub(super) fn update_charge(&mut self, store: &OutputStore) {
         let bytes = self.list_bytes() + self.input_bytes;
         self.charge.get_or_insert_with(|| store.charge(0)).set(bytes);
     }
@@ -158,26 +158,26 @@ impl Backlog {
     }
 
     /// The size of the queued message that a new one with `tag` replaces, if there is one.
-    pub(super) fn stale_bytes(&self, tag: Tag) -> Option<usize> {
-        let is_stale = |segment: &&Segment| tag.order == Order::OldestFirstByKey && segment.tag == Some(tag);
+    pub(super) fn stale_bytes(&self, tag: DropTag) -> Option<usize> {
+        let is_stale = |segment: &&Segment| tag.order == DropOrder::OldestFirstByKey && segment.tag == Some(tag);
         Some(self.segments.iter().find(is_stale)?.data.len())
     }
 
     /// Drops messages of any group until this many bytes and messages are gone: first the oldest messages, then the
     /// newest of groups with [`WhenShed::DropNewest`]. If there are too few, returns `false` and drops nothing.
-    pub(super) fn drop_any(&mut self, excess: Excess, dropped: &mut Vec<Dropped>) -> bool {
+    pub(super) fn drop_any(&mut self, excess: Excess, dropped: &mut Vec<DroppedMessages>) -> bool {
         if !self.may_free(excess) {
             return false;
         }
         let (mut freed, mut count) = (0, 0);
-        let goes_last = |segment: &Segment| segment.tag.is_some_and(|tag| tag.order == Order::NewestFirst);
+        let goes_last = |segment: &Segment| segment.tag.is_some_and(|tag| tag.order == DropOrder::NewestFirst);
         let goes_first = |segment: &Segment| segment.tag.is_some() && !goes_last(segment);
         while freed < excess.bytes || count < excess.messages {
             let found = self.segments.iter().position(goes_first);
             let found = found.or_else(|| self.segments.iter().rposition(goes_last));
             let Some(Segment { data, tag: Some(tag), .. }) = found.and_then(|index| self.remove(index)) else { break };
             (freed, count) = (freed + data.len(), count + 1);
-            dropped.push(Dropped { group: tag.group, messages: 1 });
+            dropped.push(DroppedMessages { group: tag.group, messages: 1 });
         }
         true
     }
@@ -194,12 +194,12 @@ impl Backlog {
     }
 
     /// Drops the oldest message with exactly this `tag`.
-    pub(super) fn drop_tagged(&mut self, tag: Tag) {
+    pub(super) fn drop_tagged(&mut self, tag: DropTag) {
         self.remove_where(|other| other == tag);
     }
 
     /// Removes the oldest message that may be dropped and whose tag matches.
-    fn remove_where(&mut self, is_one: impl Fn(Tag) -> bool) -> Option<Segment> {
+    fn remove_where(&mut self, is_one: impl Fn(DropTag) -> bool) -> Option<Segment> {
         let index = self.segments.iter().position(|segment| segment.tag.is_some_and(&is_one))?;
         self.remove(index)
     }
@@ -259,11 +259,11 @@ impl Backlog {
     }
 
     /// Copies the segments that still refer to the cork buffer into the store, so that the buffer can be cleared.
-    pub(super) fn keep(&mut self, cork: &[u8], store: &mut Store) {
+    pub(super) fn keep(&mut self, cork: &[u8], store: &mut OutputStore) {
         let mut unkept = self.segments.iter().skip(self.kept);
-        if let Some(first) = unkept.position(|segment| matches!(segment.data, Data::Corked(_))) {
+        if let Some(first) = unkept.position(|segment| matches!(segment.data, SegmentData::Corked(_))) {
             for segment in self.segments.split_off(self.kept + first) {
-                let Data::Corked(range) = segment.data else {
+                let SegmentData::Corked(range) = segment.data else {
                     self.segments.push_back(segment);
                     continue;
                 };
@@ -280,13 +280,13 @@ impl Backlog {
     }
 
     /// Appends a piece that `self.bytes` already includes. The piece is merged into the last segment if possible.
-    fn append(&mut self, piece: Piece, messages: u32) {
-        if let Some(Segment { data: Data::Stored(last), messages: before, tag: None }) = self.segments.back_mut()
+    fn append(&mut self, piece: ChunkSlice, messages: u32) {
+        if let Some(Segment { data: SegmentData::Stored(last), messages: before, tag: None }) = self.segments.back_mut()
             && last.join(&piece)
         {
             *before += messages;
         } else {
-            self.segments.push_back(Segment { data: Data::Stored(piece), messages, tag: None });
+            self.segments.push_back(Segment { data: SegmentData::Stored(piece), messages, tag: None });
         }
     }
 }

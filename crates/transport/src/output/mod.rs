@@ -3,7 +3,7 @@
 //! A worker has one *cork*: a buffer for everything that is sent in a turn, back to back. A connection only remembers
 //! its range of the cork. So a small message costs a copy and two additions, several broadcasts in a row are one range,
 //! and all receivers of a broadcast share the same range. Only when the socket accepts no more data does the output
-//! move to the worker's [`Store`], and the connection keeps a list of its parts there, the *backlog*. Then
+//! move to the worker's [`OutputStore`], and the connection keeps a list of its parts there, the *backlog*. Then
 //! [`Output::make_space`] decides which messages are queued and which are dropped.
 
 pub(crate) mod answers;
@@ -17,10 +17,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::output::backlog::{Backlog, Data, Excess, Tag};
+use crate::output::backlog::{Backlog, DropTag, Excess, SegmentData};
 use crate::output::burst::Burst;
-use crate::output::policy::{Dropped, OutputLimits, Policy, Shedding, Verdict, WhenShed};
-use crate::output::store::Store;
+use crate::output::policy::{DropPolicy, DroppedMessages, OutputLimits, Shedding, SpaceVerdict, WhenShed};
+use crate::output::store::OutputStore;
 use crate::stream::Stream;
 
 /// Frames of at least this size can be queued without a copy.
@@ -40,7 +40,7 @@ const MAX_SLICES: usize = 64;
 
 /// Whether a write has left output queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Written {
+pub(crate) enum WriteOutcome {
     /// All output was written.
     All,
     /// Some output is left, in the queue or in the stream. The socket accepts no more data until it is writable again.
@@ -83,13 +83,14 @@ impl Output {
     }
 
     /// The number of queued bytes, without the messages that belong to a group and may be dropped.
-    pub(crate) fn lasting_bytes(&self) -> usize {
+    pub(crate) fn undroppable_bytes(&self) -> usize {
         self.len() - self.backlog.as_ref().map_or(0, |backlog| backlog.grouped_bytes())
     }
 
     /// Whether the socket accepts data, and the next write includes a large frame from the worker's store.
     pub(crate) fn has_large_write(&self) -> bool {
-        let is_large = |data: &Data| matches!(data, Data::Stored(piece) if piece.range.len() >= SHARED_FROM_BYTES);
+        let is_large =
+            |data: &SegmentData| matches!(data, SegmentData::Stored(piece) if piece.range.len() >= SHARED_FROM_BYTES);
         let mut segments = self.backlog.iter().flat_map(|backlog| &backlog.segments);
         !self.is_blocked && segments.any(|segment| is_large(&segment.data))
     }
@@ -146,7 +147,7 @@ impl Output {
     /// Records that a write in the tick `now` has left output in the queue. Ends a burst if the queue has shrunk to
     /// half of `limits`.
     pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits) {
-        let has_caught_up = self.lasting_bytes() <= limits.max_bytes / 2;
+        let has_caught_up = self.undroppable_bytes() <= limits.max_bytes / 2;
         let Some(backlog) = &mut self.backlog else { return };
         backlog.progressed_at.get_or_insert(now);
         if written_bytes > 0 {
@@ -158,7 +159,7 @@ impl Output {
 
     /// Records that the connection keeps `bytes` of input that it cannot handle now. While output is queued, these
     /// bytes count in the worker's output budget.
-    pub(crate) fn note_kept_input(&mut self, bytes: usize, store: &Store) {
+    pub(crate) fn note_kept_input(&mut self, bytes: usize, store: &OutputStore) {
         if let Some(backlog) = &mut self.backlog {
             backlog.input_bytes = bytes;
             backlog.update_charge(store);
@@ -173,16 +174,18 @@ impl Output {
     pub(crate) fn make_space(
         &mut self,
         bytes: usize,
-        policy: Policy,
+        policy: DropPolicy,
         limits: OutputLimits,
-        dropped: &mut Vec<Dropped>,
-    ) -> Verdict {
+        dropped: &mut Vec<DroppedMessages>,
+    ) -> SpaceVerdict {
         let lacking = self.lacking(bytes, limits);
         match policy {
-            Policy::Drop { group, shedding } => self.make_space_in_group(bytes, group, shedding, limits, dropped),
-            _ if lacking == Excess::NONE || policy == Policy::Await && self.has_little(limits) => Verdict::Taken,
-            _ if self.drop_any(lacking, dropped) => Verdict::Taken,
-            _ => Verdict::Full,
+            DropPolicy::Drop { group, shedding } => self.make_space_in_group(bytes, group, shedding, limits, dropped),
+            _ if lacking == Excess::NONE || policy == DropPolicy::Await && self.has_little(limits) => {
+                SpaceVerdict::Taken
+            }
+            _ if self.drop_any(lacking, dropped) => SpaceVerdict::Taken,
+            _ => SpaceVerdict::Full,
         }
     }
 
@@ -192,19 +195,19 @@ impl Output {
         group: u32,
         shedding: Shedding,
         limits: OutputLimits,
-        dropped: &mut Vec<Dropped>,
-    ) -> Verdict {
-        let refuse = |dropped: &mut Vec<Dropped>| {
-            dropped.push(Dropped { group, messages: 1 });
-            Verdict::Dropped
+        dropped: &mut Vec<DroppedMessages>,
+    ) -> SpaceVerdict {
+        let refuse = |dropped: &mut Vec<DroppedMessages>| {
+            dropped.push(DroppedMessages { group, messages: 1 });
+            SpaceVerdict::Dropped
         };
         let lacking = self.lacking(bytes, limits);
         let Some(backlog) = &mut self.backlog else {
-            return if lacking == Excess::NONE { Verdict::Taken } else { refuse(dropped) };
+            return if lacking == Excess::NONE { SpaceVerdict::Taken } else { refuse(dropped) };
         };
         // The new message replaces a queued message with the same key, which makes space. The queued message is dropped
         // only once the new one is certain to fit.
-        let tag = Tag::new(group, shedding.when_shed);
+        let tag = DropTag::new(group, shedding.when_shed);
         let stale = backlog.stale_bytes(tag);
         let waiting = backlog.droppable_of(group);
         let waiting_bytes = waiting.bytes - stale.unwrap_or(0);
@@ -226,15 +229,15 @@ impl Output {
         }
         let messages = u64::from(stale.is_some()) + backlog.drop_oldest_of(group, excess);
         if messages > 0 {
-            dropped.push(Dropped { group, messages });
+            dropped.push(DroppedMessages { group, messages });
         }
         // To keep the limits of the connection, messages of any group may be dropped. Otherwise one group could fill
         // the queue and keep out the other groups.
         let lacking = self.lacking(bytes, limits);
-        if self.drop_any(lacking, dropped) { Verdict::Taken } else { refuse(dropped) }
+        if self.drop_any(lacking, dropped) { SpaceVerdict::Taken } else { refuse(dropped) }
     }
 
-    fn drop_any(&mut self, lacking: Excess, dropped: &mut Vec<Dropped>) -> bool {
+    fn drop_any(&mut self, lacking: Excess, dropped: &mut Vec<DroppedMessages>) -> bool {
         lacking == Excess::NONE || self.backlog.as_mut().is_some_and(|backlog| backlog.drop_any(lacking, dropped))
     }
 
@@ -257,19 +260,19 @@ impl Output {
     }
 
     /// Adds a frame to the queue by reference, without a copy, as one message.
-    pub(crate) fn push_shared(&mut self, frame: &Bytes, policy: Policy, store: &mut Store) {
+    pub(crate) fn push_shared(&mut self, frame: &Bytes, policy: DropPolicy, store: &mut OutputStore) {
         let tag = match policy {
-            Policy::Drop { group, shedding } => Some(Tag::new(group, shedding.when_shed)),
-            Policy::Keep | Policy::Await => None,
+            DropPolicy::Drop { group, shedding } => Some(DropTag::new(group, shedding.when_shed)),
+            DropPolicy::Keep | DropPolicy::Await => None,
         };
         let backlog = self.sealed();
-        backlog.push(Data::Stored(store.share(frame)), 1, tag);
+        backlog.push(SegmentData::Stored(store.share(frame)), 1, tag);
         backlog.update_charge(store);
     }
 
     /// Adds `bytes`, which are whole frames or their unwritten rest, as `messages` messages.
-    pub(crate) fn push_owned(&mut self, bytes: Vec<u8>, messages: u32, store: &mut Store) {
-        self.sealed().push(Data::Stored(store.adopt(bytes)), messages, None);
+    pub(crate) fn push_owned(&mut self, bytes: Vec<u8>, messages: u32, store: &mut OutputStore) {
+        self.sealed().push(SegmentData::Stored(store.adopt(bytes)), messages, None);
     }
 
     /// Moves the `corked` range into the backlog, so that other data can be queued after it. Returns the backlog.
@@ -285,7 +288,7 @@ impl Output {
         }
         let range = std::mem::take(&mut self.corked);
         let messages = std::mem::take(&mut self.corked_messages);
-        self.backlog.get_or_insert_default().push(Data::Corked(range), messages, None);
+        self.backlog.get_or_insert_default().push(SegmentData::Corked(range), messages, None);
     }
 }
 
@@ -295,7 +298,12 @@ impl Output {
     ///
     /// # Errors
     /// The error of the operating system. The connection is then lost.
-    pub(crate) fn write(&mut self, stream: &mut Stream, cork: &[u8], store: &mut Store) -> io::Result<Written> {
+    pub(crate) fn write(
+        &mut self,
+        stream: &mut Stream,
+        cork: &[u8],
+        store: &mut OutputStore,
+    ) -> io::Result<WriteOutcome> {
         if self.backlog.is_none() {
             let range = self.corked.start as usize..self.corked.end as usize;
             let (length, written) = (range.len(), write(|| stream.write(&cork[range.clone()]))?);
@@ -312,7 +320,7 @@ impl Output {
     }
 
     /// Copies all queued bytes from the cork buffer into the backlog, without a write.
-    pub(crate) fn copy_from_cork(&mut self, cork: &[u8], store: &mut Store) {
+    pub(crate) fn copy_from_cork(&mut self, cork: &[u8], store: &mut OutputStore) {
         self.seal();
         if let Some(backlog) = &mut self.backlog {
             backlog.keep(cork, store);
@@ -320,9 +328,9 @@ impl Output {
     }
 
     #[inline]
-    fn note(&mut self, is_blocked: bool) -> Written {
+    fn note(&mut self, is_blocked: bool) -> WriteOutcome {
         self.is_blocked = is_blocked;
-        if is_blocked { Written::Blocked } else { Written::All }
+        if is_blocked { WriteOutcome::Blocked } else { WriteOutcome::All }
     }
 
     /// Writes `pieces`, `length` bytes in total, without a copy. Only what the socket does not accept is copied and
@@ -334,11 +342,11 @@ impl Output {
     pub(crate) fn write_through<'a>(
         &mut self,
         stream: &mut Stream,
-        store: &mut Store,
+        store: &mut OutputStore,
         mut pieces: impl Iterator<Item = &'a [u8]> + 'a,
         length: usize,
         kept: impl FnOnce(usize) -> u32,
-    ) -> io::Result<Written> {
+    ) -> io::Result<WriteOutcome> {
         let mut total = 0;
         loop {
             let mut slices = [IoSlice::new(&[]); MAX_SLICES];
@@ -370,15 +378,15 @@ impl Output {
     }
 
     /// Calls `each` with the queued bytes, piece by piece.
-    pub(crate) fn for_each(&self, cork: &[u8], store: &Store, mut each: impl FnMut(&[u8])) {
+    pub(crate) fn for_each(&self, cork: &[u8], store: &OutputStore, mut each: impl FnMut(&[u8])) {
         for segment in self.backlog.iter().flat_map(|backlog| &backlog.segments) {
             each(segment.data.as_slice(cork, store));
         }
-        each(Data::Corked(self.corked.clone()).as_slice(cork, store));
+        each(SegmentData::Corked(self.corked.clone()).as_slice(cork, store));
     }
 
     /// Writes the backlog. Returns whether output is left, in the backlog or in the stream.
-    fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8], store: &Store) -> io::Result<bool> {
+    fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8], store: &OutputStore) -> io::Result<bool> {
         let Some(backlog) = &mut self.backlog else { return Ok(stream.has_unsent()) };
         while !backlog.segments.is_empty() {
             let mut slices = [IoSlice::new(&[]); MAX_SLICES];

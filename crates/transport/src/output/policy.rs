@@ -1,7 +1,7 @@
 //! Decides what happens to messages for a peer that reads too slowly.
 //!
 //! An application sets this with [`WhenFull`] for a whole connection, and with [`Shedding`] for groups of messages.
-//! Both become a [`Policy`], which the output queue applies.
+//! Both become a [`DropPolicy`], which the output queue applies.
 
 /// What happens to a message if the peer does not read and its output queue is full, see
 /// [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes).
@@ -29,8 +29,8 @@ pub enum WhenFull {
 ///
 /// The server drops a message only if none of it is written yet. These limits apply to each group of a connection.
 /// [`SocketOptions::max_output_bytes`](crate::SocketOptions::max_output_bytes) and `max_output_messages` apply to the
-/// connection as a whole. If these leave no space for a new message, the server drops messages of any group, first those
-/// that have waited longest. If the new message itself has [`WhenShed::DropNewest`], it is dropped instead.
+/// connection as a whole. If these leave no space for a new message, the server drops messages of any group, first
+/// those that have waited longest. If the new message itself has [`WhenShed::DropNewest`], it is dropped instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shedding {
     /// Which messages are dropped.
@@ -50,14 +50,14 @@ pub enum WhenShed {
     DropOldest,
     /// The new message.
     DropNewest,
-    /// The queued message with the same key, even if there is space, because the new one replaces it. Beyond the limits,
-    /// also the messages that have waited longest.
+    /// The queued message with the same key, even if there is space, because the new one replaces it. Beyond the
+    /// limits, also the messages that have waited longest.
     LatestByKey(u64),
 }
 
 /// Whether a message may be dropped if its peer does not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Policy {
+pub(crate) enum DropPolicy {
     /// The message is never dropped.
     Keep,
     /// The message is never dropped, and its sender waits until there is space. While little is queued, such a message
@@ -68,7 +68,7 @@ pub(crate) enum Policy {
     Drop { group: u32, shedding: Shedding },
 }
 
-impl From<WhenFull> for Policy {
+impl From<WhenFull> for DropPolicy {
     fn from(when_full: WhenFull) -> Self {
         let when_shed = match when_full {
             WhenFull::Close => return Self::Keep,
@@ -88,7 +88,7 @@ pub(crate) struct OutputLimits {
 
 /// Whether a new message gets space in the output queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum SpaceVerdict {
     Taken,
     /// There was no space, so the message was dropped, as its policy allows.
     Dropped,
@@ -98,7 +98,7 @@ pub(crate) enum Verdict {
 
 /// Messages of a group that were dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Dropped {
+pub(crate) struct DroppedMessages {
     pub(crate) group: u32,
     pub(crate) messages: u64,
 }

@@ -20,33 +20,33 @@ pub(super) const CHUNK_BYTES: usize = 64 << 10;
 const CHUNK_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Debug, Default)]
-pub(crate) struct Store {
-    ledger: Rc<Ledger>,
+pub(crate) struct OutputStore {
+    ledger: Rc<StoreLedger>,
     /// The chunk that the next copies are appended to. Its bytes are in `open_bytes` until it is full.
-    open: Option<Rc<Chunk>>,
+    open: Option<Rc<StoreChunk>>,
     open_bytes: Vec<u8>,
     /// The parts of the cork buffer that were already copied into chunks, sorted by their start in the buffer. They do
     /// not overlap.
-    copies: Vec<(usize, Piece)>,
+    copies: Vec<(usize, ChunkSlice)>,
 }
 
 #[derive(Debug, Default)]
-struct Ledger {
+struct StoreLedger {
     /// The memory that the store uses, in bytes: the sum of all [`Charge`]s.
     bytes: Cell<usize>,
     /// The chunks of shared frames, by the address of their bytes.
-    frames: RefCell<HashMap<*const u8, Weak<Chunk>>>,
+    frames: RefCell<HashMap<*const u8, Weak<StoreChunk>>>,
 }
 
 /// Memory that counts as used in the store until this value is dropped.
 #[derive(Debug)]
 pub(super) struct Charge {
-    ledger: Rc<Ledger>,
+    ledger: Rc<StoreLedger>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct Chunk {
+struct StoreChunk {
     /// Unset while the chunk is still being filled. Its bytes are in the store's `open_bytes` until then.
     bytes: OnceCell<Bytes>,
     charge: Charge,
@@ -55,12 +55,12 @@ struct Chunk {
 
 /// A part of a chunk.
 #[derive(Clone, Debug)]
-pub(super) struct Piece {
-    chunk: Rc<Chunk>,
+pub(super) struct ChunkSlice {
+    chunk: Rc<StoreChunk>,
     pub(super) range: Range<usize>,
 }
 
-impl Store {
+impl OutputStore {
     /// The memory in use, in bytes.
     #[inline]
     pub(crate) fn used_bytes(&self) -> usize {
@@ -82,12 +82,12 @@ impl Store {
         charge
     }
 
-    pub(super) fn bytes<'a>(&'a self, piece: &'a Piece) -> &'a [u8] {
+    pub(super) fn bytes<'a>(&'a self, piece: &'a ChunkSlice) -> &'a [u8] {
         &piece.chunk.bytes.get().map_or(&self.open_bytes[..], |bytes| bytes)[piece.range.clone()]
     }
 
     /// Stores a frame that other connections may wait for, too.
-    pub(super) fn share(&mut self, frame: &Bytes) -> Piece {
+    pub(super) fn share(&mut self, frame: &Bytes) -> ChunkSlice {
         let mut frames = self.ledger.frames.borrow_mut();
         let known = frames.entry(frame.as_ptr()).or_default();
         let chunk = known.upgrade().unwrap_or_else(|| {
@@ -95,23 +95,23 @@ impl Store {
             *known = Rc::downgrade(&chunk);
             chunk
         });
-        Piece { chunk, range: 0..frame.len() }
+        ChunkSlice { chunk, range: 0..frame.len() }
     }
 
     /// Stores bytes that only one connection waits for.
-    pub(super) fn adopt(&mut self, bytes: Vec<u8>) -> Piece {
+    pub(super) fn adopt(&mut self, bytes: Vec<u8>) -> ChunkSlice {
         let (range, capacity) = (0..bytes.len(), bytes.capacity());
-        Piece { chunk: self.chunk(Bytes::from(bytes).into(), capacity, false), range }
+        ChunkSlice { chunk: self.chunk(Bytes::from(bytes).into(), capacity, false), range }
     }
 
     /// Stores the beginning of `range` of `cork`, at least one byte. The bytes are copied only if no chunk has a copy
     /// of them yet.
-    pub(super) fn copy(&mut self, cork: &[u8], range: Range<usize>) -> Piece {
+    pub(super) fn copy(&mut self, cork: &[u8], range: Range<usize>) -> ChunkSlice {
         let place = self.copies.partition_point(|(start, copy)| start + copy.range.len() <= range.start);
         let end = match self.copies.get(place) {
             Some((start, copy)) if *start <= range.start => {
                 let from = copy.range.start + (range.start - start);
-                return Piece { chunk: copy.chunk.clone(), range: from..copy.range.end.min(from + range.len()) };
+                return ChunkSlice { chunk: copy.chunk.clone(), range: from..copy.range.end.min(from + range.len()) };
             }
             Some((start, _)) => range.end.min(*start),
             None => range.end,
@@ -122,7 +122,7 @@ impl Store {
     }
 
     /// Copies as much of `bytes` as the open chunk has space for.
-    fn append(&mut self, bytes: &[u8]) -> Piece {
+    fn append(&mut self, bytes: &[u8]) -> ChunkSlice {
         let chunk = match self.open.take() {
             Some(unused) if Rc::strong_count(&unused) == 1 => {
                 self.open_bytes.clear();
@@ -140,15 +140,15 @@ impl Store {
         let start = self.open_bytes.len();
         self.open_bytes.extend_from_slice(&bytes[..bytes.len().min(CHUNK_BYTES - start)]);
         self.open = Some(chunk.clone());
-        Piece { chunk, range: start..self.open_bytes.len() }
+        ChunkSlice { chunk, range: start..self.open_bytes.len() }
     }
 
-    fn chunk(&self, bytes: OnceCell<Bytes>, capacity: usize, is_frame: bool) -> Rc<Chunk> {
-        Rc::new(Chunk { bytes, charge: self.charge(capacity + CHUNK_OVERHEAD_BYTES), is_frame })
+    fn chunk(&self, bytes: OnceCell<Bytes>, capacity: usize, is_frame: bool) -> Rc<StoreChunk> {
+        Rc::new(StoreChunk { bytes, charge: self.charge(capacity + CHUNK_OVERHEAD_BYTES), is_frame })
     }
 }
 
-impl Piece {
+impl ChunkSlice {
     /// Extends this piece by `next`, if `next` directly follows it in the same chunk. Returns whether the pieces were
     /// joined.
     pub(super) fn join(&mut self, next: &Self) -> bool {
@@ -173,7 +173,7 @@ impl Drop for Charge {
     }
 }
 
-impl Drop for Chunk {
+impl Drop for StoreChunk {
     fn drop(&mut self) {
         if let Some(frame) = self.bytes.get().filter(|_| self.is_frame) {
             self.charge.ledger.frames.borrow_mut().remove(&frame.as_ptr());
@@ -187,7 +187,7 @@ mod tests {
 
     use super::*;
 
-    fn copy_all(store: &mut Store, cork: &[u8], mut range: Range<usize>) -> Vec<Piece> {
+    fn copy_all(store: &mut OutputStore, cork: &[u8], mut range: Range<usize>) -> Vec<ChunkSlice> {
         let mut pieces = Vec::new();
         while !range.is_empty() {
             pieces.push(store.copy(cork, range.clone()));
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn a_frame_counts_once_and_until_its_last_receiver_has_it() {
-        let (mut store, frame) = (Store::default(), Bytes::from(vec![1; 100_000]));
+        let (mut store, frame) = (OutputStore::default(), Bytes::from(vec![1; 100_000]));
         let mut pieces: Vec<_> = (0..10).map(|_| store.share(&frame.clone())).collect();
         pieces.truncate(1);
         assert_eq!(store.used_bytes(), 100_000 + CHUNK_OVERHEAD_BYTES);
@@ -211,7 +211,7 @@ mod tests {
         fn ranges_of_corks_keep_their_bytes_and_are_copied_once(
             turns in prop::collection::vec(prop::collection::vec((0..150_000_usize, 1..50_000_usize), 1..12), 1..4),
         ) {
-            let (mut store, mut kept, mut distinct) = (Store::default(), Vec::new(), 0);
+            let (mut store, mut kept, mut distinct) = (OutputStore::default(), Vec::new(), 0);
             for (turn, ranges) in turns.into_iter().enumerate() {
                 let cork: Vec<u8> = (0..200_000).map(|at| (at % 251 + turn) as u8).collect();
                 let mut is_wanted = vec![false; cork.len()];

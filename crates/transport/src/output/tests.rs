@@ -13,24 +13,30 @@ use crate::system::Socket;
 
 /// An output with a store of its own.
 #[derive(Default)]
-struct Queue(Output, Store);
+struct Queue(Output, OutputStore);
 
 impl Queue {
     /// Adds `frame` if the queue can make space for it, as a connection with a blocked socket does.
-    fn enqueue(&mut self, frame: Bytes, policy: Policy, limits: OutputLimits, dropped: &mut Vec<Dropped>) -> Verdict {
+    fn enqueue(
+        &mut self,
+        frame: Bytes,
+        policy: DropPolicy,
+        limits: OutputLimits,
+        dropped: &mut Vec<DroppedMessages>,
+    ) -> SpaceVerdict {
         let verdict = self.0.make_space(frame.len(), policy, limits, dropped);
-        if verdict == Verdict::Taken {
+        if verdict == SpaceVerdict::Taken {
             self.push_shared(frame, policy);
         }
         verdict
     }
 
-    fn push_shared(&mut self, frame: Bytes, policy: Policy) {
+    fn push_shared(&mut self, frame: Bytes, policy: DropPolicy) {
         self.0.push_shared(&frame, policy, &mut self.1);
     }
 
     /// Writes at the end of a turn.
-    fn write(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<Written> {
+    fn write(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<WriteOutcome> {
         let written = self.0.write(stream, cork, &mut self.1);
         self.1.forget_cork();
         written
@@ -81,20 +87,20 @@ fn a_peer_that_does_not_read_gets_all_of_it_later() {
     for turn in 0..200u32 {
         let cork: Vec<u8> = (0..60_000u32).map(|at| (at * 7 + turn) as u8).collect();
         output.0.push_corked(0..30_000, 3);
-        output.push_shared(Bytes::from(vec![turn as u8; SHARED_FROM_BYTES]), Policy::Keep);
-        output.push_shared(Bytes::from_static(b"small"), Policy::Keep);
+        output.push_shared(Bytes::from(vec![turn as u8; SHARED_FROM_BYTES]), DropPolicy::Keep);
+        output.push_shared(Bytes::from_static(b"small"), DropPolicy::Keep);
         output.0.push_corked(30_000..60_000, 2);
         sent.extend_from_slice(&cork[..30_000]);
         sent.extend(std::iter::repeat_n(turn as u8, SHARED_FROM_BYTES));
         sent.extend_from_slice(b"small");
         sent.extend_from_slice(&cork[30_000..]);
-        blocked |= output.write(&mut stream, &cork).expect("open") == Written::Blocked;
+        blocked |= output.write(&mut stream, &cork).expect("open") == WriteOutcome::Blocked;
     }
     assert!(blocked, "15 MB do not fit into the socket's buffers");
     assert!(output.messages() > 0 && output.len() < sent.len());
     let length = sent.len();
     let reader = std::thread::spawn(move || received(&mut peer, length));
-    while output.write(&mut stream, &[]).expect("open") == Written::Blocked {
+    while output.write(&mut stream, &[]).expect("open") == WriteOutcome::Blocked {
         std::thread::yield_now();
     }
     assert_eq!((output.len(), output.messages()), (0, 0));
@@ -121,7 +127,7 @@ fn a_peer_that_never_quite_keeps_up_costs_what_waits_and_no_more() {
 
 #[test]
 fn the_receivers_of_broadcasts_share_them_in_a_few_segments() {
-    let (mut outputs, mut store) = (Vec::from_iter((0..100).map(|_| Output::default())), Store::default());
+    let (mut outputs, mut store) = (Vec::from_iter((0..100).map(|_| Output::default())), OutputStore::default());
     for _turn in 0..4000 {
         for output in &mut outputs {
             output.push_corked(0..1000, 1);
@@ -177,7 +183,7 @@ fn waiting(output: &Queue) -> Vec<u8> {
 }
 
 /// Queues a message of 20,000 equal bytes. Returns what happened to it, and how many messages were dropped.
-fn enqueue(output: &mut Queue, byte: u8, policy: Policy, limits: OutputLimits) -> (Verdict, u64) {
+fn enqueue(output: &mut Queue, byte: u8, policy: DropPolicy, limits: OutputLimits) -> (SpaceVerdict, u64) {
     let mut dropped = Vec::new();
     let verdict = output.enqueue(Bytes::from(vec![byte; 20_000]), policy, limits, &mut dropped);
     (verdict, dropped.iter().map(|dropped| dropped.messages).sum())
@@ -187,28 +193,28 @@ fn enqueue(output: &mut Queue, byte: u8, policy: Policy, limits: OutputLimits) -
 fn ws_sec10_only_whole_droppable_messages_of_which_nothing_is_written_go() {
     let (mut stream, mut peer) = pair();
     let mut output = Queue::default();
-    let (oldest, newest) = (Policy::from(WhenFull::DropOldest), Policy::from(WhenFull::DropNewest));
+    let (oldest, newest) = (DropPolicy::from(WhenFull::DropOldest), DropPolicy::from(WhenFull::DropNewest));
     let mut begun = 0_u8;
     // Queue messages until the socket accepts no more data and a frame is partly written.
-    while output.write(&mut stream, &[]).expect("open") == Written::All || output.len() % 20_000 == 0 {
+    while output.write(&mut stream, &[]).expect("open") == WriteOutcome::All || output.len() % 20_000 == 0 {
         begun += 1;
         enqueue(&mut output, begun, oldest, UNLIMITED);
     }
     let full = OutputLimits { max_messages: output.messages(), ..UNLIMITED };
     let is_alone = output.messages() == 1;
     assert!(is_alone, "the socket takes all before it takes a part");
-    assert_eq!(enqueue(&mut output, 200, Policy::Keep, full), (Verdict::Full, 0), "what has begun stays");
-    for (byte, policy) in [(201, Policy::Keep), (202, oldest), (203, newest), (204, newest)] {
-        assert_eq!(enqueue(&mut output, byte, policy, UNLIMITED), (Verdict::Taken, 0));
+    assert_eq!(enqueue(&mut output, 200, DropPolicy::Keep, full), (SpaceVerdict::Full, 0), "what has begun stays");
+    for (byte, policy) in [(201, DropPolicy::Keep), (202, oldest), (203, newest), (204, newest)] {
+        assert_eq!(enqueue(&mut output, byte, policy, UNLIMITED), (SpaceVerdict::Taken, 0));
     }
     let full = OutputLimits { max_messages: 5, ..UNLIMITED };
-    assert_eq!(enqueue(&mut output, 205, newest, full), (Verdict::Dropped, 1), "it is the newest itself");
-    assert_eq!(enqueue(&mut output, 206, Policy::Keep, full), (Verdict::Taken, 1), "the oldest makes space");
-    assert_eq!(enqueue(&mut output, 207, Policy::Keep, full), (Verdict::Taken, 1), "then the newest");
+    assert_eq!(enqueue(&mut output, 205, newest, full), (SpaceVerdict::Dropped, 1), "it is the newest itself");
+    assert_eq!(enqueue(&mut output, 206, DropPolicy::Keep, full), (SpaceVerdict::Taken, 1), "the oldest makes space");
+    assert_eq!(enqueue(&mut output, 207, DropPolicy::Keep, full), (SpaceVerdict::Taken, 1), "then the newest");
     assert_eq!(waiting(&output), [begun, 201, 203, 206, 207]);
     let length = usize::from(begun) * 20_000 + 4 * 20_000;
     let reader = std::thread::spawn(move || received(&mut peer, length));
-    while output.write(&mut stream, &[]).expect("open") == Written::Blocked {
+    while output.write(&mut stream, &[]).expect("open") == WriteOutcome::Blocked {
         std::thread::yield_now();
     }
     assert_eq!((output.len(), output.messages()), (0, 0));
@@ -218,7 +224,7 @@ fn ws_sec10_only_whole_droppable_messages_of_which_nothing_is_written_go() {
 }
 
 /// Random policies for a message.
-fn policies() -> impl Strategy<Value = Policy> {
+fn policies() -> impl Strategy<Value = DropPolicy> {
     let when_shed = prop_oneof![
         Just(WhenShed::DropOldest),
         Just(WhenShed::DropNewest),
@@ -226,10 +232,10 @@ fn policies() -> impl Strategy<Value = Policy> {
     ];
     let group =
         (1..4_u32, when_shed, 0..5_usize, 0..300_usize).prop_map(|(group, when_shed, max_messages, max_bytes)| {
-            Policy::Drop { group, shedding: Shedding { when_shed, max_messages, max_bytes } }
+            DropPolicy::Drop { group, shedding: Shedding { when_shed, max_messages, max_bytes } }
         });
     prop_oneof![
-        2 => Just(Policy::Keep),
+        2 => Just(DropPolicy::Keep),
         1 => Just(WhenFull::DropOldest.into()),
         1 => Just(WhenFull::DropNewest.into()),
         6 => group,
@@ -241,7 +247,7 @@ fn policies() -> impl Strategy<Value = Policy> {
 struct Waiting {
     id: u8,
     bytes: usize,
-    policy: Policy,
+    policy: DropPolicy,
 }
 
 impl Waiting {
@@ -249,8 +255,8 @@ impl Waiting {
     /// dropped.
     fn rule(&self) -> Option<(u32, WhenShed)> {
         match self.policy {
-            Policy::Drop { group, shedding } => Some((group, shedding.when_shed)),
-            Policy::Keep | Policy::Await => None,
+            DropPolicy::Drop { group, shedding } => Some((group, shedding.when_shed)),
+            DropPolicy::Keep | DropPolicy::Await => None,
         }
     }
 
@@ -264,9 +270,9 @@ impl Waiting {
 }
 
 /// A simple and slow implementation of the rules, for one new message.
-fn model(queue: &mut Vec<Waiting>, new: Waiting, max_messages: usize) -> Verdict {
+fn model(queue: &mut Vec<Waiting>, new: Waiting, max_messages: usize) -> SpaceVerdict {
     let mut left = queue.clone();
-    if let Policy::Drop { group, shedding } = new.policy {
+    if let DropPolicy::Drop { group, shedding } = new.policy {
         if let WhenShed::LatestByKey(_) = shedding.when_shed {
             left.iter().position(|old| old.rule() == new.rule()).map(|index| left.remove(index));
         }
@@ -285,16 +291,16 @@ fn model(queue: &mut Vec<Waiting>, new: Waiting, max_messages: usize) -> Verdict
         let newest = || left.iter().rposition(Waiting::is_newest_to_go);
         match oldest.or_else(newest) {
             Some(index) => drop(left.remove(index)),
-            None if new.policy == Policy::Keep => return Verdict::Full,
-            None => return Verdict::Dropped,
+            None if new.policy == DropPolicy::Keep => return SpaceVerdict::Full,
+            None => return SpaceVerdict::Dropped,
         }
     }
     if left.len() < queue.len() && new.is_newest_to_go() {
-        return Verdict::Dropped;
+        return SpaceVerdict::Dropped;
     }
     left.push(new);
     *queue = left;
-    Verdict::Taken
+    SpaceVerdict::Taken
 }
 
 proptest! {
@@ -313,7 +319,7 @@ proptest! {
             prop_assert_eq!(waiting(&output), queue.iter().map(|waiting| waiting.id).collect::<Vec<_>>());
             prop_assert_eq!(output.len(), queue.iter().map(|waiting| waiting.bytes).sum::<usize>());
             let gone: u64 = dropped.iter().map(|dropped| dropped.messages).sum();
-            prop_assert_eq!(before + usize::from(verdict != Verdict::Full), output.messages() + gone as usize);
+            prop_assert_eq!(before + usize::from(verdict != SpaceVerdict::Full), output.messages() + gone as usize);
         }
     }
 
@@ -327,7 +333,7 @@ proptest! {
             let limits = OutputLimits { max_bytes, ..UNLIMITED };
             let verdict = output.enqueue(Bytes::from(vec![0; bytes]), policy, limits, &mut Vec::new());
             prop_assert!(output.len() <= max_bytes || output.messages() == 1, "{} bytes wait", output.len());
-            prop_assert!(verdict != Verdict::Dropped || policy != Policy::Keep);
+            prop_assert!(verdict != SpaceVerdict::Dropped || policy != DropPolicy::Keep);
         }
     }
 }

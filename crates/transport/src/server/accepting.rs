@@ -9,7 +9,7 @@ use mio::{Interest, Registry, Token};
 use wingbeat_base::warn_throttled;
 
 use crate::clock;
-use crate::connection::Phase;
+use crate::connection::ConnectionPhase;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::error::MAX_LISTENERS;
 use crate::mount::network::any_contains;
@@ -126,7 +126,7 @@ pub(crate) struct Arrival {
     stream: Option<(Stream, ConnectionPermit)>,
     listener: u8,
     /// The first phase of the connection; `None` if the connection is refused because of a limit.
-    phase: Option<Phase>,
+    phase: Option<ConnectionPhase>,
     options: Arc<SocketOptions>,
     handshake_timeout: Duration,
 }
@@ -140,7 +140,7 @@ impl Arrival {
         let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
         let (stream, phase) = match server.quota.take_for(counted_for.map(|peer| peer.ip())) {
             Ok(permit) => {
-                let phase = if listener.proxies.is_some() { Phase::Preamble } else { Phase::Head };
+                let phase = if listener.proxies.is_some() { ConnectionPhase::Preamble } else { ConnectionPhase::Head };
                 (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(phase))
             }
             Err(_) if listener.tls.is_some() => (None, None),

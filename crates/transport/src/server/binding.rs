@@ -1,5 +1,5 @@
-//! Binds the listening sockets. If the kernel distributes connections, each worker has its own socket on a TCP port, and
-//! all workers share one Unix socket.
+//! Binds the listening sockets. If the kernel distributes connections, each worker has its own socket on a TCP port,
+//! and all workers share one Unix socket.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -8,16 +8,22 @@ use socket2::{Domain, Protocol, SockRef, Socket as RawSocket, Type};
 
 use crate::config::Config;
 use crate::error::Error;
-use crate::server::listener::Place;
+use crate::server::listener::BindTarget;
 use crate::system::{Acceptor, BACKLOG, prepare_listener};
 
 /// Makes `count` acceptors for one TCP address or Unix socket path. Also returns the TCP address, with the port that
 /// the system chose if it was 0, or `None` for a Unix socket. Accepted TCP connections inherit the size of the send
 /// buffer.
-pub(crate) fn bind(place: &Place, count: usize, config: &Config) -> Result<(Vec<Acceptor>, Option<SocketAddr>), Error> {
+pub(crate) fn bind(
+    place: &BindTarget,
+    count: usize,
+    config: &Config,
+) -> Result<(Vec<Acceptor>, Option<SocketAddr>), Error> {
     match place {
-        Place::Tcp(address) => bind_tcp(*address, count, config).map(|(acceptors, local)| (acceptors, Some(local))),
-        Place::Unix { path, mode } => Acceptor::unix(path, *mode, count, config.shared_port)
+        BindTarget::Tcp(address) => {
+            bind_tcp(*address, count, config).map(|(acceptors, local)| (acceptors, Some(local)))
+        }
+        BindTarget::Unix { path, mode } => Acceptor::unix(path, *mode, count, config.shared_port)
             .map(|acceptors| (acceptors, None))
             .map_err(|source| Error::ListenUnix { path: path.clone(), source }),
     }

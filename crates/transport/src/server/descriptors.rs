@@ -23,7 +23,7 @@ pub(crate) const RESERVE_TIME: Duration = Duration::from_secs(1);
 
 /// How many descriptors were left when a socket was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Supply {
+enum DescriptorSupply {
     /// More descriptors were left than the reserve has.
     Ample,
     /// The socket has one of the reserved descriptors.
@@ -65,7 +65,7 @@ impl Descriptors {
     /// Whether `descriptor` is one of the reserved ones. Its connection may then make one short HTTP request, but no
     /// request for a mount.
     pub(crate) fn is_in_reserve(&self, descriptor: Option<u64>) -> bool {
-        self.supply(descriptor) != Supply::Ample
+        self.supply(descriptor) != DescriptorSupply::Ample
     }
 
     /// Call this for each accepted connection.
@@ -80,17 +80,17 @@ impl Descriptors {
         if !self.are_short.load(Ordering::Relaxed) {
             return true;
         }
-        let supply = acceptor.next_descriptor().map_or(Supply::Exhausted, |next| self.supply(next));
+        let supply = acceptor.next_descriptor().map_or(DescriptorSupply::Exhausted, |next| self.supply(next));
         match supply {
-            Supply::Ample => self.are_short.store(false, Ordering::Relaxed),
-            Supply::Reserve => {}
-            Supply::Exhausted => self.warn(None),
+            DescriptorSupply::Ample => self.are_short.store(false, Ordering::Relaxed),
+            DescriptorSupply::Reserve => {}
+            DescriptorSupply::Exhausted => self.warn(None),
         }
-        supply != Supply::Exhausted
+        supply != DescriptorSupply::Exhausted
     }
 
-    fn supply(&self, descriptor: Option<u64>) -> Supply {
-        descriptor.map_or(Supply::Ample, |descriptor| supply(descriptor, self.limit.load(Ordering::Relaxed)))
+    fn supply(&self, descriptor: Option<u64>) -> DescriptorSupply {
+        descriptor.map_or(DescriptorSupply::Ample, |descriptor| supply(descriptor, self.limit.load(Ordering::Relaxed)))
     }
 
     /// The 503 response to a request for a mount, on a connection that has a reserved descriptor.
@@ -104,23 +104,23 @@ impl Descriptors {
     /// Logs that a client was refused, or that an accept has failed with `error`; at most once a second.
     #[cold]
     pub(crate) fn warn(&self, error: Option<&io::Error>) {
-        let Some(unsaid) = self.log.admit() else { return };
+        let Some(suppressed) = self.log.admit() else { return };
         let limit = self.limit.load(Ordering::Relaxed);
         match error {
-            None => tracing::warn!(limit, unsaid, "refusing clients: too many open files; raise `ulimit -n`"),
+            None => tracing::warn!(limit, suppressed, "refusing clients: too many open files; raise `ulimit -n`"),
             Some(error) => {
-                tracing::warn!(%error, limit, unsaid, "cannot accept connections; if too many files are open, raise `ulimit -n`");
+                tracing::warn!(%error, limit, suppressed, "cannot accept connections; if too many files are open, raise `ulimit -n`");
             }
         }
     }
 }
 
-fn supply(descriptor: u64, limit: u64) -> Supply {
+fn supply(descriptor: u64, limit: u64) -> DescriptorSupply {
     let reserve = MAX_RESERVE.min(limit / 8);
     match limit.saturating_sub(descriptor + 1) {
-        left if left >= reserve => Supply::Ample,
-        left if left >= reserve / 4 => Supply::Reserve,
-        _ => Supply::Exhausted,
+        left if left >= reserve => DescriptorSupply::Ample,
+        left if left >= reserve / 4 => DescriptorSupply::Reserve,
+        _ => DescriptorSupply::Exhausted,
     }
 }
 
@@ -131,16 +131,16 @@ mod tests {
     #[test]
     fn the_reserve_is_an_eighth_of_the_limit_and_at_most_128() {
         for (descriptor, limit, expected) in [
-            (895, 1024, Supply::Ample),
-            (896, 1024, Supply::Reserve),
-            (991, 1024, Supply::Reserve),
-            (992, 1024, Supply::Exhausted),
-            (2000, 1024, Supply::Exhausted),
-            (223, 256, Supply::Ample),
-            (224, 256, Supply::Reserve),
-            (99_871, 100_000, Supply::Ample),
-            (99_872, 100_000, Supply::Reserve),
-            (1 << 31, u64::MAX, Supply::Ample),
+            (895, 1024, DescriptorSupply::Ample),
+            (896, 1024, DescriptorSupply::Reserve),
+            (991, 1024, DescriptorSupply::Reserve),
+            (992, 1024, DescriptorSupply::Exhausted),
+            (2000, 1024, DescriptorSupply::Exhausted),
+            (223, 256, DescriptorSupply::Ample),
+            (224, 256, DescriptorSupply::Reserve),
+            (99_871, 100_000, DescriptorSupply::Ample),
+            (99_872, 100_000, DescriptorSupply::Reserve),
+            (1 << 31, u64::MAX, DescriptorSupply::Ample),
         ] {
             assert_eq!(supply(descriptor, limit), expected, "{descriptor} of {limit}");
         }

@@ -18,24 +18,24 @@ use tokio::time::Sleep;
 
 use crate::clock;
 use crate::config::MAX_SPIN;
-use crate::connection::Phase;
+use crate::connection::ConnectionPhase;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
-use crate::connection::timers::End;
+use crate::connection::timers::EndAction;
 use crate::connection::turn_state::TurnState;
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::handshake::{self, Handshakes};
 use crate::server::pauses::Pauses;
-use crate::server::publisher::Publisher;
-use crate::server::read_queues::{Costly, ReadQueues};
-use crate::server::shutdown::{Order, Shutdown};
+use crate::server::publisher::StatsPublisher;
+use crate::server::read_queues::{CostlyInput, ReadQueues};
+use crate::server::shutdown::{Shutdown, ShutdownOrder};
 use crate::server::spin::Spin;
 use crate::server::tls::TlsConfig;
-use crate::system::{Acceptor, Event, Events, Input};
+use crate::system::{Acceptor, Events, ReadOutcome, ReadinessEvent};
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::{Activity, SLOW, Watchdog};
+use crate::worker::watchdog::{SLOW, Watchdog, WorkerActivity};
 
 /// The maximum number of readiness events that the worker takes in one turn.
 const EVENTS_PER_BATCH: usize = 1024;
@@ -56,7 +56,7 @@ pub(crate) struct EventLoop {
     /// The read buffer that all connections share.
     buffer: Vec<u8>,
     inbox: Inbox,
-    publisher: Publisher,
+    publisher: StatsPublisher,
     shutdown: Rc<Shutdown>,
     holds: Rc<Holds>,
     /// Detects times in which the worker did not run. `None` for the worker of a test, whose clock jumps.
@@ -95,7 +95,7 @@ impl EventLoop {
             turn,
             handshakes,
             waiting: ReadQueues::default(),
-            publisher: Publisher::default(),
+            publisher: StatsPublisher::default(),
             pauses: Some(Pauses::new(clock::now())),
         })
     }
@@ -125,7 +125,7 @@ impl EventLoop {
             self.take_batch(&mut events)?;
         }
         let _in_turn = InTurn::enter(&self.inbox);
-        self.turn.for_each(|cx| cx.end(End::Lose));
+        self.turn.for_each(|cx| cx.end(EndAction::Lose));
         self.turn.carry_out();
         self.publisher.publish(&mut self.turn);
         let cancelled = self.inbox.tasks().cancel();
@@ -215,7 +215,7 @@ impl EventLoop {
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
             if !self.turn.connection(index).is_some_and(|mut connection| self.waiting.defer(index, &mut connection)) {
-                self.take_turn(index);
+                self.serve_connection(index);
             }
         }
         if !self.waiting.is_empty() {
@@ -226,7 +226,7 @@ impl EventLoop {
             self.accept();
         }
         self.shut_down(begun);
-        self.turn.watchdog.note(Activity::Other, 0);
+        self.turn.watchdog.note(WorkerActivity::Other, 0);
         self.turn.flush(WRITES_PER_BATCH);
         self.turn.write_postponed();
         self.turn.carry_out();
@@ -266,7 +266,7 @@ impl EventLoop {
     fn serve_waiting(&mut self, begun: Instant) {
         let mut now = clock::now();
         let taken = now.saturating_duration_since(begun);
-        for kind in Costly::ALL {
+        for kind in CostlyInput::ALL {
             let until = now + ReadQueues::share(kind, taken);
             while now < until
                 && let Some(index) = self.waiting.pop(kind)
@@ -274,8 +274,8 @@ impl EventLoop {
                 if let Some(mut connection) = self.turn.connection(index) {
                     connection.is_queued = false;
                 }
-                self.turn.watchdog.note(Activity::Other, 0);
-                self.take_turn(index);
+                self.turn.watchdog.note(WorkerActivity::Other, 0);
+                self.serve_connection(index);
                 now = clock::now();
             }
         }
@@ -289,7 +289,7 @@ impl EventLoop {
         self.acceptors.accept(&self.handshakes.server, |arrival| arrival.enter(&mut self.turn));
     }
 
-    fn handle_event(&mut self, event: Event) {
+    fn handle_event(&mut self, event: ReadinessEvent) {
         let index = event.token as u32;
         let Some(mut connection) = self.turn.connection(index) else { return };
         connection.hung_up |= event.has_ended;
@@ -299,14 +299,14 @@ impl EventLoop {
         }
         // After a hangup, a write may fail and end the connection. So read its last messages at once, instead of
         // putting it into a read queue.
-        let is_last_input = event.has_ended && Costly::of(&connection) != Some(Costly::Handshake);
+        let is_last_input = event.has_ended && CostlyInput::of(&connection) != Some(CostlyInput::Handshake);
         if is_last_input || (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
-            self.take_turn(index);
+            self.serve_connection(index);
         }
     }
 
     /// Handles one connection: reads at most one buffer of input, delivers the messages, and writes the output.
-    fn take_turn(&mut self, index: u32) {
+    fn serve_connection(&mut self, index: u32) {
         while self.read(index) {}
         self.turn.carry_out();
         self.turn.flush_one(index);
@@ -323,7 +323,7 @@ impl EventLoop {
         let kept = connection.rest.len();
         let payload = connection.read_payload();
         let is_payload = payload.is_some();
-        let input @ Input { count, is_drained } =
+        let input @ ReadOutcome { count, is_drained } =
             match payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer)) {
                 Ok(input) if input.count > 0 => input,
                 Err(error) if error.kind() == ErrorKind::Interrupted => return true,
@@ -381,16 +381,16 @@ impl EventLoop {
         {
             let connection = cx.connection_ref();
             let taken = match connection.phase {
-                Phase::Lingering => return input.len(),
-                Phase::Deciding => None,
-                Phase::Preamble => self.handshakes.take_preamble(cx, &input[used..]),
-                Phase::Head => {
+                ConnectionPhase::Lingering => return input.len(),
+                ConnectionPhase::Deciding => None,
+                ConnectionPhase::Preamble => self.handshakes.take_preamble(cx, &input[used..]),
+                ConnectionPhase::Head => {
                     // The number of bytes of the head that were checked before. A PROXY header before the head does not
                     // count.
                     let seen = connection.rest.len().saturating_sub(used);
                     self.handshakes.take_head(cx, &input[used..], seen)
                 }
-                Phase::Open | Phase::Closing => cx.take_input(&mut input[used..]),
+                ConnectionPhase::Open | ConnectionPhase::Closing => cx.take_input(&mut input[used..]),
             };
             match taken {
                 Some(taken) => used += taken,
@@ -407,7 +407,12 @@ impl EventLoop {
                 self.read_before_timeout(index, tick);
                 let Some(mut connection) = self.turn.connection(index) else { continue };
                 let Some(is_over) = connection.take_due(tick) else { continue };
-                if is_over && matches!(connection.phase, Phase::Preamble | Phase::Head | Phase::Deciding) {
+                if is_over
+                    && matches!(
+                        connection.phase,
+                        ConnectionPhase::Preamble | ConnectionPhase::Head | ConnectionPhase::Deciding
+                    )
+                {
                     if let Some(cx) = self.turn.context(index) {
                         handshake::handle_deadline(cx);
                     }
@@ -432,17 +437,17 @@ impl EventLoop {
         if let Some(mut connection) = self.turn.connection(index)
             && connection.is_timing_out(tick)
             && connection.may_read()
-            && !(connection.readable && Costly::of(&connection) == Some(Costly::Handshake))
+            && !(connection.readable && CostlyInput::of(&connection) == Some(CostlyInput::Handshake))
         {
             connection.readable = true;
-            self.take_turn(index);
+            self.serve_connection(index);
         }
     }
 
     /// Closes connections if the server shuts down.
     fn shut_down(&mut self, now: Instant) {
         if let Some(order) = self.shutdown.take_order() {
-            if let Order::Drain { .. } = order {
+            if let ShutdownOrder::Drain { .. } = order {
                 self.acceptors.accept_the_last(&self.handshakes.server, |arrival| arrival.enter(&mut self.turn));
             }
             self.acceptors.end(self.turn.poller.registry());

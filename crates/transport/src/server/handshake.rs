@@ -10,20 +10,20 @@ use http::StatusCode;
 use wingbeat_base::warn_throttled;
 use wingbeat_websocket::handshake::{may_complete_head, parse_head};
 
-use crate::connection::Phase;
-use crate::connection::timers::End;
+use crate::connection::ConnectionPhase;
+use crate::connection::timers::EndAction;
 use crate::context::Context;
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::mount::decision::ask;
 use crate::mount::proxy_protocol;
 use crate::mount::refusal::{TOO_MANY, refuse};
-use crate::mount::request::Source;
-use crate::mount::{Request, Route};
+use crate::mount::request::RequestSource;
+use crate::mount::{AnyMount, Request};
 use crate::server::opening::{handle_answer, respond};
 use crate::server::state::ServerState;
 use crate::stream::Stream;
-use crate::worker::watchdog::Activity;
+use crate::worker::watchdog::WorkerActivity;
 
 /// The response to a client with too many connections, before its request is read.
 pub(crate) const TOO_MANY_HEAD: &[u8] =
@@ -33,7 +33,7 @@ pub(crate) const TOO_MANY_HEAD: &[u8] =
 const REFUSED_IN_RESERVE: Duration = Duration::from_millis(100);
 
 /// Serves a connection with hyper, beginning with the bytes that were already read.
-pub(crate) type ServeHttp = Box<dyn Fn(Stream, Bytes, Source, HttpPermit) + Send>;
+pub(crate) type ServeHttp = Box<dyn Fn(Stream, Bytes, RequestSource, HttpPermit) + Send>;
 
 /// What a worker needs to open connections.
 pub(crate) struct Handshakes {
@@ -49,12 +49,12 @@ impl Handshakes {
             Err(error) => {
                 let peer = cx.connection_ref().stream.peer_addr();
                 tracing::debug!(?peer, %error, "refused a connection without a valid PROXY header");
-                cx.end(End::Lose);
+                cx.end(EndAction::Lose);
                 return Some(input.len());
             }
         };
         let mut connection = cx.connection();
-        connection.phase = Phase::Head;
+        connection.phase = ConnectionPhase::Head;
         if let Some(client) = header.client {
             connection.rare_mut().peer_addr = Some(client);
             // If the address in the PROXY header is another trusted proxy, do not count it: the client's address comes
@@ -63,7 +63,7 @@ impl Handshakes {
             let names_others = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
             if !names_others && !self.server.quota.assign(&mut connection.permit, client.ip()) {
                 let is_told = !connection.stream.is_encrypted() && connection.stream.write(TOO_MANY_HEAD).is_ok();
-                cx.end(if is_told { End::Finish } else { End::Lose });
+                cx.end(if is_told { EndAction::Finish } else { EndAction::Lose });
                 return Some(input.len());
             }
         }
@@ -103,7 +103,7 @@ impl Handshakes {
 
     fn route(&self, mut cx: Context<'_>, head: http::request::Parts, input: &[u8], used: usize) -> Option<usize> {
         let listener = Some(cx.connection_ref().listener);
-        let Some((Route::Socket(mount), path_params)) = self.server.find_route(head.uri.path(), listener) else {
+        let Some((AnyMount::Socket(mount), path_params)) = self.server.find_route(head.uri.path(), listener) else {
             self.hand_over(cx, input);
             return Some(input.len());
         };
@@ -113,7 +113,7 @@ impl Handshakes {
         let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None, worker: None };
         connection.asks_for_head = request.head.method == http::Method::HEAD;
         // The worker handles no further input until the request is answered.
-        connection.phase = Phase::Deciding;
+        connection.phase = ConnectionPhase::Deciding;
         self.server.identify(&mut request, Some(connection.listener));
         // If a trusted proxy has sent the client's address, count the connection for that address.
         if let Some(client) = request.peer_addr.filter(|_| request.peer_addr != peer_addr) {
@@ -130,7 +130,7 @@ impl Handshakes {
             cx.connection().set_deadline(deadline);
             return Some(used);
         }
-        cx.turn.watchdog.note(Activity::Request, cx.index);
+        cx.turn.watchdog.note(WorkerActivity::Request, cx.index);
         handle_answer(&mut cx, ask(mount, request, &self.server.config.redaction));
         Some(used)
     }
@@ -146,7 +146,7 @@ impl Handshakes {
             warn_throttled!(%error, "cannot hand a connection over to the HTTP server; it is dropped");
             return;
         }
-        let source = Source {
+        let source = RequestSource {
             peer_addr: connection.peer_addr(),
             scheme: scheme(connection.stream.is_encrypted()),
             listener: Some(connection.listener),
@@ -168,12 +168,12 @@ fn scheme(is_encrypted: bool) -> http::uri::Scheme {
 pub(crate) fn handle_deadline(mut cx: Context<'_>) {
     let connection = cx.connection_ref();
     match connection.phase {
-        Phase::Head if !connection.rest.is_empty() => {
+        ConnectionPhase::Head if !connection.rest.is_empty() => {
             respond(&mut cx, refuse(StatusCode::REQUEST_TIMEOUT, "the request head did not arrive in time"));
         }
-        Phase::Deciding => {
+        ConnectionPhase::Deciding => {
             respond(&mut cx, refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time"));
         }
-        _ => cx.end(End::Lose),
+        _ => cx.end(EndAction::Lose),
     }
 }

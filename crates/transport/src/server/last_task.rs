@@ -14,19 +14,19 @@ use crate::clock;
 /// The time that the last task gets even if the workers have used up the time of the shutdown.
 const MIN_TIME: Duration = Duration::from_secs(1);
 
-type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The task that runs after all workers have ended; see the [module](self). By default there is no task.
 #[derive(Default)]
 pub(crate) struct LastTask {
-    task: Mutex<Option<Task>>,
+    task: Mutex<Option<BoxedTask>>,
     ended_workers: AtomicUsize,
     /// When the time of the shutdown is over.
     deadline: watch::Sender<Option<Instant>>,
 }
 
 impl LastTask {
-    pub(crate) fn new(task: Task) -> Self {
+    pub(crate) fn new(task: BoxedTask) -> Self {
         Self { task: Mutex::new(Some(task)), ..Self::default() }
     }
 

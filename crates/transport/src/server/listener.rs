@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::mount::forwarded::{ForwardedFields, Trust};
+use crate::mount::forwarded::{ForwardedFields, TrustedProxies};
 use crate::mount::network::{Network, any_contains};
 use crate::server::tls::TlsConfig;
 
@@ -20,20 +20,20 @@ use crate::server::tls::TlsConfig;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Listener {
-    pub(crate) place: Place,
+    pub(crate) place: BindTarget,
     pub(crate) tls: Option<TlsConfig>,
     pub(crate) http2: bool,
     /// The proxies that may connect. If this is set, every connection must begin with a PROXY header.
     pub(crate) proxies: Option<Vec<Network>>,
     /// The proxies whose header fields are trusted.
-    pub(crate) trust: Option<Trust>,
+    pub(crate) trust: Option<TrustedProxies>,
     /// Only this listener and those with the same option serve the mounts at and below this path. The path has no slash
     /// at its end.
     exclusive_path: Option<String>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Place {
+pub(crate) enum BindTarget {
     Tcp(SocketAddr),
     Unix { path: PathBuf, mode: Option<u32> },
 }
@@ -42,7 +42,7 @@ impl Listener {
     /// Listens on a TCP address. With port 0 the system chooses the port. All workers get connections.
     #[must_use]
     pub fn tcp(address: SocketAddr) -> Self {
-        Self::new(Place::Tcp(address))
+        Self::new(BindTarget::Tcp(address))
     }
 
     /// Listens on a Unix socket. The server replaces a socket file that no process listens on, and removes its own file
@@ -50,10 +50,10 @@ impl Listener {
     /// with this listener.
     #[must_use]
     pub fn unix(path: impl Into<PathBuf>) -> Self {
-        Self::new(Place::Unix { path: path.into(), mode: None })
+        Self::new(BindTarget::Unix { path: path.into(), mode: None })
     }
 
-    fn new(place: Place) -> Self {
+    fn new(place: BindTarget) -> Self {
         Self { place, tls: None, http2: true, proxies: None, trust: None, exclusive_path: None }
     }
 
@@ -61,7 +61,7 @@ impl Listener {
     /// process's umask decides. A TCP listener ignores this.
     #[must_use]
     pub fn with_mode(mut self, bits: u32) -> Self {
-        if let Place::Unix { mode, .. } = &mut self.place {
+        if let BindTarget::Unix { mode, .. } = &mut self.place {
             *mode = Some(bits);
         }
         self
@@ -106,8 +106,8 @@ impl Listener {
         self
     }
 
-    /// Serves the mounts at and below `path`, such as `/api`, only on the listeners that have this option. On the others,
-    /// such a request goes to the application's service, as for any path without a mount.
+    /// Serves the mounts at and below `path`, such as `/api`, only on the listeners that have this option. On the
+    /// others, such a request goes to the application's service, as for any path without a mount.
     #[must_use]
     pub fn with_exclusive_path(self, path: &str) -> Self {
         let path = format!("/{}", path.trim_start_matches('/'));
@@ -124,8 +124,8 @@ impl Listener {
     #[must_use]
     pub fn unix_path(&self) -> Option<&Path> {
         match &self.place {
-            Place::Tcp(_) => None,
-            Place::Unix { path, .. } => Some(path),
+            BindTarget::Tcp(_) => None,
+            BindTarget::Unix { path, .. } => Some(path),
         }
     }
 

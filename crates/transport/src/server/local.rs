@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::id::{ConnectionId, WorkerId};
 use crate::mount::decision::{ask, decide};
 use crate::mount::refusal::refuse;
-use crate::mount::{Request, Route};
+use crate::mount::{AnyMount, Request};
 use crate::server::Server;
 use crate::server::event_loop::EventLoop;
 use crate::server::handshake::Handshakes;
@@ -75,7 +75,7 @@ impl Running {
         limits: MemoryLimits,
     ) -> Result<(ConnectionId, MemoryClient), http::Response<Bytes>> {
         let (server, workers) = (&self.server, self.workers().clone());
-        let Some((Route::Socket(mount), path_params)) = server.routes.find(head.uri.path()) else {
+        let Some((AnyMount::Socket(mount), path_params)) = server.routes.find(head.uri.path()) else {
             return Err(refuse(StatusCode::NOT_FOUND, "not found"));
         };
         let scheme = http::uri::Scheme::HTTP;

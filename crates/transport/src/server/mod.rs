@@ -32,13 +32,13 @@ use wingbeat_websocket::handshake::HeadLimits;
 use crate::config::Config;
 use crate::connection::quota::ConnectionQuota;
 use crate::error::{Error, MAX_LISTENERS};
-use crate::http::application::Application;
-use crate::http::{Http, HttpService};
+use crate::http::application::ErasedService;
+use crate::http::{HttpContext, HttpService};
 use crate::id::WorkerId;
-use crate::mount::accept::{Accept, Opening};
+use crate::mount::accept::{Accept, OpenAnswer};
 use crate::mount::http_mount::HttpMount;
 use crate::mount::raw::RawMount;
-use crate::mount::{Mount, Request, Route, Routes};
+use crate::mount::{AnyMount, Mount, MountTable, Request};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
 use crate::server::binding::bind;
@@ -79,7 +79,7 @@ const MAX_TURNED_AWAY: usize = 64;
 #[derive(Default)]
 pub struct Server {
     config: Config,
-    mounts: Vec<(String, Route)>,
+    mounts: Vec<(String, AnyMount)>,
     observer: Option<Arc<dyn Observer>>,
     last_task: LastTask,
 }
@@ -95,7 +95,7 @@ impl Server {
     /// segment.
     #[must_use]
     pub fn mount(mut self, path: &str, mount: impl Mount) -> Self {
-        self.mounts.push((path.to_owned(), Route::Socket(Arc::new(mount))));
+        self.mounts.push((path.to_owned(), AnyMount::Socket(Arc::new(mount))));
         self
     }
 
@@ -103,7 +103,7 @@ impl Server {
     /// bodies. `path` has the same form as in [`mount`](Self::mount).
     #[must_use]
     pub fn http(mut self, path: &str, mount: impl HttpMount) -> Self {
-        self.mounts.push((path.to_owned(), Route::Http(Arc::new(mount))));
+        self.mounts.push((path.to_owned(), AnyMount::Http(Arc::new(mount))));
         self
     }
 
@@ -132,7 +132,7 @@ impl Server {
         options: SocketOptions,
         open: impl Fn(&Request) -> Result<A, http::Response<Bytes>> + Send + Sync + 'static,
     ) -> Self {
-        let open = move |request: Request| Opening::Now(open(&request).map(Into::into));
+        let open = move |request: Request| OpenAnswer::Now(open(&request).map(Into::into));
         self.mount(path, RawMount { options: Arc::new(options), open })
     }
 
@@ -150,7 +150,7 @@ impl Server {
     {
         let open = move |request: Request| {
             let decision = open(request);
-            Opening::Later(Box::pin(async { decision.await.map(Into::into) }))
+            OpenAnswer::Later(Box::pin(async { decision.await.map(Into::into) }))
         };
         self.mount(path, RawMount { options: Arc::new(options), open })
     }
@@ -185,17 +185,17 @@ impl Server {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
-        self.start_with(&|| Application::new(http.clone()))
+        self.start_with(&|| ErasedService::new(http.clone()))
     }
 
     /// Calls `application` once for each worker, so that the workers share no lock.
-    fn start_with(self, application: &dyn Fn() -> Application) -> Result<Running, Error> {
+    fn start_with(self, application: &dyn Fn() -> ErasedService) -> Result<Running, Error> {
         let listeners = match &self.config.listeners[..] {
             [] => vec![self.config.listen.into()],
             listeners => listeners.to_vec(),
         };
         let serve_http = |server: &Arc<ServerState>, worker, stop: &watch::Receiver<bool>| -> ServeHttp {
-            let http = Http { application: application(), server: server.clone(), worker, stop: stop.clone() };
+            let http = HttpContext { application: application(), server: server.clone(), worker, stop: stop.clone() };
             Box::new(move |stream, early, source, permit| {
                 tokio::spawn(http.clone().serve(stream, early, source, permit));
             })
@@ -235,7 +235,7 @@ impl Server {
     }
 
     fn into_state(self, listeners: Vec<Listener>) -> Result<(Arc<ServerState>, Vec<InboxReceiver>), Error> {
-        let mut routes = Routes::default();
+        let mut routes = MountTable::default();
         for (path, mount) in self.mounts {
             routes.insert(&path, mount)?;
         }

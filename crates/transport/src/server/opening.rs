@@ -10,7 +10,7 @@ use http::{HeaderValue, StatusCode, header};
 use wingbeat_websocket::handshake::write_response_head;
 use wingbeat_websocket::{self as websocket, Role};
 
-use crate::connection::Phase;
+use crate::connection::ConnectionPhase;
 use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::keep_alive::KeepAliveState;
 use crate::connection::quota::ConnectionPermit;
@@ -24,7 +24,7 @@ use crate::server::shutdown::Shutdown;
 use crate::stream::Stream;
 use crate::worker::inbox::{Command, Workers};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::Activity;
+use crate::worker::watchdog::WorkerActivity;
 
 /// Carries out the answer of a mount. If the answer is not ready, a task waits for it.
 pub(crate) fn handle_answer(cx: &mut Context<'_>, answer: Answer) {
@@ -51,7 +51,7 @@ fn decide_later(cx: &Context<'_>, mut future: LaterAnswer) {
         let answer = poll_fn(|cx| poll_answer(&mut future, cx)).await;
         let _ = inbox.post_always(Command::RunLater(Box::new(move |turn| {
             if let Some(mut cx) = turn.context_of(to)
-                && cx.connection_ref().phase == Phase::Deciding
+                && cx.connection_ref().phase == ConnectionPhase::Deciding
             {
                 handle_answer(&mut cx, answer);
             }
@@ -63,7 +63,7 @@ fn decide_later(cx: &Context<'_>, mut future: LaterAnswer) {
 fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     let mut connection = cx.connection();
     let options = upgrade.options;
-    connection.phase = Phase::Open;
+    connection.phase = ConnectionPhase::Open;
     connection.protocol = websocket::Connection::new(Role::Server, options.limits);
     if let (Some((params, grant)), Some(config)) = (upgrade.deflate, options.deflate) {
         connection.protocol.set_deflate(params, grant);
@@ -89,7 +89,7 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     connection.note_open(&upgrade.response, upgrade.request_head);
     connection.read_again();
     cx.turn.slots[cx.index as usize].handler = Some(upgrade.handler);
-    cx.call(Activity::Open, |handler, cx| {
+    cx.call(WorkerActivity::Open, |handler, cx| {
         cx.turn.watchdog.note_handler(cx.index, handler.name());
         handler.handle_open(cx);
     });

@@ -16,7 +16,7 @@ const INTERVAL: Tick = 5;
 const PUBLICATIONS_PER_COUNT: u32 = 10;
 
 #[derive(Default)]
-pub(crate) struct Publisher {
+pub(crate) struct StatsPublisher {
     #[cfg(feature = "metrics")]
     published: Stats,
     publish_at: Tick,
@@ -25,7 +25,7 @@ pub(crate) struct Publisher {
     is_stale: bool,
 }
 
-impl Publisher {
+impl StatsPublisher {
     /// When to publish next, if anything may have changed.
     pub(crate) fn next(&self, turn: &Turn) -> Option<Instant> {
         self.is_stale.then(|| turn.state.deadlines.instant(self.publish_at))

@@ -6,37 +6,37 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crate::clock;
-use crate::connection::{Connection, Phase, Volume};
+use crate::connection::{Connection, ConnectionPhase, InputVolume};
 
 /// The time that each queue gets at least in a turn, even if the turn has little other work.
 const MIN_SHARE: Duration = Duration::from_millis(2);
 /// The longest time that a turn spends on a queue of uploads. A turn that begins with empty queues also reads uploads
 /// without queueing them for this long, which gives more throughput to a few clients with large messages.
 const UPLOAD_TIME: Duration = Duration::from_millis(6);
-/// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog instead,
-/// where their handshake timeout has not begun.
+/// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog
+/// instead, where their handshake timeout has not begun.
 const MAX_HANDSHAKES: usize = 256;
 
 /// The kind of input that takes long to handle. Each kind has its own queue, so that uploads delay neither handshakes
 /// nor messages of medium size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Costly {
+pub(crate) enum CostlyInput {
     Handshake,
     Medium,
     Bulk,
 }
 
-impl Costly {
+impl CostlyInput {
     pub(crate) const ALL: [Self; 3] = [Self::Handshake, Self::Medium, Self::Bulk];
 
     /// The kind of input that `connection` has; `None` if the input is small, so that the worker reads it at once.
     #[inline]
     pub(crate) fn of(connection: &Connection) -> Option<Self> {
         match (connection.phase, connection.volume) {
-            (Phase::Preamble | Phase::Head, _) => Some(Self::Handshake),
-            (_, Volume::Small) => None,
-            (_, Volume::Medium) => Some(Self::Medium),
-            (_, Volume::Bulk) => Some(Self::Bulk),
+            (ConnectionPhase::Preamble | ConnectionPhase::Head, _) => Some(Self::Handshake),
+            (_, InputVolume::Small) => None,
+            (_, InputVolume::Medium) => Some(Self::Medium),
+            (_, InputVolume::Bulk) => Some(Self::Bulk),
         }
     }
 }
@@ -45,7 +45,7 @@ impl Costly {
 /// be gone by the time its index is taken out.
 #[derive(Default)]
 pub(crate) struct ReadQueues {
-    queues: [VecDeque<u32>; Costly::ALL.len()],
+    queues: [VecDeque<u32>; CostlyInput::ALL.len()],
     /// When the current turn began; `None` if the queues were not empty then.
     prompt_since: Option<Instant>,
 }
@@ -53,8 +53,8 @@ pub(crate) struct ReadQueues {
 impl ReadQueues {
     /// How long a turn may read from the queue for `kind`, after it has spent `taken` on other work. The queue gets as
     /// much time as that work, within limits, so that a busy worker still serves new clients and uploads.
-    pub(crate) fn share(kind: Costly, taken: Duration) -> Duration {
-        if kind == Costly::Handshake { taken.max(MIN_SHARE) } else { taken.clamp(MIN_SHARE, UPLOAD_TIME) }
+    pub(crate) fn share(kind: CostlyInput, taken: Duration) -> Duration {
+        if kind == CostlyInput::Handshake { taken.max(MIN_SHARE) } else { taken.clamp(MIN_SHARE, UPLOAD_TIME) }
     }
 
     #[inline]
@@ -66,8 +66,8 @@ impl ReadQueues {
     /// read the connection now.
     #[inline]
     pub(crate) fn defer(&mut self, index: u32, connection: &mut Connection) -> bool {
-        let Some(kind) = Costly::of(connection) else { return false };
-        if kind != Costly::Handshake && self.prompt_since.is_some_and(|begun| clock::now() < begun + UPLOAD_TIME) {
+        let Some(kind) = CostlyInput::of(connection) else { return false };
+        if kind != CostlyInput::Handshake && self.prompt_since.is_some_and(|begun| clock::now() < begun + UPLOAD_TIME) {
             return false;
         }
         if !std::mem::replace(&mut connection.is_queued, true) {
@@ -77,7 +77,7 @@ impl ReadQueues {
     }
 
     /// Removes the oldest connection from the queue for `kind`. The caller must clear the connection's `is_queued`.
-    pub(crate) fn pop(&mut self, kind: Costly) -> Option<u32> {
+    pub(crate) fn pop(&mut self, kind: CostlyInput) -> Option<u32> {
         self.queues[kind as usize].pop_front()
     }
 
@@ -86,6 +86,6 @@ impl ReadQueues {
     }
 
     pub(crate) fn has_space_for_handshakes(&self) -> bool {
-        self.queues[Costly::Handshake as usize].len() < MAX_HANDSHAKES
+        self.queues[CostlyInput::Handshake as usize].len() < MAX_HANDSHAKES
     }
 }

@@ -15,8 +15,8 @@ use crate::error::Error;
 use crate::observer::stats::Stats;
 use crate::options::drain::Drain;
 use crate::server::distributor::Distributor;
-use crate::server::listener::{Listener, Place};
-use crate::server::shutdown::Order;
+use crate::server::listener::{BindTarget, Listener};
+use crate::server::shutdown::ShutdownOrder;
 use crate::server::state::ServerState;
 use crate::server::tls::TlsError;
 use crate::system::{Signal, Signals};
@@ -73,8 +73,8 @@ impl Running {
     pub fn addresses(&self) -> Vec<ListenAddress> {
         let mut local_addrs = self.local_addrs.iter();
         let address = |listener: &Listener| match &listener.place {
-            Place::Tcp(_) => local_addrs.next().copied().map(ListenAddress::Tcp),
-            Place::Unix { path, .. } => Some(ListenAddress::Unix(path.clone())),
+            BindTarget::Tcp(_) => local_addrs.next().copied().map(ListenAddress::Tcp),
+            BindTarget::Unix { path, .. } => Some(ListenAddress::Unix(path.clone())),
         };
         self.server.listeners.iter().filter_map(address).collect()
     }
@@ -114,22 +114,23 @@ impl Running {
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
         let by = clock::now() + within;
         self.server.last_task.handle_shutdown(by);
-        self.order(&Order::Stop { code, reason: reason.into(), by });
+        self.order(&ShutdownOrder::Stop { code, reason: reason.into(), by });
         self.wait().await;
     }
 
     /// Stops accepting, closes the connections in batches with the code in `drain`, waits until the peers have
     /// answered and all [tasks](crate::TaskGuard) have finished, and ends the workers. Messages that were sent before a
     /// Close are written before it. Requests that a mount has not decided yet are answered with 503; requests that
-    /// hyper serves are completed, except for responses that wait for a subscription to a topic. Connections without a request are dropped last.
+    /// hyper serves are completed, except for responses that wait for a subscription to a topic. Connections without a
+    /// request are dropped last.
     ///
     /// Connections that already wait to be accepted are accepted, served, and closed like the others. A connection that
     /// arrives between the last accept and the end of the listener is reset, unless Linux is configured to pass it to
     /// another server on the same port ([`Config::shared_port`](crate::Config::shared_port),
     /// `net.ipv4.tcp_migrate_req=1`).
     ///
-    /// If the server is a channel endpoint with an adapter, a drain or shutdown ends by waiting until the broker has the
-    /// last broadcasts. It waits for the rest of its time, but for up to 1 s even if no time is left.
+    /// If the server is a channel endpoint with an adapter, a drain or shutdown ends by waiting until the broker has
+    /// the last broadcasts. It waits for the rest of its time, but for up to 1 s even if no time is left.
     ///
     /// If you drop the future after it was polled, the server continues to drain. [`shutdown`](Self::shutdown) then
     /// closes the remaining connections at once.
@@ -137,13 +138,13 @@ impl Running {
         let by = clock::now() + drain.within;
         self.server.last_task.handle_drain(by);
         let listening = Arc::new(AtomicUsize::new(self.workers().len()));
-        self.order(&Order::Drain { drain, listening, by });
+        self.order(&ShutdownOrder::Drain { drain, listening, by });
         self.wait().await;
     }
 
     /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on. The returned future waits for one of them, and then
-    /// [drains](Self::drain) the server. A second signal closes the remaining connections at once. If a worker is blocked,
-    /// the future stops waiting for it 2 s after the second signal or after the drain's deadline.
+    /// [drains](Self::drain) the server. A second signal closes the remaining connections at once. If a worker is
+    /// blocked, the future stops waiting for it 2 s after the second signal or after the drain's deadline.
     ///
     /// ```no_run
     /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
@@ -186,7 +187,7 @@ impl Running {
         let _ = self.all_done.recv().await;
     }
 
-    fn order(&mut self, order: &Order) {
+    fn order(&mut self, order: &ShutdownOrder) {
         // Stop the distributor first. A worker without connections ends as soon as it gets the order, so it must get
         // its last connections before that.
         self.distributor.take().into_iter().for_each(Distributor::stop);

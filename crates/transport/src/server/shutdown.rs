@@ -14,8 +14,8 @@ use wingbeat_websocket::CloseCode;
 
 use crate::clock;
 use crate::closed::Cause;
-use crate::connection::timers::End;
-use crate::connection::{Connection, Phase};
+use crate::connection::timers::EndAction;
+use crate::connection::{Connection, ConnectionPhase};
 use crate::context::Context;
 use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
@@ -33,14 +33,14 @@ const LATE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a worker must shut down.
 #[derive(Clone)]
-pub(crate) enum Order {
+pub(crate) enum ShutdownOrder {
     /// Close all connections at once.
     Stop { code: CloseCode, reason: Box<str>, by: Instant },
     /// Close the connections in batches. `listening` counts the workers that still accept connections.
     Drain { drain: Drain, listening: Arc<AtomicUsize>, by: Instant },
 }
 
-impl Order {
+impl ShutdownOrder {
     /// Sends the order to all workers.
     pub(crate) fn post(&self, workers: &Workers) {
         for worker in workers.ids() {
@@ -55,13 +55,13 @@ impl Order {
 #[derive(Default)]
 pub(crate) struct Shutdown {
     /// An order to shut down that the event loop has not handled yet.
-    order: RefCell<Option<Order>>,
-    progress: RefCell<Option<Progress>>,
+    order: RefCell<Option<ShutdownOrder>>,
+    progress: RefCell<Option<ShutdownProgress>>,
     /// Whether this worker has reported to the other workers that it has no open connection.
     has_closed: Cell<bool>,
 }
 
-struct Progress {
+struct ShutdownProgress {
     code: CloseCode,
     reason: Box<str>,
     /// When the worker drops all remaining connections.
@@ -102,9 +102,9 @@ struct DrainGroup {
 
 impl Shutdown {
     /// Takes a new order, if there is one. A drain is ignored if the shutdown has already started.
-    pub(crate) fn take_order(&self) -> Option<Order> {
+    pub(crate) fn take_order(&self) -> Option<ShutdownOrder> {
         let is_begun = self.progress.borrow().is_some();
-        self.order.take().filter(|order| !is_begun || matches!(order, Order::Stop { .. }))
+        self.order.take().filter(|order| !is_begun || matches!(order, ShutdownOrder::Stop { .. }))
     }
 
     /// When the shutdown next needs the worker; `None` if no shutdown has begun.
@@ -139,11 +139,11 @@ impl Shutdown {
     }
 
     /// Starts to close the connections. The worker must have stopped accepting before.
-    pub(crate) fn begin(&self, order: Order, turn: &mut Turn) {
+    pub(crate) fn begin(&self, order: ShutdownOrder, turn: &mut Turn) {
         let now = clock::now();
         let (code, reason, by, drop_without_request_at, groups) = match order {
-            Order::Stop { code, reason, by } => (code, reason, by, by, Vec::new()),
-            Order::Drain { drain, listening, by } => {
+            ShutdownOrder::Stop { code, reason, by } => (code, reason, by, by, Vec::new()),
+            ShutdownOrder::Drain { drain, listening, by } => {
                 listening.fetch_sub(1, Ordering::Relaxed);
                 let groups = groups(turn, &drain, &listening, now);
                 (drain.code, drain.reason.into(), by, now + MAX_HEAD_TIME.min(drain.within / 4), groups)
@@ -151,7 +151,8 @@ impl Shutdown {
         };
         turn.workers.note_deadline(by);
         let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
-        let progress = Progress { code, reason, by, finish_at, checked_at: now, drop_without_request_at, groups };
+        let progress =
+            ShutdownProgress { code, reason, by, finish_at, checked_at: now, drop_without_request_at, groups };
         turn.for_each(
             |mut cx| {
                 if progress.groups.is_empty() { progress.send_away(&mut cx) } else { refuse_undecided(&mut cx) }
@@ -195,7 +196,7 @@ impl Shutdown {
     }
 }
 
-impl Progress {
+impl ShutdownProgress {
     fn close_batch_of(&mut self, index: usize, turn: &mut Turn, now: Instant) {
         let group = &mut self.groups[index];
         let closes_all = group.close_all_at <= now;
@@ -241,7 +242,7 @@ impl Progress {
 }
 
 fn refuse_undecided(cx: &mut Context<'_>) {
-    if cx.connection_ref().phase == Phase::Deciding {
+    if cx.connection_ref().phase == ConnectionPhase::Deciding {
         respond(cx, refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down"));
     }
 }
@@ -249,8 +250,8 @@ fn refuse_undecided(cx: &mut Context<'_>) {
 /// Ends the handlers of connections whose peers have not answered the Close. Their output is still written.
 fn finish_unanswered(turn: &mut Turn) {
     turn.for_each(|cx| {
-        if cx.connection_ref().phase == Phase::Closing {
-            cx.end(End::Finish);
+        if cx.connection_ref().phase == ConnectionPhase::Closing {
+            cx.end(EndAction::Finish);
         }
     });
 }
@@ -258,8 +259,8 @@ fn finish_unanswered(turn: &mut Turn) {
 /// Drops connections that have not sent a complete request.
 fn drop_without_request(turn: &mut Turn) {
     turn.for_each(|cx| {
-        if matches!(cx.connection_ref().phase, Phase::Preamble | Phase::Head) {
-            cx.end(End::Lose);
+        if matches!(cx.connection_ref().phase, ConnectionPhase::Preamble | ConnectionPhase::Head) {
+            cx.end(EndAction::Lose);
         }
     });
 }
@@ -282,7 +283,7 @@ fn groups(turn: &Turn, asked: &Drain, listening: &Arc<AtomicUsize>, now: Instant
         }
     }
     for group in &mut groups {
-        let is_open = |connection: &&Connection| connection.phase == Phase::Open && group.has(connection);
+        let is_open = |connection: &&Connection| connection.phase == ConnectionPhase::Open && group.has(connection);
         group.total = connections().filter(is_open).count();
         if group.drainer.as_ref().is_some_and(|drainer| drainer.has_growing_batches()) {
             group.plan.batch = group.plan.grown_batch(group.total);

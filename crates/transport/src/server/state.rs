@@ -6,7 +6,7 @@ use wingbeat_websocket::handshake::HeadLimits;
 
 use crate::config::Config;
 use crate::connection::quota::ConnectionQuota;
-use crate::mount::{PathParams, Request, Route, Routes};
+use crate::mount::{AnyMount, MountTable, PathParams, Request};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
 use crate::server::descriptors::Descriptors;
@@ -20,7 +20,7 @@ pub(crate) struct ServerState {
     pub(crate) head_limits: HeadLimits,
     /// Options of connections that have not reached a mount.
     pub(crate) default_options: Arc<SocketOptions>,
-    pub(crate) routes: Routes,
+    pub(crate) routes: MountTable,
     pub(crate) workers: Workers,
     pub(crate) quota: ConnectionQuota,
     /// Counts connections that were refused because of `quota`, and that their clients have not closed yet.
@@ -36,7 +36,7 @@ impl ServerState {
     }
 
     /// The mount that answers `path` on this listener, and the values of its variables.
-    pub(crate) fn find_route(&self, path: &str, listener: Option<u8>) -> Option<(&Route, PathParams)> {
+    pub(crate) fn find_route(&self, path: &str, listener: Option<u8>) -> Option<(&AnyMount, PathParams)> {
         let is_own = listener.is_some_and(|listener| self.listener(listener).owns(path));
         self.routes.find(path).filter(|_| is_own || !self.listeners.iter().any(|other| other.owns(path)))
     }

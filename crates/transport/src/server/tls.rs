@@ -24,22 +24,22 @@ use wingbeat_base::pem;
 /// for it.
 #[derive(Clone)]
 pub struct TlsConfig {
-    inner: Arc<Inner>,
+    inner: Arc<SharedTls>,
 }
 
-struct Inner {
-    files: Option<Files>,
-    current: RwLock<Current>,
+struct SharedTls {
+    files: Option<PemFiles>,
+    current: RwLock<LoadedTls>,
 }
 
 /// The files that a reload reads again. Session tickets stay valid after a reload.
-struct Files {
+struct PemFiles {
     certificates: PathBuf,
     key: PathBuf,
     tickets: Arc<dyn ProducesTickets>,
 }
 
-struct Current {
+struct LoadedTls {
     /// The configuration without HTTP/2, and the one with it.
     configs: [Arc<ServerConfig>; 2],
     /// The dates of the server's own certificate. `None` if the application has supplied its own rustls configuration.
@@ -58,7 +58,8 @@ impl TlsConfig {
     /// # Errors
     /// A file cannot be read, does not contain the expected PEM, or the key does not match the certificate.
     pub fn from_pem_files(certificates: impl AsRef<Path>, key: impl AsRef<Path>) -> Result<Self, TlsError> {
-        let files = Files { certificates: certificates.as_ref().into(), key: key.as_ref().into(), tickets: tickets()? };
+        let files =
+            PemFiles { certificates: certificates.as_ref().into(), key: key.as_ref().into(), tickets: tickets()? };
         let current = files.load()?;
         Ok(Self::new(Some(files), current))
     }
@@ -69,7 +70,7 @@ impl TlsConfig {
     /// As [`from_pem_files`](Self::from_pem_files).
     pub fn from_pem(certificates: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let chain = Pem { place: "the certificates", text: certificates };
-        Current::from_pem(chain, Pem { place: "the key", text: key }, tickets()?)
+        LoadedTls::from_pem(chain, Pem { place: "the key", text: key }, tickets()?)
             .map(|current| Self::new(None, current))
     }
 
@@ -78,18 +79,18 @@ impl TlsConfig {
     /// and `h2` if the listener accepts HTTP/2.
     #[must_use]
     pub fn from_rustls(config: ServerConfig) -> Self {
-        Self::new(None, Current::new(config))
+        Self::new(None, LoadedTls::new(config))
     }
 
-    fn new(files: Option<Files>, current: Current) -> Self {
-        Self { inner: Arc::new(Inner { files, current: RwLock::new(current) }) }
+    fn new(files: Option<PemFiles>, current: LoadedTls) -> Self {
+        Self { inner: Arc::new(SharedTls { files, current: RwLock::new(current) }) }
     }
 
     /// Reads the files again, for new connections. Returns `false` if this configuration does not come from files.
     ///
     /// # Errors
-    /// As [`from_pem_files`](Self::from_pem_files), and if the new certificate has expired or is not valid yet while the
-    /// old one is valid. The old certificate and key stay in use.
+    /// As [`from_pem_files`](Self::from_pem_files), and if the new certificate has expired or is not valid yet while
+    /// the old one is valid. The old certificate and key stay in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let Some(files) = &self.inner.files else { return Ok(false) };
         let (new, now) = (files.load()?, SystemTime::now());
@@ -102,10 +103,10 @@ impl TlsConfig {
 
     /// Replaces the whole configuration, for new connections.
     pub fn replace(&self, config: ServerConfig) {
-        self.set(Current::new(config));
+        self.set(LoadedTls::new(config));
     }
 
-    fn set(&self, current: Current) {
+    fn set(&self, current: LoadedTls) {
         *self.inner.current.write() = current;
         self.report();
     }
@@ -139,12 +140,12 @@ fn tickets() -> Result<Arc<dyn ProducesTickets>, TlsError> {
     ring::Ticketer::new().map_err(TlsError::Unusable)
 }
 
-impl Files {
-    fn load(&self) -> Result<Current, TlsError> {
+impl PemFiles {
+    fn load(&self) -> Result<LoadedTls, TlsError> {
         let read = |path: &PathBuf| std::fs::read(path).map_err(|source| TlsError::File { path: path.clone(), source });
         let (certificates, key) = (read(&self.certificates)?, read(&self.key)?);
         let chain = Pem { place: &name(&self.certificates), text: &certificates };
-        Current::from_pem(chain, Pem { place: &name(&self.key), text: &key }, self.tickets.clone())
+        LoadedTls::from_pem(chain, Pem { place: &name(&self.key), text: &key }, self.tickets.clone())
     }
 }
 
@@ -155,7 +156,7 @@ struct Pem<'a> {
     text: &'a [u8],
 }
 
-impl Current {
+impl LoadedTls {
     fn from_pem(chain: Pem<'_>, key: Pem<'_>, tickets: Arc<dyn ProducesTickets>) -> Result<Self, TlsError> {
         let (chain, key) = (parse_chain(chain.place, chain.text)?, parse_key(key.place, key.text)?);
         let validity = chain.first().and_then(|own| Validity::of(own));
@@ -187,7 +188,7 @@ impl Current {
 impl fmt::Debug for TlsConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut debug = f.debug_struct("TlsConfig");
-        if let Some(Files { certificates, key, .. }) = &self.inner.files {
+        if let Some(PemFiles { certificates, key, .. }) = &self.inner.files {
             debug.field("certificates", certificates).field("key", key);
         }
         debug.finish_non_exhaustive()

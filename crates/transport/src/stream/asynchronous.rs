@@ -15,15 +15,16 @@ use crate::system::{Readiness, Socket};
 /// back into a [`Stream`]; a TLS session continues.
 pub(crate) enum AsyncStream {
     Tcp(TcpStream),
-    Watched(Watched),
+    Watched(WatchedStream),
 }
 
 /// A TLS session or a Unix socket, whose readiness tokio reports.
-pub(crate) struct Watched {
+pub(crate) struct WatchedStream {
     /// This field comes first, so that it is dropped before the socket.
     readiness: Readiness,
     stream: Stream,
-    /// The last read has [drained](crate::system::Input::is_drained) the stream, so the next one waits for the socket.
+    /// The last read has [drained](crate::system::ReadOutcome::is_drained) the stream, so the next one waits for the
+    /// socket.
     is_drained: bool,
 }
 
@@ -37,7 +38,7 @@ impl AsyncStream {
             other => other,
         };
         let readiness = Readiness::new(socket_of(&mut stream)?)?;
-        Ok(Self::Watched(Watched { readiness, stream, is_drained: false }))
+        Ok(Self::Watched(WatchedStream { readiness, stream, is_drained: false }))
     }
 
     /// Takes the stream from tokio, so that it can be registered with a worker.
@@ -57,7 +58,7 @@ fn socket_of(stream: &mut Stream) -> io::Result<&mut Socket> {
     stream.socket().ok_or_else(|| ErrorKind::Unsupported.into())
 }
 
-impl Watched {
+impl WatchedStream {
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         // Use tokio's cooperative budget, so that a peer that sends without a pause cannot starve the other tasks.
         let budget = ready!(coop::poll_proceed(cx));

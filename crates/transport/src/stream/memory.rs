@@ -15,7 +15,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 pub use self::client::MemoryClient;
-use self::state::State;
+use self::state::MemoryState;
 pub(crate) use self::state::Transfer;
 pub use self::stream::MemoryStream;
 use crate::stream::memory_limits::MemoryLimits;
@@ -50,7 +50,7 @@ use crate::stream::memory_limits::MemoryLimits;
 /// ```
 #[must_use]
 pub fn memory(limits: MemoryLimits) -> (MemoryStream, MemoryClient) {
-    let shared = Arc::new(Mutex::new(State::new(limits)));
+    let shared = Arc::new(Mutex::new(MemoryState::new(limits)));
     (MemoryStream(shared.clone()), MemoryClient(shared))
 }
 

@@ -1,9 +1,9 @@
 //! The byte streams under the connections.
 //!
 //! A [`Socket`] is a plain TCP or Unix socket. TLS works over both. A stream that other code reads and writes, such as
-//! an HTTP/2 stream or [`memory`], is [`Polled`]. A connection does not know which of these it uses. Readiness is
+//! an HTTP/2 stream or [`memory`], is [`PolledStream`]. A connection does not know which of these it uses. Readiness is
 //! edge-triggered: a stream that may have more data or space does not report it again, so callers must heed
-//! [`Input::is_drained`] and `has_unsent`.
+//! [`ReadOutcome::is_drained`] and `has_unsent`.
 
 mod asynchronous;
 pub(crate) mod memory;
@@ -18,15 +18,15 @@ use std::time::Duration;
 
 pub(crate) use self::asynchronous::AsyncStream;
 use self::memory::Transfer;
-pub(crate) use self::polled::Polled;
+pub(crate) use self::polled::PolledStream;
 pub(crate) use self::tls::TlsStream;
-use crate::system::{Delivery, Input, Poller, Socket};
+use crate::system::{DeliveryProgress, Poller, ReadOutcome, Socket};
 
 /// A byte stream that never blocks, and reports its readiness to the worker's [`Poller`].
 pub(crate) enum Stream {
     Plain(Socket),
     Tls(Box<TlsStream>),
-    Polled(Box<Polled>),
+    Polled(Box<PolledStream>),
 }
 
 impl Stream {
@@ -35,7 +35,7 @@ impl Stream {
         self.socket().map_or(Ok(()), |socket| poller.register(socket, index))
     }
 
-    /// Sets the waker of a [`Polled`] stream, which has no socket to register. Other streams need none.
+    /// Sets the waker of a [`PolledStream`] stream, which has no socket to register. Other streams need none.
     pub(crate) fn set_waker(&mut self, waker: impl FnOnce() -> Waker) {
         if let Self::Polled(stream) = self {
             stream.waker = waker();
@@ -47,7 +47,7 @@ impl Stream {
         self.socket().map_or(Ok(()), |socket| poller.deregister(socket))
     }
 
-    /// The socket under the stream; `None` for a [`Polled`] stream.
+    /// The socket under the stream; `None` for a [`PolledStream`] stream.
     fn socket(&mut self) -> Option<&mut Socket> {
         match self {
             Self::Plain(socket) => Some(socket),
@@ -57,7 +57,7 @@ impl Stream {
     }
 
     #[inline]
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         match self {
             Self::Plain(socket) => socket.recv(buffer),
             Self::Tls(stream) => stream.read(buffer),
@@ -121,7 +121,7 @@ impl Stream {
     }
 
     /// The progress of the delivery to the peer, if the operating system reports it.
-    pub(crate) fn delivery(&self) -> Option<Delivery> {
+    pub(crate) fn delivery(&self) -> Option<DeliveryProgress> {
         match self {
             Self::Plain(socket) => socket.delivery(),
             Self::Tls(stream) => stream.socket.delivery(),

@@ -14,18 +14,18 @@ use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::stream::memory::{MemoryStream, Transfer};
-use crate::system::Input;
+use crate::system::ReadOutcome;
 
 /// The maximum size of one write. hyper buffers up to three writes for each HTTP/2 stream, whatever their size.
 const MAX_PIECE_BYTES: usize = 16 << 10;
 
 /// A stream that can be polled.
-pub(crate) trait Io: AsyncRead + AsyncWrite + Send + Any {}
-impl<T: AsyncRead + AsyncWrite + Send + 'static> Io for T {}
+pub(crate) trait PollableIo: AsyncRead + AsyncWrite + Send + Any {}
+impl<T: AsyncRead + AsyncWrite + Send + 'static> PollableIo for T {}
 
 /// A stream that its worker polls.
-pub(crate) struct Polled {
-    io: Pin<Box<dyn Io>>,
+pub(crate) struct PolledStream {
+    io: Pin<Box<dyn PollableIo>>,
     pub(super) peer_addr: Option<SocketAddr>,
     /// Called when the stream is ready.
     pub(super) waker: Waker,
@@ -35,15 +35,15 @@ pub(crate) struct Polled {
     _guard: Option<Box<dyn Send>>,
 }
 
-impl Polled {
-    pub(crate) fn new(io: impl Io, peer_addr: Option<SocketAddr>, guard: Option<Box<dyn Send>>) -> Self {
+impl PolledStream {
+    pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, guard: Option<Box<dyn Send>>) -> Self {
         let (io, waker) = (Box::pin(io), Waker::noop().clone());
         Self { io, peer_addr, waker, has_unsent: false, _guard: guard }
     }
 
     /// Reads until the buffer is full or the stream has no more data. In the second case, the waker is called when more
     /// data arrives.
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         let mut buffer = ReadBuf::new(buffer);
         while buffer.remaining() > 0 {
             let before = buffer.filled().len();
@@ -54,10 +54,10 @@ impl Polled {
                 Poll::Ready(Err(_)) if before > 0 => break,
                 Poll::Ready(Err(error)) => return Err(error),
                 Poll::Pending if before == 0 => return Err(ErrorKind::WouldBlock.into()),
-                Poll::Pending => return Ok(Input { count: before, is_drained: true }),
+                Poll::Pending => return Ok(ReadOutcome { count: before, is_drained: true }),
             }
         }
-        Ok(Input { count: buffer.filled().len(), is_drained: false })
+        Ok(ReadOutcome { count: buffer.filled().len(), is_drained: false })
     }
 
     /// Writes until everything is written or the stream accepts no more. After a short write, the waker is called when
@@ -99,7 +99,7 @@ impl Polled {
     /// Polls the stream. If its code panics, only this connection ends, not the worker.
     fn poll<T>(
         &mut self,
-        poll: impl FnOnce(Pin<&mut dyn Io>, &mut Context<'_>) -> Poll<io::Result<T>>,
+        poll: impl FnOnce(Pin<&mut dyn PollableIo>, &mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         let (io, waker) = (self.io.as_mut(), &self.waker);
         catch_unwind(AssertUnwindSafe(|| poll(io, &mut Context::from_waker(waker)))).unwrap_or_else(|_| {

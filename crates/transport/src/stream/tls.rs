@@ -13,7 +13,7 @@ use rustls::ServerConfig;
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic};
 
-use crate::system::{Input, Socket};
+use crate::system::{ReadOutcome, Socket};
 
 /// The size of the shared buffer for ciphertext. It holds several records of the maximum size, and more than the 64 KiB
 /// that rustls allows for a handshake message.
@@ -93,7 +93,7 @@ impl TlsStream {
     /// # Errors
     /// `WouldBlock` if the socket has no data; `UnexpectedEof` if the TCP connection ended without close_notify, so
     /// that data may have been cut off; `InvalidData` if the peer broke the protocol.
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         SCRATCH.with_borrow_mut(|scratch| self.read_with(buffer, &mut scratch.incoming))
     }
 
@@ -105,7 +105,7 @@ impl TlsStream {
         self.is_behind = !early.is_empty();
     }
 
-    fn read_with(&mut self, buffer: &mut [u8], incoming: &mut [u8]) -> io::Result<Input> {
+    fn read_with(&mut self, buffer: &mut [u8], incoming: &mut [u8]) -> io::Result<ReadOutcome> {
         if self.is_raw {
             let most = buffer.len().min(RAW_BYTES);
             return self.socket.recv(&mut buffer[..most]);
@@ -118,16 +118,16 @@ impl TlsStream {
                 if self.plain.is_empty() {
                     self.plain = Vec::new();
                 }
-                return Ok(Input { count, is_drained: false });
+                return Ok(ReadOutcome { count, is_drained: false });
             }
             let kept = self.incoming.len();
             incoming[..kept].copy_from_slice(&self.incoming);
-            let mut ciphertext = Input { count: 0, is_drained: false };
+            let mut ciphertext = ReadOutcome { count: 0, is_drained: false };
             if !self.is_behind {
                 if self.is_failed {
                     return Err(ErrorKind::InvalidData.into());
                 } else if self.is_closed {
-                    return Ok(Input { count: 0, is_drained: false });
+                    return Ok(ReadOutcome { count: 0, is_drained: false });
                 } else if kept == incoming.len() {
                     return Err(self.fail(&rustls::Error::General("a message of the handshake is too long".into())));
                 }
@@ -138,7 +138,7 @@ impl TlsStream {
             }
             let count = self.take_records(&mut incoming[..kept + ciphertext.count], buffer);
             if count > 0 {
-                return Ok(Input { count, is_drained: ciphertext.is_drained && !self.holds_input() });
+                return Ok(ReadOutcome { count, is_drained: ciphertext.is_drained && !self.holds_input() });
             }
         }
     }

@@ -21,7 +21,7 @@ compile_error!("the server needs Unix or Windows; in a browser, depend only on `
 
 use std::time::Duration;
 
-pub(crate) use self::input::Input;
+pub(crate) use self::input::ReadOutcome;
 pub(crate) use self::memory_limit::memory_limit;
 pub use self::open_files::raise_open_files_limit;
 pub use self::signals::{Signal, Signals};
@@ -32,9 +32,9 @@ pub(crate) use self::this::{
 /// The number of connections that may wait to be accepted, per listening socket.
 pub(crate) const BACKLOG: i32 = 1024;
 
-/// A socket has become ready. Readiness is edge-triggered: see [`Input`].
+/// A socket has become ready. Readiness is edge-triggered: see [`ReadOutcome`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Event {
+pub(crate) struct ReadinessEvent {
     /// The number with which the socket was registered.
     pub(crate) token: usize,
     pub(crate) is_readable: bool,
@@ -47,7 +47,7 @@ pub(crate) struct Event {
 /// The progress of the delivery to a peer. After the last write, megabytes may still wait in the send buffer, and no
 /// event reports when they are delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Delivery {
+pub(crate) struct DeliveryProgress {
     /// Bytes that the peer has not acknowledged.
     pub(crate) waiting: u32,
     /// A count of bytes that changes when the peer acknowledges some.

@@ -8,16 +8,16 @@ use wingbeat_websocket::CloseCode;
 
 use crate::closed::{Cause, Closed};
 use crate::connection::SpaceNotifier;
-use crate::connection::sending::{Corked, Sender};
-use crate::connection::timers::End;
-use crate::connection::turn_state::Event;
+use crate::connection::sending::{CorkedFrames, SenderKind};
+use crate::connection::timers::EndAction;
+use crate::connection::turn_state::DeferredEvent;
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
 use crate::worker::inbox::{Command, Job, has_commands, put_back_commands, take_command, take_commands};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::Activity;
+use crate::worker::watchdog::WorkerActivity;
 
 /// The maximum number of callbacks in a row. Handlers that answer each other without end must leave time for other
 /// connections.
@@ -54,14 +54,14 @@ impl Turn {
             self.apply_commands();
             if let Some(event) = self.state.events.pop_front() {
                 match event {
-                    Event::Drained(to) => self.call(to, Activity::Drained, Handler::handle_drained),
-                    Event::Lost(id) => lost.push(id),
+                    DeferredEvent::Drained(to) => self.call(to, WorkerActivity::Drained, Handler::handle_drained),
+                    DeferredEvent::Lost(id) => lost.push(id),
                 }
                 continue;
             }
             match self.deferred_commands.pop_front() {
                 Some(Command::Info { to, info }) => {
-                    self.call(to, Activity::Info, |handler, cx| handler.handle_info(info, cx));
+                    self.call(to, WorkerActivity::Info, |handler, cx| handler.handle_info(info, cx));
                 }
                 Some(command) => self.apply(command),
                 None => break,
@@ -69,7 +69,7 @@ impl Turn {
         }
         for id in lost {
             if let Some(cx) = self.context_of(id) {
-                cx.end(End::Lose);
+                cx.end(EndAction::Lose);
             }
         }
         // Execute the commands that the last callbacks have posted, so that later commands from the inbox cannot
@@ -92,7 +92,7 @@ impl Turn {
             Command::Reply { to, message } => {
                 self.relieve_cork();
                 if let Some(mut connection) = self.find(to) {
-                    let _ = connection.send_encoded(&message, Sender::Handler, &mut Corked::default());
+                    let _ = connection.send_encoded(&message, SenderKind::Handler, &mut CorkedFrames::default());
                 }
             }
             Command::Close { to, code, reason } => {
@@ -117,8 +117,8 @@ impl Turn {
     fn send_command(&mut self, to: ConnectionId, message: &EncodedMessage, written: Option<SpaceNotifier>) {
         self.relieve_cork();
         let Some(mut connection) = self.find(to) else { return };
-        let sender = if written.is_some() { Sender::Waiting } else { Sender::Other };
-        let sent = connection.send_encoded(message, sender, &mut Corked::default());
+        let sender = if written.is_some() { SenderKind::Waiting } else { SenderKind::Other };
+        let sent = connection.send_encoded(message, sender, &mut CorkedFrames::default());
         if let Some(written) = written {
             if !connection.output.has_little(connection.options.output_limits()) {
                 // Only a write shows whether there is space for another message.
@@ -132,7 +132,7 @@ impl Turn {
     /// executed after these.
     fn run_job(&mut self, job: Job) {
         let later = take_commands();
-        self.watchdog.note(Activity::Job, 0);
+        self.watchdog.note(WorkerActivity::Job, 0);
         if catch_unwind(AssertUnwindSafe(|| job(self))).is_err() {
             tracing::error!("a job in a worker's turn panicked");
         }
@@ -149,7 +149,7 @@ impl Turn {
     fn call(
         &mut self,
         id: ConnectionId,
-        activity: Activity,
+        activity: WorkerActivity,
         callback: impl FnOnce(&mut dyn Handler, &mut Context<'_>),
     ) {
         if let Some(mut cx) = self.context_of(id) {
@@ -161,7 +161,7 @@ impl Turn {
 impl Context<'_> {
     /// Calls the connection's handler, if it has one. Commands of the callback are executed later.
     #[inline]
-    pub(crate) fn call(&mut self, activity: Activity, callback: impl FnOnce(&mut dyn Handler, &mut Context<'_>)) {
+    pub(crate) fn call(&mut self, activity: WorkerActivity, callback: impl FnOnce(&mut dyn Handler, &mut Context<'_>)) {
         self.turn.watchdog.note(activity, self.index);
         if let Some(Err(Panicked)) = self.catch(callback) {
             self.handle_panic();
@@ -191,10 +191,10 @@ impl Context<'_> {
     }
 
     /// Ends the connection. [`End::Lose`] also removes it.
-    pub(crate) fn end(mut self, end: End) {
+    pub(crate) fn end(mut self, end: EndAction) {
         match end {
-            End::Finish => self.finish_unanswered(),
-            End::Lose => {
+            EndAction::Finish => self.finish_unanswered(),
+            EndAction::Lose => {
                 let mut connection = self.connection();
                 let closed = connection.unanswered();
                 connection.lose();
@@ -236,7 +236,7 @@ impl Context<'_> {
             state.stats.count_close(&closed);
             state.watcher.tell(|observer| observer.handle_close(id, &closed));
         }
-        self.call(Activity::Close, |handler, cx| handler.handle_close(closed, cx));
+        self.call(WorkerActivity::Close, |handler, cx| handler.handle_close(closed, cx));
         let handler = self.turn.slots[self.index as usize].handler.take();
         if catch_unwind(AssertUnwindSafe(|| drop(handler))).is_err() {
             tracing::error!("a handler panicked while it was dropped");

@@ -34,8 +34,8 @@ impl Turn {
 
     #[cold]
     fn log_waiting_limits(&mut self) {
-        for ReachedLimit { id, peer, limit, unsaid } in std::mem::take(&mut self.state.reached_limits) {
-            self.client_span(id, peer).in_scope(|| log_limit(limit, None, unsaid));
+        for ReachedLimit { id, peer, limit, suppressed } in std::mem::take(&mut self.state.reached_limits) {
+            self.client_span(id, peer).in_scope(|| log_limit(limit, None, suppressed));
         }
     }
 

@@ -6,7 +6,7 @@
 
 use std::cell::RefCell;
 
-use crate::connection::{ConnectionMut, Phase};
+use crate::connection::{ConnectionMut, ConnectionPhase};
 use crate::context::Context;
 use crate::worker::turn::Turn;
 
@@ -66,7 +66,7 @@ impl Holds {
     fn add(&self, ConnectionMut { connection, turn, index }: ConnectionMut<'_>) {
         let is_under_pressure = connection.output.is_blocked || connection.congested || connection.is_waited_for;
         let is_small = (1..=MAX_HELD_BYTES).contains(&connection.output.len());
-        if connection.phase != Phase::Open || is_under_pressure || !is_small {
+        if connection.phase != ConnectionPhase::Open || is_under_pressure || !is_small {
             return;
         }
         let count = self.count(index as usize, connection.output.corked_only().is_some());

@@ -28,9 +28,9 @@ use crate::id::{ConnectionId, WorkerId};
 use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
-use crate::worker::task_guard::{TaskGuard, Tasks};
+use crate::worker::task_guard::{TaskCounts, TaskGuard};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::Observed;
+use crate::worker::watchdog::WorkerStatus;
 
 /// The maximum number of commands that a worker takes from its inbox at once.
 const COMMANDS_PER_BATCH: usize = 1024;
@@ -182,8 +182,8 @@ struct InboxState {
     sender: mpsc::UnboundedSender<Command>,
     waiting: AtomicUsize,
     max_waiting: usize,
-    tasks: Arc<Tasks>,
-    observed: Arc<Observed>,
+    tasks: Arc<TaskCounts>,
+    observed: Arc<WorkerStatus>,
     /// The statistics that the worker has published.
     stats: Mutex<Stats>,
     /// Handshakes that were refused outside of the worker, by HTTP status.
@@ -218,11 +218,11 @@ impl Inbox {
         self.0.waiting.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn tasks(&self) -> &Arc<Tasks> {
+    pub(crate) fn tasks(&self) -> &Arc<TaskCounts> {
         &self.0.tasks
     }
 
-    pub(crate) fn observed(&self) -> &Arc<Observed> {
+    pub(crate) fn observed(&self) -> &Arc<WorkerStatus> {
         &self.0.observed
     }
 
@@ -345,12 +345,12 @@ pub struct Workers {
     budgets: Arc<Budgets>,
     /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
     /// `catch_unwind`.
-    closing: Arc<AssertUnwindSafe<watch::Sender<Closing>>>,
+    closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
 }
 
 /// How far a shutdown has come.
 #[derive(Debug)]
-struct Closing {
+struct ClosingProgress {
     /// The number of workers that have not closed all their connections.
     serving: usize,
     /// When the time of the shutdown is over.
@@ -362,7 +362,10 @@ wingbeat_base::unwind_safe!(Workers);
 impl Workers {
     pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota, budgets: Budgets) -> Self {
         Self {
-            closing: Arc::new(AssertUnwindSafe(watch::Sender::new(Closing { serving: inboxes.len(), by: None }))),
+            closing: Arc::new(AssertUnwindSafe(watch::Sender::new(ClosingProgress {
+                serving: inboxes.len(),
+                by: None,
+            }))),
             inboxes: inboxes.into(),
             quota: Arc::new(quota),
             budgets: Arc::new(budgets),
@@ -454,7 +457,7 @@ impl Workers {
 
     /// Whether all workers have closed their connections, and all tasks have finished.
     pub(crate) fn are_finished(&self) -> bool {
-        self.closing.borrow().serving == 0 && Tasks::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
+        self.closing.borrow().serving == 0 && TaskCounts::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
     }
 
     /// Returns what [`run`](Self::run) would return now, without waking the worker.

@@ -2,7 +2,7 @@
 //! connection holds too much of it.
 
 use crate::budget::{Budget, Claim};
-use crate::connection::Phase;
+use crate::connection::ConnectionPhase;
 use crate::context::Context;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
@@ -60,7 +60,8 @@ impl Context<'_> {
         let (id, workers) = (self.id(), &self.turn.workers);
         let inbox = workers.inbox(id.worker).clone();
         let end = move |turn: &mut Turn| {
-            let Some(mut cx) = turn.context_of(id).filter(|cx| cx.connection_ref().phase != Phase::Lingering) else {
+            let Some(mut cx) = turn.context_of(id).filter(|cx| cx.connection_ref().phase != ConnectionPhase::Lingering)
+            else {
                 return;
             };
             cx.connection().note_limit("input_budget");

@@ -7,15 +7,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use wingbeat_websocket::{CloseFrame, Fragment, Message, MessageKind, ProtocolError, Received, ReceivedFragment};
 
-use crate::connection::Phase;
+use crate::connection::ConnectionPhase;
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::worker::callbacks::Panicked;
 use crate::worker::inbox::has_commands;
-use crate::worker::watchdog::Activity;
+use crate::worker::watchdog::WorkerActivity;
 
 /// Why the worker has stopped delivering the messages of the current input.
-enum Run {
+enum RunEnd {
     /// No further message can be delivered now.
     Over,
     /// Something has to be done before the next message, such as a command.
@@ -25,7 +25,7 @@ enum Run {
 }
 
 /// Why the fast path for messages in one frame has ended.
-enum Step {
+enum FastPathEnd {
     /// The next frame is incomplete, or not a complete message.
     NotWhole,
     /// The handler has done something other than send an answer, or its answers are large enough for a write.
@@ -46,10 +46,10 @@ impl Context<'_> {
         loop {
             let before = used;
             if is_metered && used < input.len() && !self.is_within_rate() {
-                let is_over = self.slot().is_none_or(|slot| slot.connection.phase == Phase::Lingering);
+                let is_over = self.slot().is_none_or(|slot| slot.connection.phase == ConnectionPhase::Lingering);
                 return if is_over { Some(input.len()) } else { (used > 0).then_some(used) };
             }
-            self.turn.watchdog.note(Activity::Message, self.index);
+            self.turn.watchdog.note(WorkerActivity::Message, self.index);
             let run = self.catch(|handler, cx| match takes_parts {
                 false => cx.deliver_messages(handler, input, &mut used),
                 true => cx.deliver_fragments(handler, input, &mut used),
@@ -58,16 +58,16 @@ impl Context<'_> {
                 self.connection().count_input(used - before);
             }
             match run {
-                Some(Ok(Run::Over)) | None => break,
-                Some(Ok(Run::Interrupted)) => {
+                Some(Ok(RunEnd::Over)) | None => break,
+                Some(Ok(RunEnd::Interrupted)) => {
                     self.turn.carry_out();
                     self.slot()?;
                 }
-                Some(Ok(Run::Closed(frame))) => {
+                Some(Ok(RunEnd::Closed(frame))) => {
                     let closed = self.connection().answered(frame);
                     self.finish(closed);
                 }
-                Some(Ok(Run::Failed(error))) => {
+                Some(Ok(RunEnd::Failed(error))) => {
                     let closed = self.connection().fail(&error);
                     self.finish(closed);
                     used = input.len();
@@ -87,7 +87,7 @@ impl Context<'_> {
     /// Handles `count` bytes that were read directly into the memory of a large message, and delivers it if it is
     /// complete.
     pub(crate) fn take_payload(&mut self, count: usize) {
-        self.turn.watchdog.note(Activity::Message, self.index);
+        self.turn.watchdog.note(WorkerActivity::Message, self.index);
         let run = self.catch(|handler, cx| {
             match cx.connection().protocol.handle_payload(count) {
                 Ok(Some(received)) => cx.deliver_received(handler, received),
@@ -133,7 +133,7 @@ impl Context<'_> {
     }
 
     /// Delivers messages until all input is used, or something else has to be done first.
-    fn deliver_messages(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Run {
+    fn deliver_messages(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> RunEnd {
         while *used < input.len() {
             self.turn.relieve_cork();
             let mut connection = self.connection();
@@ -144,19 +144,19 @@ impl Context<'_> {
             let run = self.deliver_whole(handler, input, used);
             self.connection().end_answers(input);
             let run = match run {
-                Step::NotWhole if *used == input.len() => break,
-                Step::NotWhole => self.deliver_next(handler, &mut input[*used..], used),
-                Step::Interrupted => None,
-                Step::Failed(error) => Some(Run::Failed(error)),
+                FastPathEnd::NotWhole if *used == input.len() => break,
+                FastPathEnd::NotWhole => self.deliver_next(handler, &mut input[*used..], used),
+                FastPathEnd::Interrupted => None,
+                FastPathEnd::Failed(error) => Some(RunEnd::Failed(error)),
             };
             if let Some(run) = run {
                 return run;
             }
             if self.must_pause() {
-                return Run::Interrupted;
+                return RunEnd::Interrupted;
             }
         }
-        Run::Over
+        RunEnd::Over
     }
 
     /// Whether something has to be done before the next message.
@@ -169,22 +169,22 @@ impl Context<'_> {
     /// The fast path: delivers messages that consist of one frame, as nearly all do, until something else has to be
     /// done.
     #[inline]
-    fn deliver_whole(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Step {
+    fn deliver_whole(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> FastPathEnd {
         if self.connection_ref().pool.is_some() {
-            return Step::NotWhole;
+            return FastPathEnd::NotWhole;
         }
         loop {
             let protocol = &mut self.turn.slots[self.index as usize].connection.protocol;
             let (message, end, input) = match protocol.handle_whole(input, *used) {
                 Ok(Some(taken)) => taken,
-                Ok(None) => return Step::NotWhole,
-                Err(error) => return Step::Failed(error),
+                Ok(None) => return FastPathEnd::NotWhole,
+                Err(error) => return FastPathEnd::Failed(error),
             };
             *used = end;
             self.turn.state.stats.messages_received += 1;
             handler.handle_message(message, &mut Context { turn: self.turn, index: self.index, input });
             if !self.turn.state.answers.have_space() || has_commands() {
-                return Step::Interrupted;
+                return FastPathEnd::Interrupted;
             }
         }
     }
@@ -192,7 +192,7 @@ impl Context<'_> {
     /// Decodes the next part of the input, whatever it is, and delivers what is complete. Returns `Some` if the run
     /// ends.
     #[inline(never)]
-    fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Option<Run> {
+    fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Option<RunEnd> {
         let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);
         let start = state.cork.len();
         let taken = match connection.pool {
@@ -203,15 +203,15 @@ impl Context<'_> {
             Some(pool) => connection.protocol.handle_input_with(state.pools.get(pool), input, &mut state.cork),
         };
         let (step, received) = match taken {
-            Ok((0, _)) => return Some(Run::Over),
+            Ok((0, _)) => return Some(RunEnd::Over),
             Ok(taken) => taken,
-            Err(error) => return Some(Run::Failed(error)),
+            Err(error) => return Some(RunEnd::Failed(error)),
         };
         *used += step;
         // Add the protocol's own output, if there is any: a Pong, or the answer to a Close.
         self.connection().take_corked(start, 0);
         match received {
-            Some(Received::Close(frame)) => return Some(Run::Closed(frame)),
+            Some(Received::Close(frame)) => return Some(RunEnd::Closed(frame)),
             Some(received) => self.deliver_received(handler, received),
             None => {}
         }
@@ -269,7 +269,7 @@ impl Context<'_> {
 impl Context<'_> {
     /// As [`deliver_messages`](Self::deliver_messages), for connections whose options ask for fragments or unchecked
     /// text.
-    fn deliver_fragments(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Run {
+    fn deliver_fragments(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> RunEnd {
         let options = self.connection_ref().options.clone();
         while *used < input.len() {
             self.turn.relieve_cork();
@@ -288,7 +288,7 @@ impl Context<'_> {
             let (step, received) = match taken {
                 Ok((0, _)) => break,
                 Ok(taken) => taken,
-                Err(error) => return Run::Failed(error),
+                Err(error) => return RunEnd::Failed(error),
             };
             *used += step;
             self.connection().take_corked(start, 0);
@@ -301,15 +301,15 @@ impl Context<'_> {
                         self.join_fragment(&fragment, handler);
                     }
                 }
-                Some(ReceivedFragment::Control(Received::Close(frame))) => return Run::Closed(frame),
+                Some(ReceivedFragment::Control(Received::Close(frame))) => return RunEnd::Closed(frame),
                 Some(ReceivedFragment::Control(control)) => self.deliver_control(handler, &control),
                 None => {}
             }
             if self.must_pause() {
-                return Run::Interrupted;
+                return RunEnd::Interrupted;
             }
         }
-        Run::Over
+        RunEnd::Over
     }
 
     /// Collects the fragments of a message if text is not checked. The protocol has already applied its limits.

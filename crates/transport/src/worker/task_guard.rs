@@ -10,14 +10,14 @@ use std::task::Poll;
 /// within its time, until the guard and all its clones are dropped.
 #[derive(Clone, Debug)]
 #[must_use = "the server waits only while the guard exists"]
-pub struct TaskGuard(Arc<Counted>);
+pub struct TaskGuard(Arc<CountedTask>);
 
 #[derive(Debug)]
-struct Counted(Arc<Tasks>);
+struct CountedTask(Arc<TaskCounts>);
 
 /// How many tasks of one worker have begun and ended. Both counts only grow, and wrap around.
 #[derive(Debug, Default)]
-pub(crate) struct Tasks {
+pub(crate) struct TaskCounts {
     begun: AtomicUsize,
     ended: AtomicUsize,
     /// The worker has ended.
@@ -25,14 +25,14 @@ pub(crate) struct Tasks {
 }
 
 impl TaskGuard {
-    pub(crate) fn new(tasks: &Arc<Tasks>) -> Self {
+    pub(crate) fn new(tasks: &Arc<TaskCounts>) -> Self {
         tasks.begun.fetch_add(1, Ordering::SeqCst);
-        Self(Arc::new(Counted(tasks.clone())))
+        Self(Arc::new(CountedTask(tasks.clone())))
     }
 
     /// Runs `task` on the current tokio runtime, and keeps the guard until it has finished. If the time of the shutdown
-    /// is over before that, the task is cancelled at its `await`. If the server has ended already, nothing waits for the
-    /// task, and a warning says so.
+    /// is over before that, the task is cancelled at its `await`. If the server has ended already, nothing waits for
+    /// the task, and a warning says so.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -53,13 +53,13 @@ impl TaskGuard {
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountedTask {
     fn drop(&mut self) {
         self.0.ended.fetch_add(1, Ordering::SeqCst);
     }
 }
 
-impl Tasks {
+impl TaskCounts {
     /// The number of unfinished tasks of several workers. The result is 0 only if there was a moment without any task,
     /// even if tasks start new tasks meanwhile, because all `ended` counts are read before all `begun` counts.
     pub(crate) fn unfinished<W>(workers: &[W], tasks: fn(&W) -> &Self) -> usize {

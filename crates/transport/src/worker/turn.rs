@@ -17,7 +17,7 @@ use wingbeat_websocket::{CloseCode, Opcode};
 
 use crate::closed::Cause;
 use crate::connection::quota::ConnectionPermit;
-use crate::connection::sending::{Corked, Group, Sender};
+use crate::connection::sending::{CorkedFrames, MessageGroup, SenderKind};
 use crate::connection::turn_state::TurnState;
 use crate::connection::{Connection, ConnectionMut};
 use crate::context::Context;
@@ -42,7 +42,7 @@ const WRITES_PER_GROUP: usize = 16;
 
 /// A worker during a turn, in which it handles input, commands and deadlines.
 pub struct Turn {
-    pub(crate) slots: Slab<Slot>,
+    pub(crate) slots: Slab<ConnectionSlot>,
     /// The state that the connections share.
     pub(crate) state: TurnState,
     pub(crate) poller: Poller,
@@ -61,7 +61,7 @@ pub struct Turn {
 
 /// A connection and its handler. The handler is taken out while one of its callbacks runs.
 #[repr(C)]
-pub(crate) struct Slot {
+pub(crate) struct ConnectionSlot {
     pub(crate) connection: Connection,
     pub(crate) handler: Option<Box<dyn Handler>>,
 }
@@ -157,10 +157,10 @@ impl Turn {
     /// same way.
     pub fn send_many(&mut self, ids: impl IntoIterator<Item = ConnectionId>, message: &EncodedMessage) -> usize {
         self.prepare();
-        let (mut corked, mut sent) = (Corked::default(), 0);
+        let (mut corked, mut sent) = (CorkedFrames::default(), 0);
         for id in ids {
             let Some(mut connection) = self.find(id) else { continue };
-            sent += usize::from(connection.send_encoded(message, Sender::Other, &mut corked).is_ok());
+            sent += usize::from(connection.send_encoded(message, SenderKind::Other, &mut corked).is_ok());
         }
         sent
     }
@@ -177,11 +177,11 @@ impl Turn {
         self.prepare();
         let asked = LazyCell::new(shedding);
         let shedding = || *asked;
-        let (mut corked, mut sent) = (Corked::default(), 0);
+        let (mut corked, mut sent) = (CorkedFrames::default(), 0);
         for (id, number) in to {
             let Some(mut connection) = self.find(id) else { continue };
-            let group = Group { number, shedding: &shedding };
-            sent += usize::from(connection.send_encoded(message, Sender::Group(&group), &mut corked).is_ok());
+            let group = MessageGroup { number, shedding: &shedding };
+            sent += usize::from(connection.send_encoded(message, SenderKind::Group(&group), &mut corked).is_ok());
         }
         sent
     }
@@ -268,7 +268,8 @@ impl Turn {
         let worker = self.state.worker;
         let id = ConnectionId { index, generation, worker };
         stream.set_waker(|| StreamWaker::new(id, self.workers.inbox(worker).clone()).into());
-        entry.insert(Slot { connection: Connection::new(stream, generation, options, permit), handler: None });
+        entry
+            .insert(ConnectionSlot { connection: Connection::new(stream, generation, options, permit), handler: None });
         self.connection(index)
     }
 
@@ -389,7 +390,11 @@ mod tests {
     /// The memory of an idle connection, without its handler and the memory of the kernel.
     #[test]
     fn a_connection_is_small() {
-        assert!(size_of::<Slot>() <= 256, "{} bytes", size_of::<Slot>());
-        assert_eq!(size_of::<Option<Slot>>(), size_of::<Slot>(), "a place in the slab is no larger");
+        assert!(size_of::<ConnectionSlot>() <= 256, "{} bytes", size_of::<ConnectionSlot>());
+        assert_eq!(
+            size_of::<Option<ConnectionSlot>>(),
+            size_of::<ConnectionSlot>(),
+            "a place in the slab is no larger"
+        );
     }
 }

@@ -5,8 +5,8 @@ use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Closing, Connection};
-use crate::deflate::{Compression, Contexts, DeflateGrant, DeflateParams, DeflatePool};
+use super::{ClosingState, Connection};
+use crate::deflate::{Compression, DeflateGrant, DeflateParams, DeflatePool, TakeoverState};
 use crate::encoder::encode_frame;
 use crate::error::{ProtocolError, SendError};
 use crate::header::{self, WholeFrame};
@@ -19,7 +19,7 @@ impl Connection {
     pub fn set_deflate(&mut self, params: DeflateParams, grant: Option<DeflateGrant>) {
         self.deflate = Some(params);
         if params.has_server_takeover() || params.has_client_takeover() {
-            self.heap.get_or_insert_default().contexts = Some(Contexts::new(grant));
+            self.heap.get_or_insert_default().contexts = Some(TakeoverState::new(grant));
         }
     }
 
@@ -78,12 +78,12 @@ impl Connection {
         output: &mut Vec<u8>,
     ) -> Result<(usize, Option<Received<'a>>), ProtocolError> {
         match self.closing {
-            Closing::Open | Closing::Sent => self
+            ClosingState::Open | ClosingState::Sent => self
                 .receive(input, output, &mut |_| Vec::new(), |connection, kind, message| {
                     connection.inflate(kind, message, pool)
                 })
                 .map_err(|error| self.record_failure(error)),
-            Closing::Failed | Closing::Done => Ok((input.len(), None)),
+            ClosingState::Failed | ClosingState::Done => Ok((input.len(), None)),
         }
     }
 
@@ -198,7 +198,7 @@ impl Connection {
         is_deflated
     }
 
-    fn contexts(&mut self) -> Option<&mut Contexts> {
+    fn contexts(&mut self) -> Option<&mut TakeoverState> {
         self.heap.as_mut().and_then(|heap| heap.contexts.as_mut())
     }
 }

@@ -14,7 +14,7 @@ use self::streaming::StreamedMessage;
 use crate::assembler::Assembler;
 use crate::close::CloseFrame;
 #[cfg(feature = "deflate")]
-use crate::deflate::{Contexts, DeflateParams};
+use crate::deflate::{DeflateParams, TakeoverState};
 use crate::encoder::encode_frame;
 use crate::error::ProtocolError;
 use crate::header;
@@ -47,7 +47,7 @@ pub enum Role {
 ///     └─────────────────► Failed ──────────────────────┘
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Closing {
+enum ClosingState {
     Open,
     /// This side has sent its Close. The peer may send messages until it answers.
     Sent,
@@ -59,7 +59,7 @@ enum Closing {
 
 /// A fragmented message that this side has begun to send (§5.4).
 #[derive(Clone, Copy, Debug)]
-struct Unfinished {
+struct OutgoingFragments {
     kind: MessageKind,
     pending: PartialCharacter,
 }
@@ -75,7 +75,7 @@ struct HeapState {
     has_begun: bool,
     /// The compression state with context takeover, from the handshake on.
     #[cfg(feature = "deflate")]
-    contexts: Option<Contexts>,
+    contexts: Option<TakeoverState>,
 }
 
 /// One WebSocket connection after its opening handshake. It does no IO and has no clock: the caller reads from the
@@ -108,8 +108,8 @@ pub struct Connection {
     limits: Limits,
     role: Role,
     heap: Option<Box<HeapState>>,
-    unfinished: Option<Unfinished>,
-    closing: Closing,
+    unfinished: Option<OutgoingFragments>,
+    closing: ClosingState,
     /// The negotiated parameters of permessage-deflate; `None` if messages are not compressed.
     #[cfg(feature = "deflate")]
     deflate: Option<DeflateParams>,
@@ -123,7 +123,7 @@ impl Connection {
             role,
             heap: None,
             unfinished: None,
-            closing: Closing::Open,
+            closing: ClosingState::Open,
             #[cfg(feature = "deflate")]
             deflate: None,
         }
@@ -132,20 +132,20 @@ impl Connection {
     /// Whether messages and Pings may still be sent: this side has sent no Close, and the connection has not failed.
     #[inline]
     pub fn can_send(&self) -> bool {
-        self.closing == Closing::Open
+        self.closing == ClosingState::Open
     }
 
     /// Whether the closing handshake has begun, or the connection has failed.
     #[inline]
     pub fn is_closing(&self) -> bool {
-        self.closing != Closing::Open
+        self.closing != ClosingState::Open
     }
 
     /// Whether nothing more is read or written: both sides have sent a Close, or [`fail`](Self::fail) was called. Write
     /// the output, then close the TCP connection.
     #[inline]
     pub fn is_done(&self) -> bool {
-        self.closing == Closing::Done
+        self.closing == ClosingState::Done
     }
 
     /// The limits on what the peer may send.
@@ -165,17 +165,17 @@ impl Connection {
     pub fn close(&mut self, frame: Option<CloseFrame>, output: &mut Vec<u8>) {
         if self.can_send() {
             self.append_close(frame.as_ref(), output);
-            self.closing = Closing::Sent;
+            self.closing = ClosingState::Sent;
         }
     }
 
     /// Ends the connection after a protocol error (§7.1.7): appends a Close with the code and the text of `error`,
     /// unless this side has already sent a Close. Nothing more is read or written.
     pub fn fail(&mut self, error: &ProtocolError, output: &mut Vec<u8>) {
-        if matches!(self.closing, Closing::Open | Closing::Failed) {
+        if matches!(self.closing, ClosingState::Open | ClosingState::Failed) {
             self.append_close(Some(&CloseFrame::new(error.close_code(), &error.to_string())), output);
         }
-        self.closing = Closing::Done;
+        self.closing = ClosingState::Done;
         self.heap = None;
     }
 

@@ -4,8 +4,8 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{Closing, Connection};
-use crate::assembler::{Assembler, Gathered, Progress};
+use super::{ClosingState, Connection};
+use crate::assembler::{AssembledMessage, Assembler, AssemblyProgress};
 use crate::close::CloseFrame;
 use crate::encoder::encode_frame;
 use crate::error::ProtocolError;
@@ -112,11 +112,11 @@ impl Connection {
     pub fn handle_payload(&mut self, count: usize) -> Result<Option<Received<'static>>, ProtocolError> {
         let Some(assembler) = self.heap.as_mut().and_then(|heap| heap.message.as_mut()) else { return Ok(None) };
         let progress = assembler.take_read(count).map_err(|error| self.record_failure(error))?;
-        let message = if let Progress::Message = progress { self.take_message() } else { None };
+        let message = if let AssemblyProgress::Message = progress { self.take_message() } else { None };
         match message.map(Assembler::finish).transpose().map_err(|error| self.record_failure(error))? {
-            Some(Gathered::Whole(received)) => Ok(Some(received)),
+            Some(AssembledMessage::Whole(received)) => Ok(Some(received)),
             // `Deflated` cannot occur, because `payload_space` returns no memory for a compressed message.
-            Some(Gathered::Deflated(..)) | None => Ok(None),
+            Some(AssembledMessage::Deflated(..)) | None => Ok(None),
         }
     }
 
@@ -124,7 +124,7 @@ impl Connection {
     /// failed nor received a Close.
     #[inline]
     pub(super) fn may_be_whole(&self) -> bool {
-        !self.is_gathering() && matches!(self.closing, Closing::Open | Closing::Sent)
+        !self.is_gathering() && matches!(self.closing, ClosingState::Open | ClosingState::Sent)
     }
 
     /// Whether the payload of `frame` is within the limits.
@@ -168,10 +168,10 @@ impl Connection {
         lend: &mut dyn FnMut(usize) -> Vec<u8>,
     ) -> Result<(usize, Option<Received<'a>>), ProtocolError> {
         match self.closing {
-            Closing::Open | Closing::Sent => self
+            ClosingState::Open | ClosingState::Sent => self
                 .receive(input, output, lend, Self::inflate_without_pool)
                 .map_err(|error| self.record_failure(error)),
-            Closing::Failed | Closing::Done => Ok((input.len(), None)),
+            ClosingState::Failed | ClosingState::Done => Ok((input.len(), None)),
         }
     }
 
@@ -240,7 +240,7 @@ impl Connection {
     /// yet, [`fail`](Self::fail) still sends one. Returns `error`.
     #[cold]
     pub(super) fn record_failure(&mut self, error: ProtocolError) -> ProtocolError {
-        self.closing = if self.closing == Closing::Open { Closing::Failed } else { Closing::Done };
+        self.closing = if self.closing == ClosingState::Open { ClosingState::Failed } else { ClosingState::Done };
         self.heap = None;
         error
     }
@@ -263,12 +263,12 @@ impl Connection {
                 let (progress, rest) = assembler.take(mem::take(&mut input), lend)?;
                 input = rest;
                 match progress {
-                    Progress::Frame => return Ok((total - input.len(), None)),
-                    Progress::Fragment => {}
-                    Progress::Message => {
+                    AssemblyProgress::Frame => return Ok((total - input.len(), None)),
+                    AssemblyProgress::Fragment => {}
+                    AssemblyProgress::Message => {
                         let message = match self.take_message().map(Assembler::finish).transpose()? {
-                            Some(Gathered::Whole(received)) => Some(received),
-                            Some(Gathered::Deflated(kind, message)) => Some(inflate(self, kind, &message)?),
+                            Some(AssembledMessage::Whole(received)) => Some(received),
+                            Some(AssembledMessage::Deflated(kind, message)) => Some(inflate(self, kind, &message)?),
                             None => None,
                         };
                         return Ok((total - input.len(), message));
@@ -369,7 +369,7 @@ impl Connection {
         if self.can_send() {
             self.append_close(frame.as_ref().map(|frame| CloseFrame::from(frame.code())).as_ref(), output);
         }
-        self.closing = Closing::Done;
+        self.closing = ClosingState::Done;
         self.heap = None;
         Ok(frame)
     }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Connection, Role, Unfinished};
+use super::{Connection, OutgoingFragments, Role};
 use crate::encoder::{encode_frame, encode_server_frame_with};
 use crate::error::SendError;
 use crate::header::{self, MAX_SHORT_BYTES};
@@ -113,7 +113,7 @@ impl Connection {
         }
         let bits = if is_last { header::FIN } else { 0 };
         encode_frame(self.role, bits, opcode, payload, output);
-        self.unfinished = if is_last { None } else { Some(Unfinished { kind, pending }) };
+        self.unfinished = if is_last { None } else { Some(OutgoingFragments { kind, pending }) };
         Ok(())
     }
 

@@ -5,17 +5,17 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{Closing, Connection};
+use super::{ClosingState, Connection};
 #[cfg(feature = "deflate")]
 use crate::deflate::{DeflateConfig, DeflatePool, InflateStream};
 use crate::error::ProtocolError;
-use crate::fragment::{Data, Fragment, ReceivedFragment};
+use crate::fragment::{Fragment, FragmentPayload, ReceivedFragment};
 use crate::header::{Header, WholeFrame};
 use crate::limits::Limits;
 use crate::mask::Unmasked;
 use crate::message::MessageKind;
 use crate::partial_frame::PartialFrame;
-use crate::utf8::{Invalid, PartialCharacter};
+use crate::utf8::{NotUtf8, PartialCharacter};
 
 /// The maximum number of compressed bytes that are inflated for one part. Deflate expands them at most 1,032 times, so
 /// this also limits the size of a part.
@@ -24,9 +24,9 @@ const MAX_DEFLATED_BYTES: usize = 1 << 10;
 
 /// The pool of decompressors. Without the feature `deflate`, this type is `()`.
 #[cfg(feature = "deflate")]
-pub(super) type Pool = DeflatePool;
+pub(super) type InflaterPool = DeflatePool;
 #[cfg(not(feature = "deflate"))]
-pub(super) type Pool = ();
+pub(super) type InflaterPool = ();
 
 /// An incomplete message that is received in parts. Only the start of an incomplete character is stored.
 #[derive(Debug)]
@@ -63,18 +63,18 @@ impl Connection {
         output: &mut Vec<u8>,
     ) -> Result<(usize, Option<ReceivedFragment<'a>>), ProtocolError> {
         #[allow(clippy::let_unit_value, reason = "there is a pool where there is compression")]
-        let mut pool = Pool::default();
+        let mut pool = InflaterPool::default();
         self.handle_fragment_in(&mut pool, checks_text, input, output)
     }
 
     pub(super) fn handle_fragment_in<'a>(
         &mut self,
-        pool: &mut Pool,
+        pool: &mut InflaterPool,
         checks_text: bool,
         input: &'a mut [u8],
         output: &mut Vec<u8>,
     ) -> Result<(usize, Option<ReceivedFragment<'a>>), ProtocolError> {
-        if matches!(self.closing, Closing::Failed | Closing::Done) {
+        if matches!(self.closing, ClosingState::Failed | ClosingState::Done) {
             return Ok((input.len(), None));
         }
         if !self.is_streaming()
@@ -97,7 +97,7 @@ impl Connection {
 
     fn receive_fragment<'a>(
         &mut self,
-        pool: &mut Pool,
+        pool: &mut InflaterPool,
         checks_text: bool,
         input: &'a mut [u8],
         output: &mut Vec<u8>,
@@ -138,7 +138,12 @@ impl Connection {
     }
 
     /// Begins the next frame of the message and checks the limits.
-    fn begin_fragment(&mut self, header: &Header, payload_bytes: usize, pool: &mut Pool) -> Result<(), ProtocolError> {
+    fn begin_fragment(
+        &mut self,
+        header: &Header,
+        payload_bytes: usize,
+        pool: &mut InflaterPool,
+    ) -> Result<(), ProtocolError> {
         let limits = self.limits;
         if !self.is_streaming() {
             let streamed = StreamedMessage {
@@ -169,7 +174,7 @@ impl Connection {
         Ok(())
     }
 
-    fn end_streamed(&mut self, pool: &mut Pool) {
+    fn end_streamed(&mut self, pool: &mut InflaterPool) {
         let Some(heap) = &mut self.heap else { return };
         let streamed = heap.streamed.take();
         #[cfg(feature = "deflate")]
@@ -197,7 +202,7 @@ impl StreamedMessage {
         input: &'a mut [u8],
         checks_text: bool,
         limits: &Limits,
-        pool: &mut Pool,
+        pool: &mut InflaterPool,
     ) -> Result<(Option<Fragment<'a>>, &'a mut [u8]), ProtocolError> {
         let most = self.max_piece_bytes();
         let Some(frame) = &mut self.frame else { return Ok((None, input)) };
@@ -209,8 +214,8 @@ impl StreamedMessage {
         }
         let data = self.read(piece, is_final, checks_text, limits, pool)?;
         let is_empty = match &data {
-            Data::Text(text) => text.is_empty(),
-            Data::Bytes(bytes) => bytes.is_empty(),
+            FragmentPayload::Text(text) => text.is_empty(),
+            FragmentPayload::Bytes(bytes) => bytes.is_empty(),
         };
         if is_empty && !is_final {
             return Ok((None, rest));
@@ -236,35 +241,35 @@ impl StreamedMessage {
         is_final: bool,
         checks_text: bool,
         limits: &Limits,
-        pool: &mut Pool,
-    ) -> Result<Data<'a>, ProtocolError> {
+        pool: &mut InflaterPool,
+    ) -> Result<FragmentPayload<'a>, ProtocolError> {
         let checks_text = checks_text && self.kind == MessageKind::Text;
         #[cfg(feature = "deflate")]
         if let Some(inflating) = &mut self.inflating {
             let bytes = inflating.push(piece.bytes(), is_final, limits.max_message_bytes, pool.config())?;
             if checks_text {
-                return self.check(&bytes, is_final).map(|text| Data::Text(Cow::Owned(text)));
+                return self.check(&bytes, is_final).map(|text| FragmentPayload::Text(Cow::Owned(text)));
             }
-            return Ok(Data::Bytes(Cow::Owned(bytes)));
+            return Ok(FragmentPayload::Bytes(Cow::Owned(bytes)));
         }
         if !checks_text {
-            return Ok(Data::Bytes(Cow::Borrowed(piece.bytes())));
+            return Ok(FragmentPayload::Bytes(Cow::Borrowed(piece.bytes())));
         }
         if !self.pending.is_empty() {
-            return self.check(piece.bytes(), is_final).map(|text| Data::Text(Cow::Owned(text)));
+            return self.check(piece.bytes(), is_final).map(|text| FragmentPayload::Text(Cow::Owned(text)));
         }
         let text = match piece.ascii() {
             Some(text) => text,
-            None => self.pending.take_whole(piece.bytes()).map_err(|Invalid| ProtocolError::InvalidUtf8)?,
+            None => self.pending.take_whole(piece.bytes()).map_err(|NotUtf8| ProtocolError::InvalidUtf8)?,
         };
         self.check_end(is_final)?;
-        Ok(Data::Text(Cow::Borrowed(text)))
+        Ok(FragmentPayload::Text(Cow::Borrowed(text)))
     }
 
     fn check(&mut self, bytes: &[u8], is_final: bool) -> Result<String, ProtocolError> {
         let mut text = String::with_capacity(bytes.len());
         let pushed = self.pending.push(bytes, |characters| text.push_str(characters));
-        pushed.map_err(|Invalid| ProtocolError::InvalidUtf8)?;
+        pushed.map_err(|NotUtf8| ProtocolError::InvalidUtf8)?;
         self.check_end(is_final)?;
         Ok(text)
     }
@@ -278,8 +283,8 @@ impl StreamedMessage {
 /// A complete message as one part; `None` if it is text but not UTF-8.
 fn complete_fragment(kind: MessageKind, payload: Unmasked<'_>, checks_text: bool) -> Option<Fragment<'_>> {
     let data = match kind {
-        MessageKind::Text if checks_text => Data::Text(Cow::Borrowed(payload.text()?)),
-        MessageKind::Text | MessageKind::Binary => Data::Bytes(Cow::Borrowed(payload.bytes())),
+        MessageKind::Text if checks_text => FragmentPayload::Text(Cow::Borrowed(payload.text()?)),
+        MessageKind::Text | MessageKind::Binary => FragmentPayload::Bytes(Cow::Borrowed(payload.bytes())),
     };
     Some(Fragment { kind, is_first: true, is_final: true, data })
 }

@@ -9,7 +9,7 @@ use super::codec::Deflater;
 
 /// The compression state of one connection. It exists only with context takeover.
 #[derive(Debug, Default)]
-pub(crate) struct Contexts {
+pub(crate) struct TakeoverState {
     /// The compressor of this side; `None` until the first compressed message.
     pub(crate) deflater: Option<Deflater>,
     /// The end of the inflated data from the peer, at most its window. This is all that the next message may refer to,
@@ -19,7 +19,7 @@ pub(crate) struct Contexts {
     _grant: Option<DeflateGrant>,
 }
 
-impl Contexts {
+impl TakeoverState {
     pub(crate) fn new(grant: Option<DeflateGrant>) -> Self {
         Self { deflater: None, history: Vec::new(), _grant: grant }
     }

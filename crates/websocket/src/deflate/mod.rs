@@ -49,7 +49,7 @@ mod stream;
 
 pub use budget::{DeflateBudget, DeflateGrant};
 pub use config::DeflateConfig;
-pub(crate) use contexts::Contexts;
+pub(crate) use contexts::TakeoverState;
 pub(crate) use negotiate::may_answer;
 pub use negotiate::{DEFLATE_EXTENSION, DeflateParams};
 pub use pool::DeflatePool;

@@ -25,8 +25,8 @@ const CLIENT_MAX_WINDOW_BITS: &str = "client_max_window_bits";
 /// `Display` writes them as the server's Sec-WebSocket-Extensions header needs them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DeflateParams {
-    server: Window,
-    client: Window,
+    server: DeflateWindow,
+    client: DeflateWindow,
 }
 
 impl DeflateParams {
@@ -67,7 +67,7 @@ impl DeflateParams {
     }
 
     /// The windows of this side and of the peer.
-    pub(crate) const fn sides(self, role: Role) -> (Window, Window) {
+    pub(crate) const fn sides(self, role: Role) -> (DeflateWindow, DeflateWindow) {
         match role {
             Role::Server => (self.server, self.client),
             Role::Client { .. } => (self.client, self.server),
@@ -94,9 +94,9 @@ impl fmt::Display for DeflateParams {
 
 /// The window of one side, packed into one byte to keep connections small.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Window(NonZeroU8);
+pub(crate) struct DeflateWindow(NonZeroU8);
 
-impl Window {
+impl DeflateWindow {
     /// The largest window there is (RFC 7692 §7.1.2).
     const MAX_BITS: u8 = 15;
     const BITS: u8 = 0x0F;
@@ -138,7 +138,7 @@ impl Window {
     }
 }
 
-impl fmt::Debug for Window {
+impl fmt::Debug for DeflateWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let takeover = if self.has_takeover() { "takeover" } else { "no takeover" };
         write!(f, "Window({} bits, {takeover})", self.bits())
@@ -147,7 +147,7 @@ impl fmt::Debug for Window {
 
 /// The parameters of an offer or an answer: each at most once, and with a valid value.
 #[derive(Clone, Copy, Debug, Default)]
-struct Parameters {
+struct HeaderParameters {
     server_no_takeover: bool,
     client_no_takeover: bool,
     server_bits: Option<u8>,
@@ -155,7 +155,7 @@ struct Parameters {
     client_bits: Option<Option<u8>>,
 }
 
-impl Parameters {
+impl HeaderParameters {
     /// Reads the parameters of `extension`. `None` if a parameter is unknown or repeated, or if a value is missing,
     /// unexpected or out of range (RFC 7692 §7.1).
     fn read(extension: &Extension<'_>) -> Option<Self> {
@@ -188,8 +188,10 @@ fn window_bits(text: &str) -> Option<u8> {
 
 /// Whether `answer` is valid for `offer` (RFC 7692 §7.1).
 pub(crate) fn may_answer(offer: &Extension<'_>, answer: &Extension<'_>) -> bool {
-    let (Some(offer), Some(answer)) = (Parameters::read(offer), Parameters::read(answer)) else { return false };
-    let server_limit = offer.server_bits.unwrap_or(Window::MAX_BITS);
+    let (Some(offer), Some(answer)) = (HeaderParameters::read(offer), HeaderParameters::read(answer)) else {
+        return false;
+    };
+    let server_limit = offer.server_bits.unwrap_or(DeflateWindow::MAX_BITS);
     // An answer must repeat the parameters that the offer asks for (RFC 7692 §7.1.1.1, §7.1.2.1).
     let grants_takeover = !offer.server_no_takeover || answer.server_no_takeover;
     let grants_window = offer.server_bits.is_none() || answer.server_bits.is_some();
@@ -197,7 +199,7 @@ pub(crate) fn may_answer(offer: &Extension<'_>, answer: &Extension<'_>) -> bool 
         (_, None) => true,
         // An answer may limit the client's window only if the offer has the parameter (RFC 7692 §7.1.2.2).
         (None, Some(_)) => false,
-        (Some(limit), Some(bits)) => bits.is_some_and(|bits| bits <= limit.unwrap_or(Window::MAX_BITS)),
+        (Some(limit), Some(bits)) => bits.is_some_and(|bits| bits <= limit.unwrap_or(DeflateWindow::MAX_BITS)),
     };
     grants_takeover && grants_window && answer.server_bits.unwrap_or(0) <= server_limit && limits_client
 }
@@ -215,13 +217,13 @@ impl DeflateConfig {
     }
 
     fn accept_offer(&self, offer: &Extension<'_>) -> Option<DeflateParams> {
-        let offer = Parameters::read(offer)?;
-        let server_bits = offer.server_bits.unwrap_or(Window::MAX_BITS).min(self.server_max_window_bits());
+        let offer = HeaderParameters::read(offer)?;
+        let server_bits = offer.server_bits.unwrap_or(DeflateWindow::MAX_BITS).min(self.server_max_window_bits());
         let client_bits = match offer.client_bits {
             // The answer may limit the client's window only if the offer has the parameter (RFC 7692 §7.1.2.2).
-            None if self.client_max_window_bits() < Window::MAX_BITS => return None,
-            None => Window::MAX_BITS,
-            Some(limit) => limit.unwrap_or(Window::MAX_BITS).min(self.client_max_window_bits()),
+            None if self.client_max_window_bits() < DeflateWindow::MAX_BITS => return None,
+            None => DeflateWindow::MAX_BITS,
+            Some(limit) => limit.unwrap_or(DeflateWindow::MAX_BITS).min(self.client_max_window_bits()),
         };
         if server_bits < Self::MIN_WINDOW_BITS {
             return None;
@@ -229,11 +231,11 @@ impl DeflateConfig {
         let server_takeover = self.has_server_takeover() && !offer.server_no_takeover;
         let client_takeover = self.has_client_takeover() && !offer.client_no_takeover;
         // The answer must name a limit that the client asked for (RFC 7692 §7.1.2.1).
-        let names_server = offer.server_bits.is_some() || server_bits < Window::MAX_BITS;
-        let names_client = client_bits < Window::MAX_BITS;
+        let names_server = offer.server_bits.is_some() || server_bits < DeflateWindow::MAX_BITS;
+        let names_client = client_bits < DeflateWindow::MAX_BITS;
         Some(DeflateParams {
-            server: Window::new(server_bits, server_takeover, names_server),
-            client: Window::new(client_bits, client_takeover, names_client),
+            server: DeflateWindow::new(server_bits, server_takeover, names_server),
+            client: DeflateWindow::new(client_bits, client_takeover, names_client),
         })
     }
 
@@ -253,7 +255,7 @@ impl DeflateConfig {
                 offer.push_str(&bits.to_string());
             }
         };
-        let limit = |bits: u8| Some(bits).filter(|&bits| bits < Window::MAX_BITS);
+        let limit = |bits: u8| Some(bits).filter(|&bits| bits < DeflateWindow::MAX_BITS);
         let server_limit = limit(self.server_max_window_bits());
         name(!self.has_server_takeover(), SERVER_NO_CONTEXT_TAKEOVER, None);
         name(!self.has_client_takeover(), CLIENT_NO_CONTEXT_TAKEOVER, None);
@@ -273,12 +275,12 @@ impl DeflateConfig {
     }
 
     fn params_of(&self, answer: &Extension<'_>) -> Option<DeflateParams> {
-        let answer = Parameters::read(answer)?;
+        let answer = HeaderParameters::read(answer)?;
         // The server must repeat the parameters that the offer asks for (RFC 7692 §7.1.1.1, §7.1.2.1).
         let server_limit = self.server_max_window_bits();
         let server_bits = match answer.server_bits {
-            None if server_limit < Window::MAX_BITS => return None,
-            None => Window::MAX_BITS,
+            None if server_limit < DeflateWindow::MAX_BITS => return None,
+            None => DeflateWindow::MAX_BITS,
             Some(bits) => Some(bits).filter(|&bits| bits <= server_limit)?,
         };
         if !self.has_server_takeover() && !answer.server_no_takeover {
@@ -291,8 +293,8 @@ impl DeflateConfig {
         };
         let client_takeover = self.has_client_takeover() && !answer.client_no_takeover;
         Some(DeflateParams {
-            server: Window::new(server_bits, !answer.server_no_takeover, answer.server_bits.is_some()),
-            client: Window::new(client_bits, client_takeover, answer.client_bits.is_some()),
+            server: DeflateWindow::new(server_bits, !answer.server_no_takeover, answer.server_bits.is_some()),
+            client: DeflateWindow::new(client_bits, client_takeover, answer.client_bits.is_some()),
         })
     }
 }

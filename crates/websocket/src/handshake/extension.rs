@@ -18,11 +18,11 @@ pub struct Extension<'a> {
 
 /// The header does not follow the grammar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Malformed;
+pub(crate) struct MalformedExtensions;
 
 /// The extensions of one header line. The iterator ends after the first error.
-pub(crate) fn parse_line(line: &[u8]) -> impl Iterator<Item = Result<Extension<'_>, Malformed>> {
-    let mut cursor = Cursor(line);
+pub(crate) fn parse_line(line: &[u8]) -> impl Iterator<Item = Result<Extension<'_>, MalformedExtensions>> {
+    let mut cursor = ExtensionParser(line);
     core::iter::from_fn(move || {
         // Empty items of a list are tolerated (RFC 9110 §5.6.1.2).
         cursor.skip_space();
@@ -36,13 +36,13 @@ pub(crate) fn parse_line(line: &[u8]) -> impl Iterator<Item = Result<Extension<'
         if extension.is_none() {
             cursor.0 = &[];
         }
-        Some(extension.ok_or(Malformed))
+        Some(extension.ok_or(MalformedExtensions))
     })
 }
 
-struct Cursor<'a>(&'a [u8]);
+struct ExtensionParser<'a>(&'a [u8]);
 
-impl<'a> Cursor<'a> {
+impl<'a> ExtensionParser<'a> {
     fn skip_space(&mut self) {
         let space = self.0.iter().take_while(|&&byte| byte == b' ' || byte == b'\t').count();
         self.0 = &self.0[space..];
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     /// Writes the parsed extensions in a simple form to compare.
-    fn read(line: &[u8]) -> Result<String, Malformed> {
+    fn read(line: &[u8]) -> Result<String, MalformedExtensions> {
         let mut text = String::new();
         for extension in parse_line(line) {
             let Extension { name, params } = extension?;
@@ -139,18 +139,18 @@ mod tests {
             ("a;b=\"10\"", Ok("a;b=10")),
             ("a;b=\"1\\0\" , a", Ok("a;b=10 a")),
             ("  a  ;  b  =  c  ,  d  ", Ok("a;b=c d")),
-            ("a;b=\"1 0\"", Err(Malformed)),
-            ("a;b=\"\"", Err(Malformed)),
-            ("a;b=\"10", Err(Malformed)),
-            ("a;b=\"10\\", Err(Malformed)),
-            ("a;b=\"10\"x", Err(Malformed)),
-            ("a;", Err(Malformed)),
-            ("a;b=", Err(Malformed)),
-            ("a b", Err(Malformed)),
-            ("a;b c", Err(Malformed)),
-            (";", Err(Malformed)),
-            ("=", Err(Malformed)),
-            ("foo, =", Err(Malformed)),
+            ("a;b=\"1 0\"", Err(MalformedExtensions)),
+            ("a;b=\"\"", Err(MalformedExtensions)),
+            ("a;b=\"10", Err(MalformedExtensions)),
+            ("a;b=\"10\\", Err(MalformedExtensions)),
+            ("a;b=\"10\"x", Err(MalformedExtensions)),
+            ("a;", Err(MalformedExtensions)),
+            ("a;b=", Err(MalformedExtensions)),
+            ("a b", Err(MalformedExtensions)),
+            ("a;b c", Err(MalformedExtensions)),
+            (";", Err(MalformedExtensions)),
+            ("=", Err(MalformedExtensions)),
+            ("foo, =", Err(MalformedExtensions)),
         ] {
             assert_eq!(read(line.as_bytes()), expected.map(str::to_string), "{line}");
         }
@@ -160,8 +160,8 @@ mod tests {
     #[test]
     fn ws_sec36_bytes_over_7f_are_refused() {
         for byte in 0x80..=0xFF {
-            assert_eq!(read(&[b'a', byte]), Err(Malformed));
-            assert_eq!(read(&[b'a', b';', b'b', b'=', b'"', byte, b'"']), Err(Malformed));
+            assert_eq!(read(&[b'a', byte]), Err(MalformedExtensions));
+            assert_eq!(read(&[b'a', b';', b'b', b'=', b'"', byte, b'"']), Err(MalformedExtensions));
         }
     }
 

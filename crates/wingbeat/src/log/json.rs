@@ -1,5 +1,5 @@
-//! Writes each line as one flat JSON object. The format of `tracing-subscriber` nests the fields of spans, so a search for
-//! one client would need several keys.
+//! Writes each line as one flat JSON object. The format of `tracing-subscriber` nests the fields of spans, so a search
+//! for one client would need several keys.
 
 use std::fmt::Debug;
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::MakeWriter as _;
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::registry::{LookupSpan, Scope};
 
-use super::{Lines, now};
+use super::{LineWriterFactory, now};
 
 /// The keys that begin each line.
 const OWN_KEYS: [&str; 3] = ["timestamp", "level", "target"];
@@ -21,9 +21,9 @@ pub(super) struct JsonLines;
 
 /// The fields of a line or a span. Each name occurs once, because some log collectors refuse duplicate keys.
 #[derive(Default)]
-pub(super) struct Fields(Vec<(&'static str, Value)>);
+pub(super) struct JsonFields(Vec<(&'static str, Value)>);
 
-impl Fields {
+impl JsonFields {
     pub(super) fn set(&mut self, name: &'static str, value: impl Into<Value>) {
         match self.0.iter_mut().find(|(other, _)| *other == name) {
             Some((_, old)) => *old = value.into(),
@@ -42,7 +42,7 @@ impl Fields {
     }
 }
 
-impl Visit for Fields {
+impl Visit for JsonFields {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         self.set(field.name(), format!("{value:?}"));
     }
@@ -70,7 +70,7 @@ impl Visit for Fields {
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for JsonLines {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, cx: Context<'_, S>) {
-        let mut fields = Fields::default();
+        let mut fields = JsonFields::default();
         attributes.record(&mut fields);
         if let Some(span) = cx.span(id) {
             span.extensions_mut().insert(fields);
@@ -79,19 +79,19 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for JsonLines {
 
     fn on_record(&self, id: &Id, values: &Record<'_>, cx: Context<'_, S>) {
         if let Some(span) = cx.span(id)
-            && let Some(fields) = span.extensions_mut().get_mut::<Fields>()
+            && let Some(fields) = span.extensions_mut().get_mut::<JsonFields>()
         {
             values.record(fields);
         }
     }
 
     fn on_event(&self, event: &Event<'_>, cx: Context<'_, S>) {
-        let mut fields = Fields::default();
+        let mut fields = JsonFields::default();
         // Reserve the first position for the message, so that it comes before the fields of the spans.
         fields.set("message", "");
         for span in cx.event_scope(event).into_iter().flat_map(Scope::from_root) {
             let extensions = span.extensions();
-            for (name, value) in extensions.get::<Fields>().into_iter().flat_map(|fields| &fields.0) {
+            for (name, value) in extensions.get::<JsonFields>().into_iter().flat_map(|fields| &fields.0) {
                 fields.set(name, value.clone());
             }
         }
@@ -102,6 +102,6 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for JsonLines {
         let target = of_log.iter().find(|(name, _)| *name == "log.target").and_then(|(_, target)| target.as_str());
         let metadata = event.metadata();
         let line = fields.into_line(*metadata.level(), target.unwrap_or(metadata.target()));
-        let _ = Lines.make_writer_for(metadata).write_all(line.as_bytes());
+        let _ = LineWriterFactory.make_writer_for(metadata).write_all(line.as_bytes());
     }
 }

@@ -21,15 +21,15 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use fields::EscapedFields;
-use json::{Fields, JsonLines};
-use queue::Queue;
+use json::{JsonFields, JsonLines};
+use queue::LogQueue;
 
-static QUEUE: Queue = Queue::new();
+static QUEUE: LogQueue = LogQueue::new();
 /// The format of the log lines. It is set when `init` has installed the subscriber.
-static FORMAT: OnceLock<Format> = OnceLock::new();
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Format {
+enum LogFormat {
     Text,
     Json,
 }
@@ -63,23 +63,23 @@ enum Format {
 pub fn init() {
     let (filter, mut mistakes) = filter::parse(&std::env::var_os("RUST_LOG").unwrap_or_default().to_string_lossy());
     let format = match std::env::var_os("WINGBEAT_LOG_FORMAT").unwrap_or_default().to_string_lossy().trim() {
-        "" | "text" => Format::Text,
-        "json" => Format::Json,
+        "" | "text" => LogFormat::Text,
+        "json" => LogFormat::Json,
         other => {
             mistakes.push(format!("WINGBEAT_LOG_FORMAT is {other:?}, expected text or json: writing text"));
-            Format::Text
+            LogFormat::Text
         }
     };
     // `try_init` fails if the program already has a subscriber. It also fails if the program has a logger of the crate
     // `log`, but in that case our subscriber has been installed.
     let installed = match format {
-        Format::Text => {
-            let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines);
+        LogFormat::Text => {
+            let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(LineWriterFactory);
             subscriber.with_ansi(has_colours()).fmt_fields(EscapedFields).finish().try_init()
         }
-        Format::Json => tracing_subscriber::registry().with(JsonLines).with(filter).try_init(),
+        LogFormat::Json => tracing_subscriber::registry().with(JsonLines).with(filter).try_init(),
     };
-    let is_ours = |dispatch: &tracing::Dispatch| dispatch.is::<Lines>() || dispatch.is::<JsonLines>();
+    let is_ours = |dispatch: &tracing::Dispatch| dispatch.is::<LineWriterFactory>() || dispatch.is::<JsonLines>();
     if (installed.is_ok() || tracing::dispatcher::get_default(is_ours)) && FORMAT.set(format).is_ok() {
         start(&mistakes);
     }
@@ -92,7 +92,7 @@ fn has_colours() -> bool {
 }
 
 fn is_json() -> bool {
-    FORMAT.get() == Some(&Format::Json)
+    FORMAT.get() == Some(&LogFormat::Json)
 }
 
 /// The time at the start of a line.
@@ -109,7 +109,7 @@ fn warning(message: &str, lost: Option<u64>) -> String {
         let lost = lost.map(|lost| format!(" lost={lost}")).unwrap_or_default();
         return format!("{}  WARN wingbeat::log: {message}{lost}\n", now());
     }
-    let mut fields = Fields::default();
+    let mut fields = JsonFields::default();
     fields.set("message", message);
     if let Some(lost) = lost {
         fields.set("lost", lost);
@@ -131,26 +131,26 @@ fn start(mistakes: &[String]) {
 }
 
 /// Passes the lines of the subscriber to the queue.
-struct Lines;
+struct LineWriterFactory;
 
 /// The writer for one log line. The subscriber passes the whole line in one call of `write`.
-struct Line {
+struct QueuedLineWriter {
     may_be_last: bool,
 }
 
-impl MakeWriter<'_> for Lines {
-    type Writer = Line;
+impl MakeWriter<'_> for LineWriterFactory {
+    type Writer = QueuedLineWriter;
 
-    fn make_writer(&self) -> Line {
-        Line { may_be_last: false }
+    fn make_writer(&self) -> QueuedLineWriter {
+        QueuedLineWriter { may_be_last: false }
     }
 
-    fn make_writer_for(&self, metadata: &Metadata<'_>) -> Line {
-        Line { may_be_last: system::EXIT_SKIPS_HANDLERS && *metadata.level() == Level::ERROR }
+    fn make_writer_for(&self, metadata: &Metadata<'_>) -> QueuedLineWriter {
+        QueuedLineWriter { may_be_last: system::EXIT_SKIPS_HANDLERS && *metadata.level() == Level::ERROR }
     }
 }
 
-impl io::Write for Line {
+impl io::Write for QueuedLineWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         QUEUE.push(line);
         if self.may_be_last {

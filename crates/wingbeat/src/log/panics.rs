@@ -8,11 +8,11 @@ use tracing::Level;
 use wingbeat_channels::hooks::Escaped;
 
 use super::is_json;
-use super::json::Fields;
-use super::queue::Queue;
+use super::json::JsonFields;
+use super::queue::LogQueue;
 
 /// Replaces the default panic hook. If the application has installed its own hook, that hook is kept.
-pub(super) fn send_to(queue: &'static Queue) {
+pub(super) fn send_to(queue: &'static LogQueue) {
     // The first `take_hook` installs the default hook, so the second one returns the default for comparison. If the
     // comparison ever fails to recognize the default hook, the only effect is that the default hook stays.
     let (current, default) = (panic::take_hook(), panic::take_hook());
@@ -36,7 +36,7 @@ fn line(panic: &str) -> String {
         // Escape the message: it may quote a client's text, which must not be able to forge a log line.
         return format!("thread '{thread}' {}\n{backtrace}", Escaped(panic));
     }
-    let mut fields = Fields::default();
+    let mut fields = JsonFields::default();
     fields.set("message", panic);
     fields.set("thread", thread);
     if let Some(backtrace) = backtrace {

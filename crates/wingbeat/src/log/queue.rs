@@ -21,13 +21,13 @@ const EXIT_TIME: Duration = Duration::from_millis(800);
 /// The writer is behind if it has not emptied the queue for this time.
 const BEHIND_AFTER: Duration = Duration::from_millis(100);
 
-pub(super) struct Queue {
-    state: Mutex<State>,
+pub(super) struct LogQueue {
+    state: Mutex<LogQueueState>,
     has_work: Condvar,
     is_written: Condvar,
 }
 
-struct State {
+struct LogQueueState {
     lines: Vec<u8>,
     /// The number of lines that were dropped, because the queue was full, since the writer thread last emptied the
     /// queue.
@@ -38,9 +38,9 @@ struct State {
     is_asleep: bool,
 }
 
-impl Queue {
+impl LogQueue {
     pub(super) const fn new() -> Self {
-        let state = State { lines: Vec::new(), dropped: 0, busy_since: None, is_asleep: false };
+        let state = LogQueueState { lines: Vec::new(), dropped: 0, busy_since: None, is_asleep: false };
         Self { state: Mutex::new(state), has_work: Condvar::new(), is_written: Condvar::new() }
     }
 
@@ -80,7 +80,7 @@ impl Queue {
 
     /// Writes the lines until the process ends.
     pub(super) fn write_to(&self, output: impl Write) {
-        let (mut output, mut lost) = (Blocking(output), 0);
+        let (mut output, mut lost) = (BlockingWriter(output), 0);
         loop {
             let (lines, dropped) = self.take();
             lost = write(&mut output, &lines, lost + dropped);
@@ -103,20 +103,20 @@ impl Queue {
         (std::mem::take(&mut state.lines), std::mem::take(&mut state.dropped))
     }
 
-    fn wait(&self, state: MutexGuard<'_, State>, timeout: Duration) {
+    fn wait(&self, state: MutexGuard<'_, LogQueueState>, timeout: Duration) {
         self.has_work.notify_one();
         drop(self.is_written.wait_timeout_while(state, timeout, |state| state.busy_since.is_some()));
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LogQueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A writer that waits while its pipe is full, even if a parent process has made the pipe non-blocking.
-struct Blocking<W>(W);
+struct BlockingWriter<W>(W);
 
-impl<W: Write> Write for Blocking<W> {
+impl<W: Write> Write for BlockingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
             match self.0.write(bytes) {
@@ -167,7 +167,7 @@ mod tests {
         output.set_nonblocking(true).unwrap();
         let lines = "a line\n".repeat(MAX_BYTES / 7);
         let reading = std::thread::spawn(|| io::read_to_string(reader).unwrap());
-        assert_eq!(write(&mut Blocking(output), lines.as_bytes(), 0), 0);
+        assert_eq!(write(&mut BlockingWriter(output), lines.as_bytes(), 0), 0);
         assert!(reading.join().unwrap() == lines);
     }
 

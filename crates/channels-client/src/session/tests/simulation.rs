@@ -12,14 +12,14 @@ const STEPS: u32 = 300;
 
 /// What the application has received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Received {
+enum ReceivedItem {
     Message(u64),
     /// A gap: the messages up to this number are lost.
     Gap(u64),
 }
 
 struct World {
-    session: Session<()>,
+    session: ProtocolSession<()>,
     now: Instant,
     random: SeededRandom,
     /// Whether the session has asked for a connection, which `run_actions` then opens.
@@ -32,12 +32,12 @@ struct World {
     dropped: u64,
     to_server: VecDeque<OutgoingMessage>,
     to_client: VecDeque<String>,
-    received: Vec<Received>,
+    received: Vec<ReceivedItem>,
 }
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut session = Session::new(policy(), seed, false, None);
+        let mut session = ProtocolSession::new(policy(), seed, false, None);
         let now = Instant::now();
         session.connect(now);
         session.add(1, "t".into());
@@ -82,14 +82,14 @@ impl World {
     fn run_actions(&mut self) {
         while let Some(action) = self.session.take_action() {
             match action {
-                Action::Connect { .. } => self.is_up = true,
-                Action::HangUp(..) | Action::Close(..) | Action::Release => self.lose_all(),
-                Action::Send(sent) => self.to_server.push_back(sent),
-                Action::RequestPayload { channel, join } => {
+                SessionAction::Connect { .. } => self.is_up = true,
+                SessionAction::HangUp(..) | SessionAction::Close(..) | SessionAction::Release => self.lose_all(),
+                SessionAction::Send(sent) => self.to_server.push_back(sent),
+                SessionAction::RequestPayload { channel, join } => {
                     self.session.handle_join_payload(channel, join, Ok(Payload::empty()), self.now);
                 }
-                Action::HistoryMoved { at, state: Some(HistoryState::Gap { .. }), .. } => {
-                    self.received.push(Received::Gap(at.parse().unwrap()));
+                SessionAction::HistoryMoved { at, state: Some(HistoryState::Gap { .. }), .. } => {
+                    self.received.push(ReceivedItem::Gap(at.parse().unwrap()));
                 }
                 _ => {}
             }
@@ -117,7 +117,7 @@ impl World {
         let incoming = V2Json.read_text(&frame, &mut scratch).unwrap();
         if self.session.handle_message(&incoming, self.now).is_some() {
             let message: Value = incoming.payload.parse().unwrap();
-            self.received.push(Received::Message(message["n"].as_u64().unwrap()));
+            self.received.push(ReceivedItem::Message(message["n"].as_u64().unwrap()));
         }
     }
 
@@ -200,17 +200,22 @@ fn each_message_arrives_once_and_in_order_or_a_gap_is_reported() {
         let mut world = World::new(seed);
         (0..STEPS).for_each(|_| world.step());
         world.settle();
-        assert_eq!(world.received.last(), Some(&Received::Message(world.latest)), "seed {seed}: {:?}", world.received);
+        assert_eq!(
+            world.received.last(),
+            Some(&ReceivedItem::Message(world.latest)),
+            "seed {seed}: {:?}",
+            world.received
+        );
         for pair in world.received.windows(2) {
             let follows = match *pair {
-                [Received::Message(n) | Received::Gap(n), Received::Message(next)] => next == n + 1,
-                [Received::Message(n) | Received::Gap(n), Received::Gap(next)] => next > n,
+                [ReceivedItem::Message(n) | ReceivedItem::Gap(n), ReceivedItem::Message(next)] => next == n + 1,
+                [ReceivedItem::Message(n) | ReceivedItem::Gap(n), ReceivedItem::Gap(next)] => next > n,
                 _ => false,
             };
             assert!(follows, "seed {seed}: {pair:?} in {:?}", world.received);
         }
         messages += world.received.len();
-        gaps += world.received.iter().filter(|received| matches!(received, Received::Gap(_))).count();
+        gaps += world.received.iter().filter(|received| matches!(received, ReceivedItem::Gap(_))).count();
     }
     assert!(
         messages > 20 * RUNS as usize && gaps > 50,

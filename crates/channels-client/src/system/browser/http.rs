@@ -11,7 +11,7 @@ use web_sys::{
 };
 
 use super::global::{fetch, to_error};
-use super::network::Network;
+use super::network::NetworkOptions;
 use super::time::timeout;
 use crate::error::BoxError;
 use crate::system::http_post::HttpPost;
@@ -27,7 +27,7 @@ struct AbortOnDrop(AbortController);
 
 impl HttpClient {
     /// Creates a client for `url`. It sends `fields` as headers with each request.
-    pub(crate) fn new(_: Network, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
+    pub(crate) fn new(_: NetworkOptions, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let headers = Headers::new().map_err(to_error)?;
         for (name, value) in fields {
             // Do not use the exception's message: it may show the header's value, which may be a token.

@@ -6,7 +6,7 @@ use web_sys::Url;
 use wingbeat_websocket::handshake::InvalidUri;
 
 use super::global::origin;
-use super::network::Network;
+use super::network::NetworkOptions;
 use crate::error::InvalidSocket;
 use crate::options::ClientSocketOptions;
 
@@ -18,7 +18,7 @@ impl ClientSocketOptions {
             Some(origin) if url.starts_with('/') => Url::new_with_base(url, &origin),
             _ => Url::new(url),
         };
-        // Pass an invalid URL on: `Address::parse` then reports what is wrong with it.
+        // Pass an invalid URL on: `SocketUrl::parse` then reports what is wrong with it.
         let Ok(parsed) = parsed else { return Ok(without_user(url)) };
         if !parsed.username().is_empty() || !parsed.password().is_empty() {
             return Err(InvalidSocket::Address(without_user(url).into_owned(), InvalidUri::UserInformation));
@@ -26,8 +26,8 @@ impl ClientSocketOptions {
         Ok(parsed.href().into())
     }
 
-    pub(crate) const fn network(&self) -> Network {
-        Network
+    pub(crate) const fn network(&self) -> NetworkOptions {
+        NetworkOptions
     }
 }
 

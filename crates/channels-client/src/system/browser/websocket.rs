@@ -12,7 +12,7 @@ use web_sys::{BinaryType, CloseEvent, Event, MessageEvent, console};
 use wingbeat_websocket::{CloseCode, CloseFrame, Message, Received};
 
 use super::global::to_error;
-use super::network::Network;
+use super::network::NetworkOptions;
 use super::time::{Sleep, sleep, timeout};
 use crate::error::{BoxError, PushError};
 use crate::state::ConnectionEnd;
@@ -38,7 +38,7 @@ impl WebSocket {
     pub(crate) const CAN_PAUSE: bool = false;
 
     /// Opens a WebSocket at `url`. Dropping the future cancels the attempt.
-    pub(crate) async fn connect(_: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
+    pub(crate) async fn connect(_: NetworkOptions, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
         let subprotocols: Array = subprotocols.into_iter().map(JsValue::from).collect();
         let socket = web_sys::WebSocket::new_with_str_sequence(url, &subprotocols).map_err(to_error)?;
         socket.set_binary_type(BinaryType::Arraybuffer);

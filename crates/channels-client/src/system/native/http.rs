@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use wingbeat_client::ConnectError;
 use wingbeat_websocket::handshake::WebSocketUri;
 
-use super::network::Network;
+use super::network::NetworkOptions;
 use super::time::timeout;
 use crate::error::BoxError;
 use crate::lock::lock;
@@ -23,20 +23,20 @@ use crate::system::http_response::HttpResponse;
 /// How many idle connections are kept: one for the poll and one for sending.
 const MAX_IDLE: usize = 2;
 
-type Sender = SendRequest<Full<Bytes>>;
+type RequestSender = SendRequest<Full<Bytes>>;
 
 pub(crate) struct HttpClient {
     url: String,
     /// The path and query of `url`.
     target: String,
     headers: HeaderMap,
-    network: Network,
-    idle: Mutex<Vec<Sender>>,
+    network: NetworkOptions,
+    idle: Mutex<Vec<RequestSender>>,
 }
 
 impl HttpClient {
     /// Creates a client for `url`. It sends `fields` as headers with each request.
-    pub(crate) fn new(network: Network, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
+    pub(crate) fn new(network: NetworkOptions, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let uri = WebSocketUri::parse(&url.replacen("http", "ws", 1))?;
         let mut headers = network.connect.socket.request.headers.clone();
         headers.insert(HOST, uri.host_header().parse()?);
@@ -82,7 +82,7 @@ impl HttpClient {
         Ok(HttpResponse { status, retry_after, body })
     }
 
-    async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<(Sender, Response<Incoming>), BoxError> {
+    async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<(RequestSender, Response<Incoming>), BoxError> {
         loop {
             let idle = lock(&self.idle).pop();
             let is_new = idle.is_none();
@@ -113,7 +113,7 @@ impl HttpClient {
         Ok(bytes)
     }
 
-    async fn connect(&self) -> Result<Sender, BoxError> {
+    async fn connect(&self) -> Result<RequestSender, BoxError> {
         let stream = match &self.network.dialer {
             Some(dialer) => dialer.dial(self.network.dialer_timeout).await?,
             None => self.network.connect.dial.connect(&self.url).await?,

@@ -12,7 +12,7 @@ use crate::callback::call_async;
 use crate::error::BoxError;
 
 /// The options of a socket that concern its connections.
-pub(crate) struct Network {
+pub(crate) struct NetworkOptions {
     pub(super) connect: ConnectOptions,
     pub(super) dialer: Option<Dialer>,
     pub(super) dialer_timeout: Duration,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use http::header::AUTHORIZATION;
 use wingbeat_client::{ConnectOptions, Io, take_credentials};
 
-use super::network::{Dialer, Network};
+use super::network::{Dialer, NetworkOptions};
 use crate::error::InvalidSocket;
 use crate::options::ClientSocketOptions;
 
@@ -44,12 +44,12 @@ impl ClientSocketOptions {
         Ok(url)
     }
 
-    pub(crate) fn network(&self) -> Network {
+    pub(crate) fn network(&self) -> NetworkOptions {
         let mut connect = self.connect.clone();
         // Turn off the WebSocket's limit on output. The driver applies its own limit, because only the driver knows
         // which messages are pushes.
         connect.socket.max_output_bytes = usize::MAX;
-        Network { connect, dialer: self.dialer.clone(), dialer_timeout: self.function_timeout() }
+        NetworkOptions { connect, dialer: self.dialer.clone(), dialer_timeout: self.function_timeout() }
     }
 }
 

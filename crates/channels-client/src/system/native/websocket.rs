@@ -6,7 +6,7 @@ use std::time::Duration;
 use wingbeat_client::ConnectError;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
-use super::network::Network;
+use super::network::NetworkOptions;
 use crate::error::{BoxError, PushError};
 use crate::state::ConnectionEnd;
 
@@ -16,8 +16,12 @@ impl WebSocket {
     pub(crate) const CAN_PAUSE: bool = true;
 
     /// Offers `subprotocols` after those that the application has set.
-    pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
-        let Network { mut connect, dialer, dialer_timeout } = network;
+    pub(crate) async fn connect(
+        network: NetworkOptions,
+        url: &str,
+        subprotocols: Vec<String>,
+    ) -> Result<Self, BoxError> {
+        let NetworkOptions { mut connect, dialer, dialer_timeout } = network;
         let chosen = mem::take(&mut connect.socket.request.subprotocols);
         let connect = connect.with_subprotocols(chosen.into_iter().chain(subprotocols));
         Ok(Self(match dialer {

@@ -1,7 +1,7 @@
 //! Decides whether a node was cut off from the broker for too long to fetch the logouts and kicks that it has missed. A
 //! *cut* is such a time without a connection. This file does no IO.
 
-use super::message::Run;
+use super::message::NodeRunId;
 use super::series::Time;
 
 /// The longest time without a broker after which a node still fetches the removals that it has missed, in milliseconds.
@@ -13,7 +13,7 @@ pub(super) const MARGIN: Time = 60_000;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Cut {
+pub(super) struct BrokerCutoff {
     /// When the node lost its connection to the broker; `None` while it is connected.
     since: Option<Time>,
     /// When the node last reconnected to the broker, or its process last resumed after a pause.
@@ -22,13 +22,13 @@ pub(super) struct Cut {
     pause: Option<(Time, Time)>,
     /// The other node processes that were alive when this node lost the broker. The list is cleared when one of them
     /// sends a status again. If all of them have crashed meanwhile, no node knows their last removals.
-    witnesses: Vec<Run>,
+    witnesses: Vec<NodeRunId>,
     witnesses_lost_at: Time,
     /// For how long the node has been connected since `witnesses_lost_at`, in total.
     listened_for: Time,
 }
 
-impl Cut {
+impl BrokerCutoff {
     pub(super) fn is_connected(&self) -> bool {
         self.since.is_none()
     }
@@ -39,7 +39,7 @@ impl Cut {
         self.is_connected() && self.returned_at.is_none_or(|at| now - at > MARGIN)
     }
 
-    pub(super) fn handle_disconnected(&mut self, alive: impl Iterator<Item = Run>, now: Time) {
+    pub(super) fn handle_disconnected(&mut self, alive: impl Iterator<Item = NodeRunId>, now: Time) {
         if self.is_connected() {
             // If the process was paused shortly before, add the pause to the outage: a connection that was lost during
             // a pause is noticed only afterwards.
@@ -74,7 +74,7 @@ impl Cut {
         is_too_long
     }
 
-    pub(super) fn handle_status(&mut self, from: Run) {
+    pub(super) fn handle_status(&mut self, from: NodeRunId) {
         if self.is_connected() && self.witnesses.contains(&from) {
             self.witnesses.clear();
         }
@@ -82,7 +82,7 @@ impl Cut {
 
     /// The node process `run` has shut down, and some node has all its removals. This node no longer waits for a status
     /// from it.
-    pub(super) fn handle_ended(&mut self, run: Run) {
+    pub(super) fn handle_ended(&mut self, run: NodeRunId) {
         self.witnesses.retain(|witness| *witness != run);
     }
 

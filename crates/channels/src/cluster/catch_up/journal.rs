@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::cut::{Cut, MARGIN, MAX_CUT};
-use super::message::{Label, Message, Offer, Record, Run};
-use super::series::{Dated, Series, Time};
+use super::cut::{BrokerCutoff, MARGIN, MAX_CUT};
+use super::message::{CatchUpMessage, NodeRunId, Offer, RemovalId, RemovalRecord};
+use super::series::{DatedNumber, RemovalSeries, Time};
 use crate::worker::Removal;
 
 /// How long removals are kept.
@@ -39,7 +39,7 @@ const ALIVE_FOR: u32 = 45;
 
 /// Why a node may have missed logouts or kicks that it can no longer fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Miss {
+pub(super) enum MissCause {
     #[error("it was cut off from the broker for more than 5 minutes")]
     LongCut,
     #[error("no other node has them any more")]
@@ -50,8 +50,8 @@ pub(super) enum Miss {
 
 /// The removals of one node process, and the state of fetching those that this node lacks.
 #[derive(Debug, Default)]
-struct Source {
-    series: Series,
+struct RunRemovals {
+    series: RemovalSeries,
     has_ended: bool,
     /// When the process itself announced that it shuts down.
     ended_at: Option<Time>,
@@ -69,33 +69,33 @@ struct Source {
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Journal {
-    own: Run,
-    sources: BTreeMap<Run, Source>,
+    own: NodeRunId,
+    sources: BTreeMap<NodeRunId, RunRemovals>,
     bytes: usize,
     is_status_due: bool,
     /// How many removals this node had made when it sent its last status message.
     announced: u64,
     /// The unanswered requests of other nodes. Each key is the requesting node and a node process, and the value is the
     /// number after which that node wants the removals of the process.
-    questions: BTreeMap<(String, Run), u64>,
-    cut: Cut,
+    questions: BTreeMap<(String, NodeRunId), u64>,
+    cut: BrokerCutoff,
     /// For how many more ticks the node counts as starting.
     starting_for: u32,
-    miss: Option<Miss>,
+    miss: Option<MissCause>,
     /// All clients of this node have logged in after this time, or are about to be closed.
     logins_since: Time,
 }
 
 impl Journal {
-    pub(super) fn new(own: Run) -> Self {
+    pub(super) fn new(own: NodeRunId) -> Self {
         Self {
             own,
-            sources: BTreeMap::from([(own, Source::default())]),
+            sources: BTreeMap::from([(own, RunRemovals::default())]),
             bytes: 0,
             is_status_due: false,
             announced: 0,
             questions: BTreeMap::new(),
-            cut: Cut::default(),
+            cut: BrokerCutoff::default(),
             starting_for: STARTING_FOR,
             miss: None,
             logins_since: 0,
@@ -103,31 +103,31 @@ impl Journal {
     }
 
     /// The id in the cluster for the next removal that this node makes.
-    pub(super) fn next_label(&self) -> Label {
-        Label { run: self.own, number: self.made().saturating_add(1) }
+    pub(super) fn next_label(&self) -> RemovalId {
+        RemovalId { run: self.own, number: self.made().saturating_add(1) }
     }
 
     /// Takes a removal that was made just now, by this node or by another. Returns whether it is new.
-    pub(super) fn add(&mut self, Label { run, number }: Label, removal: &Removal, now: Time) -> bool {
-        self.add_dated(run, Dated { number, time: now }, removal, now)
+    pub(super) fn add(&mut self, RemovalId { run, number }: RemovalId, removal: &Removal, now: Time) -> bool {
+        self.add_dated(run, DatedNumber { number, time: now }, removal, now)
     }
 
     /// Returns the removals that this node must carry out.
-    pub(super) fn handle_message(&mut self, node: &str, message: Message, now: Time) -> Vec<Removal> {
+    pub(super) fn handle_message(&mut self, node: &str, message: CatchUpMessage, now: Time) -> Vec<Removal> {
         match message {
-            Message::Status { from, offers } => self.handle_status(node, from, offers, now),
-            Message::Ask { run, after } if self.questions.len() < MAX_RUNS => {
+            CatchUpMessage::Status { from, offers } => self.handle_status(node, from, offers, now),
+            CatchUpMessage::Ask { run, after } if self.questions.len() < MAX_RUNS => {
                 self.questions.insert((node.to_owned(), run), after);
             }
-            Message::Ask { .. } => {}
-            Message::Answer { run, forgotten, records } => {
-                let forgotten = Dated::of(forgotten, now);
+            CatchUpMessage::Ask { .. } => {}
+            CatchUpMessage::Answer { run, forgotten, records } => {
+                let forgotten = DatedNumber::of(forgotten, now);
                 if self.sources.get(&run).is_some_and(|source| source.series.complete.number < forgotten.number) {
                     self.forget(run, forgotten);
                 }
                 return records.into_iter().filter_map(|record| self.add_record(run, record, now)).collect();
             }
-            Message::Copy { run, record } => return Vec::from_iter(self.add_record(run, record, now)),
+            CatchUpMessage::Copy { run, record } => return Vec::from_iter(self.add_record(run, record, now)),
         }
         Vec::new()
     }
@@ -141,7 +141,7 @@ impl Journal {
     pub(super) fn handle_connected(&mut self, now: Time) {
         self.sources.values_mut().for_each(|source| source.has_asked = false);
         if self.cut.handle_connected(now) {
-            self.miss = Some(Miss::LongCut);
+            self.miss = Some(MissCause::LongCut);
         }
     }
 
@@ -149,7 +149,7 @@ impl Journal {
     pub(super) fn handle_pause(&mut self, begin: Time, now: Time) {
         self.starting_for = 0;
         if self.cut.handle_pause(begin, now) {
-            self.miss = Some(Miss::LongCut);
+            self.miss = Some(MissCause::LongCut);
         }
     }
 
@@ -171,14 +171,14 @@ impl Journal {
                 self.forget(run, old);
             }
             if self.cut.is_connected()
-                && let Some(given_up) = self.sources.get_mut(&run).and_then(Source::handle_tick)
+                && let Some(given_up) = self.sources.get_mut(&run).and_then(RunRemovals::handle_tick)
             {
                 self.forget(run, given_up);
             }
         }
         self.sources.retain(|run, source| *run == self.own || source.is_needed(now));
         if self.cut.handle_tick(now) {
-            self.miss = Some(Miss::NoWitness);
+            self.miss = Some(MissCause::NoWitness);
         }
     }
 
@@ -189,35 +189,40 @@ impl Journal {
         self.sources.entry(self.own).or_default().has_ended |= is_last;
     }
 
-    /// Returns each message with its receiver, or `None` for all nodes. The records of an answer take up to `max_bytes`.
-    pub(super) fn take_messages(&mut self, max_bytes: usize, now: Time) -> Vec<(Option<String>, Message)> {
+    /// Returns each message with its receiver, or `None` for all nodes. The records of an answer take up to
+    /// `max_bytes`.
+    pub(super) fn take_messages(&mut self, max_bytes: usize, now: Time) -> Vec<(Option<String>, CatchUpMessage)> {
         let mut messages = Vec::new();
         if std::mem::take(&mut self.is_status_due) {
             self.announced = self.made();
-            messages.push((None, Message::Status { from: self.own, offers: self.offers(now) }));
+            messages.push((None, CatchUpMessage::Status { from: self.own, offers: self.offers(now) }));
         }
         for ((node, run), after) in std::mem::take(&mut self.questions) {
-            let Some(Source { series, .. }) = self.sources.get(&run) else { continue };
+            let Some(RunRemovals { series, .. }) = self.sources.get(&run) else { continue };
             let mut bytes = 0;
-            let fits = |record: &Record| {
+            let fits = |record: &RemovalRecord| {
                 let is_first = bytes == 0;
                 bytes += serde_json::to_vec(record).map_or(0, |json| json.len()) + 1;
                 is_first || bytes <= max_bytes
             };
             let records = series.records(after, now).take_while(fits).collect();
-            messages.push((Some(node), Message::Answer { run, forgotten: series.forgotten.to_aged(now), records }));
+            messages
+                .push((Some(node), CatchUpMessage::Answer { run, forgotten: series.forgotten.to_aged(now), records }));
         }
         for (&run, source) in &mut self.sources {
             if source.series.lacks_some() && source.offered_by.is_some() && !source.has_asked {
                 source.has_asked = true;
-                messages.push((source.offered_by.clone(), Message::Ask { run, after: source.series.complete.number }));
+                messages.push((
+                    source.offered_by.clone(),
+                    CatchUpMessage::Ask { run, after: source.series.complete.number },
+                ));
             }
         }
         messages
     }
 
     /// Returns the cause if the node may have missed removals. The caller must then make all clients log in again.
-    pub(super) fn take_miss(&mut self, now: Time) -> Option<Miss> {
+    pub(super) fn take_miss(&mut self, now: Time) -> Option<MissCause> {
         self.miss.take().inspect(|_| self.logins_since = now)
     }
 
@@ -228,7 +233,7 @@ impl Journal {
     /// The removals that this node can supply, for each node process. Leaves out other processes without recent
     /// removals, or nodes would remind each other of these processes for ever.
     fn offers(&self, now: Time) -> Vec<Offer> {
-        let offer = |(&run, Source { series, has_ended, ended_at, .. }): (&Run, &Source)| {
+        let offer = |(&run, RunRemovals { series, has_ended, ended_at, .. }): (&NodeRunId, &RunRemovals)| {
             let news_at = ended_at.or((series.complete.number > 0).then_some(series.complete.time));
             let is_recent = run == self.own || news_at.is_some_and(|at| now - at <= KEEP_FOR);
             let has_ended = *has_ended && !series.lacks_some();
@@ -237,13 +242,13 @@ impl Journal {
         self.sources.iter().filter_map(offer).collect()
     }
 
-    fn handle_status(&mut self, node: &str, from: Run, offers: Vec<Offer>, now: Time) {
+    fn handle_status(&mut self, node: &str, from: NodeRunId, offers: Vec<Offer>, now: Time) {
         for Offer { run, up_to, has_ended } in offers {
             // Ignore offers of this node's own removals. Another node can have the newest one a moment before this
             // journal has it.
             let is_own = run == self.own;
             let Some(source) = self.mention(run, now).filter(|_| !is_own) else { continue };
-            let up_to = Dated::of(up_to, now);
+            let up_to = DatedNumber::of(up_to, now);
             source.series.hear_of(up_to);
             source.alive_for = if run == from { ALIVE_FOR } else { source.alive_for };
             if up_to.number > source.series.complete.number {
@@ -260,9 +265,9 @@ impl Journal {
 
     /// Records that a message has mentioned the node process `run`, and returns its state. `None` if there is no space
     /// for another process.
-    fn mention(&mut self, run: Run, now: Time) -> Option<&mut Source> {
+    fn mention(&mut self, run: NodeRunId, now: Time) -> Option<&mut RunRemovals> {
         if self.sources.len() >= MAX_RUNS && !self.sources.contains_key(&run) {
-            self.miss = Some(Miss::Forgotten);
+            self.miss = Some(MissCause::Forgotten);
             return None;
         }
         let source = self.sources.entry(run).or_default();
@@ -271,15 +276,15 @@ impl Journal {
     }
 
     /// Returns the removal if it is new, and may concern a client of this node.
-    fn add_record(&mut self, run: Run, record: Record, now: Time) -> Option<Removal> {
-        let (at, removal) = (Dated::of(record.at, now), record.into_removal());
+    fn add_record(&mut self, run: NodeRunId, record: RemovalRecord, now: Time) -> Option<Removal> {
+        let (at, removal) = (DatedNumber::of(record.at, now), record.into_removal());
         (self.add_dated(run, at, &removal, now) && at.time >= 0).then_some(removal)
     }
 
-    fn add_dated(&mut self, run: Run, at: Dated, removal: &Removal, now: Time) -> bool {
+    fn add_dated(&mut self, run: NodeRunId, at: DatedNumber, removal: &Removal, now: Time) -> bool {
         self.mention(run, now);
         let is_new = self.change(run, |series| series.add(at, removal)).unwrap_or(true);
-        let oldest_of = |(run, source): (&Run, &Source)| Some((*run, source.series.oldest()?));
+        let oldest_of = |(run, source): (&NodeRunId, &RunRemovals)| Some((*run, source.series.oldest()?));
         while self.bytes > MAX_BYTES
             && let Some((run, oldest)) = self.sources.iter().filter_map(oldest_of).min_by_key(|(_, it)| it.time)
         {
@@ -288,14 +293,14 @@ impl Journal {
         is_new
     }
 
-    fn forget(&mut self, run: Run, last: Dated) {
+    fn forget(&mut self, run: NodeRunId, last: DatedNumber) {
         if self.change(run, |series| series.forget(last)) == Some(true) && last.time >= self.logins_since {
-            self.miss = Some(Miss::Forgotten);
+            self.miss = Some(MissCause::Forgotten);
         }
     }
 
-    fn change<R>(&mut self, run: Run, change: impl FnOnce(&mut Series) -> R) -> Option<R> {
-        let Source { series, has_asked, waited, .. } = self.sources.get_mut(&run)?;
+    fn change<R>(&mut self, run: NodeRunId, change: impl FnOnce(&mut RemovalSeries) -> R) -> Option<R> {
+        let RunRemovals { series, has_asked, waited, .. } = self.sources.get_mut(&run)?;
         let (bytes, complete) = (series.bytes, series.complete.number);
         let result = change(series);
         self.bytes = self.bytes + series.bytes - bytes;
@@ -306,14 +311,14 @@ impl Journal {
     }
 }
 
-impl Source {
+impl RunRemovals {
     fn is_needed(&self, now: Time) -> bool {
         let may_return = !self.has_ended && self.series.newest.number > 0;
         now - self.mentioned_at <= if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR }
     }
 
     /// Returns the newest known removal of the process if the node gives up waiting for the removals that it lacks.
-    fn handle_tick(&mut self) -> Option<Dated> {
+    fn handle_tick(&mut self) -> Option<DatedNumber> {
         self.alive_for = self.alive_for.saturating_sub(1);
         self.waited = if self.series.lacks_some() { self.waited + 1 } else { 0 };
         // Repeat a request only every few ticks. On a slow link, the answer may still be on its way, and duplicate

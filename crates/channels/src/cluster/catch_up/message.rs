@@ -5,17 +5,17 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies one run of a node: one process, from its start to its end. The node's name is not enough, because a node
 /// can restart under the same name.
-pub(super) type Run = u64;
+pub(super) type NodeRunId = u64;
 
 /// Identifies a removal in the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Label {
-    pub(super) run: Run,
+pub(super) struct RemovalId {
+    pub(super) run: NodeRunId,
     /// The number of the removal. Each node process counts its removals from 1.
     pub(super) number: u64,
 }
 
-impl Label {
+impl RemovalId {
     /// Encodes this id for the `origin` field of the removal's envelope. Older releases ignore that field's content,
     /// and the payload of a `disconnect` stays unchanged.
     pub(super) fn to_origin(self) -> String {
@@ -30,36 +30,36 @@ impl Label {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Message {
+pub(crate) enum CatchUpMessage {
     /// To all nodes: the removals that the sender has.
-    Status { from: Run, offers: Vec<Offer> },
+    Status { from: NodeRunId, offers: Vec<Offer> },
     /// Requests the removals of the node process `run` after this number. Sent to a node that has offered them.
-    Ask { run: Run, after: u64 },
+    Ask { run: NodeRunId, after: u64 },
     /// The answer to an `Ask`: the next of the requested removals, and the newest removal that the sender no longer
     /// has.
-    Answer { run: Run, forgotten: Aged, records: Vec<Record> },
+    Answer { run: NodeRunId, forgotten: AgedNumber, records: Vec<RemovalRecord> },
     /// To all nodes: a copy of a kick whose envelope has gone only to the nodes that subscribe to the kick's topic.
-    Copy { run: Run, record: Record },
+    Copy { run: NodeRunId, record: RemovalRecord },
 }
 
 /// The removals of one node process that the sender can supply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Offer {
-    pub(super) run: Run,
+    pub(super) run: NodeRunId,
     /// The sender has received all removals up to this one, although it may have forgotten the oldest.
-    pub(super) up_to: Aged,
+    pub(super) up_to: AgedNumber,
     /// Whether the process has shut down, and `up_to` is its last removal.
     pub(super) has_ended: bool,
 }
 
 /// The number of a removal, and a lower bound of its age in milliseconds.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Aged(pub(super) u64, pub(super) u32);
+pub(crate) struct AgedNumber(pub(super) u64, pub(super) u32);
 
 /// One removal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Record {
-    pub(super) at: Aged,
+pub(crate) struct RemovalRecord {
+    pub(super) at: AgedNumber,
     pub(super) id: String,
     /// The topic of a kick.
     pub(super) topic: Option<String>,

@@ -12,8 +12,8 @@
 //! has stopped. A node sends a `Status` after each of its announcements, and after each second in which it has made a
 //! removal. A node that cannot fetch the removals that it lacks makes all its clients log in again.
 //!
-//! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a broker
-//! that restarts may lose it just when nodes need it.
+//! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a
+//! broker that restarts may lose it just when nodes need it.
 
 mod cut;
 mod journal;
@@ -33,14 +33,14 @@ use wingbeat_base::{random_u64, warn_throttled};
 use wingbeat_phoenix::PayloadRef;
 
 use self::journal::Journal;
-pub(super) use self::message::Message;
-use self::message::{Aged, Label, Record, Run};
+pub(super) use self::message::CatchUpMessage;
+use self::message::{AgedNumber, NodeRunId, RemovalId, RemovalRecord};
 use self::series::Time;
 use super::adapter::AdapterError;
 use super::nodes::Announcement;
 use super::outbound::Cluster;
 use crate::envelope::{Envelope, TooLarge};
-use crate::worker::{Local, Removal};
+use crate::worker::{LocalDelivery, Removal};
 
 /// The size of the records in one answer, in bytes, unless the adapter needs less.
 const MAX_ANSWER_BYTES: usize = 128 << 10;
@@ -50,8 +50,8 @@ const MAX_TICK: Duration = Duration::from_secs(10);
 
 /// See the [module](self).
 pub(super) struct CatchUp {
-    local: Arc<Local>,
-    run: Run,
+    local: Arc<LocalDelivery>,
+    run: NodeRunId,
     journal: Mutex<Journal>,
     /// Held from choosing the number of a removal until the journal has the removal. The journal's own lock cannot be
     /// held that long, because an adapter may deliver messages on the sender's thread.
@@ -66,7 +66,7 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
-    pub(super) fn new(local: Arc<Local>) -> Self {
+    pub(super) fn new(local: Arc<LocalDelivery>) -> Self {
         let (run, (sending, ticked_at, has_messages)) = (random_u64(), Default::default());
         Self {
             local,
@@ -83,14 +83,14 @@ impl CatchUp {
     pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
         // Removals from older releases and from `direct_broadcast` have no id in their origin, so they always count as
         // new.
-        let Some(label) = Label::from_origin(origin) else { return true };
+        let Some(label) = RemovalId::from_origin(origin) else { return true };
         label.run != self.run && self.change(|journal, now| journal.add(label, removal, now))
     }
 
-    pub(super) fn handle_message(&self, node: &str, message: Message) {
+    pub(super) fn handle_message(&self, node: &str, message: CatchUpMessage) {
         // Ignore the copy of a kick if this node subscribes to the topic. The node then gets the kick's own envelope,
         // which stays in order with the broadcasts of the topic.
-        if let Message::Copy { record: Record { topic: Some(topic), .. }, .. } = &message
+        if let CatchUpMessage::Copy { record: RemovalRecord { topic: Some(topic), .. }, .. } = &message
             && self.local.has_subscribers(topic)
         {
             return;
@@ -136,7 +136,7 @@ impl CatchUp {
 impl Cluster {
     /// Checks that a removal with this payload fits into an envelope, whatever its number.
     pub(crate) fn check_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), TooLarge> {
-        self.labelled_envelope(Label { run: u64::MAX, number: u64::MAX }, removal, payload).map(drop)
+        self.labelled_envelope(RemovalId { run: u64::MAX, number: u64::MAX }, removal, payload).map(drop)
     }
 
     /// Sends a removal to all nodes. Even a node without sockets of this id needs it, because such a socket may be
@@ -160,13 +160,21 @@ impl Cluster {
         }
         catch_up.change(|journal, now| journal.add(label, removal, now));
         if route.is_some() && adapter.routes_by_topic() {
-            let copy = Message::Copy { run: label.run, record: Record::new(Aged(label.number, 0), removal) };
+            let copy = CatchUpMessage::Copy {
+                run: label.run,
+                record: RemovalRecord::new(AgedNumber(label.number, 0), removal),
+            };
             self.send_announcement(None, &Announcement::Removals(copy));
         }
         sent
     }
 
-    fn labelled_envelope(&self, label: Label, removal: &Removal, payload: PayloadRef<'_>) -> Result<Bytes, TooLarge> {
+    fn labelled_envelope(
+        &self,
+        label: RemovalId,
+        removal: &Removal,
+        payload: PayloadRef<'_>,
+    ) -> Result<Bytes, TooLarge> {
         Envelope::encode(&label.to_origin(), &removal.id, removal.event(), payload, self.adapter().max_envelope_bytes())
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use wingbeat_phoenix::Topic;
 
-use super::message::{Aged, Record};
+use super::message::{AgedNumber, RemovalRecord};
 use crate::worker::Removal;
 
 /// The memory of a removal besides its text, roughly.
@@ -15,23 +15,23 @@ pub(super) type Time = i64;
 
 /// The number of a removal, and the latest time at which it can have been made.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Dated {
+pub(super) struct DatedNumber {
     pub(super) number: u64,
     pub(super) time: Time,
 }
 
-impl Dated {
-    pub(super) fn of(Aged(number, age): Aged, now: Time) -> Self {
+impl DatedNumber {
+    pub(super) fn of(AgedNumber(number, age): AgedNumber, now: Time) -> Self {
         Self { number, time: now - Time::from(age) }
     }
 
-    pub(super) fn to_aged(self, now: Time) -> Aged {
-        Aged(self.number, u32::try_from((now - self.time).max(0)).unwrap_or(u32::MAX))
+    pub(super) fn to_aged(self, now: Time) -> AgedNumber {
+        AgedNumber(self.number, u32::try_from((now - self.time).max(0)).unwrap_or(u32::MAX))
     }
 }
 
-impl Record {
-    pub(super) fn new(at: Aged, Removal { id, topic }: &Removal) -> Self {
+impl RemovalRecord {
+    pub(super) fn new(at: AgedNumber, Removal { id, topic }: &Removal) -> Self {
         Self { at, id: id.to_string(), topic: topic.as_ref().map(Topic::to_string) }
     }
 
@@ -42,26 +42,26 @@ impl Record {
 
 /// See the [module](self). The numbers are in this order: `forgotten` ≤ `complete` ≤ `newest`.
 #[derive(Debug, Default)]
-pub(super) struct Series {
+pub(super) struct RemovalSeries {
     removals: BTreeMap<u64, (Time, Removal)>,
     pub(super) bytes: usize,
     /// The newest removal that is no longer kept.
-    pub(super) forgotten: Dated,
+    pub(super) forgotten: DatedNumber,
     /// The last removal up to which the node has missed none.
-    pub(super) complete: Dated,
+    pub(super) complete: DatedNumber,
     /// The newest removal that is known to exist.
-    pub(super) newest: Dated,
+    pub(super) newest: DatedNumber,
     /// The lacking removals up to this number were made before this node started.
     before_start: u64,
 }
 
-impl Series {
+impl RemovalSeries {
     pub(super) fn lacks_some(&self) -> bool {
         self.complete.number < self.newest.number
     }
 
     /// Records that a removal with this number exists, even if this node has not received it.
-    pub(super) fn hear_of(&mut self, removal: Dated) {
+    pub(super) fn hear_of(&mut self, removal: DatedNumber) {
         if removal.number > self.newest.number {
             self.newest = removal;
         }
@@ -77,7 +77,7 @@ impl Series {
     }
 
     /// Returns whether the removal is new.
-    pub(super) fn add(&mut self, at: Dated, removal: &Removal) -> bool {
+    pub(super) fn add(&mut self, at: DatedNumber, removal: &Removal) -> bool {
         if at.number <= self.complete.number || self.removals.contains_key(&at.number) {
             return false;
         }
@@ -88,13 +88,13 @@ impl Series {
         true
     }
 
-    pub(super) fn oldest(&self) -> Option<Dated> {
-        self.removals.first_key_value().map(|(&number, &(time, _))| Dated { number, time })
+    pub(super) fn oldest(&self) -> Option<DatedNumber> {
+        self.removals.first_key_value().map(|(&number, &(time, _))| DatedNumber { number, time })
     }
 
     /// Forgets the removals up to `last`, and no longer waits for them. Returns whether the node has missed one of them
     /// that may concern its clients.
-    pub(super) fn forget(&mut self, last: Dated) -> bool {
+    pub(super) fn forget(&mut self, last: DatedNumber) -> bool {
         self.hear_of(last);
         let since_start = self.complete.number.max(self.before_start);
         let mut lacking = last.number.saturating_sub(since_start);
@@ -111,17 +111,19 @@ impl Series {
     }
 
     /// The removals after this number, up to the first one that the node lacks.
-    pub(super) fn records(&self, after: u64, now: Time) -> impl Iterator<Item = Record> {
+    pub(super) fn records(&self, after: u64, now: Time) -> impl Iterator<Item = RemovalRecord> {
         let later = self.removals.range(after.saturating_add(1)..);
         let complete = later.take_while(|(number, _)| **number <= self.complete.number);
-        complete.map(move |(&number, &(time, ref removal))| Record::new(Dated { number, time }.to_aged(now), removal))
+        complete.map(move |(&number, &(time, ref removal))| {
+            RemovalRecord::new(DatedNumber { number, time }.to_aged(now), removal)
+        })
     }
 
     fn extend_complete(&mut self) {
         while let Some(number) = self.complete.number.checked_add(1)
             && let Some(&(time, _)) = self.removals.get(&number)
         {
-            self.complete = Dated { number, time };
+            self.complete = DatedNumber { number, time };
         }
     }
 }

@@ -4,26 +4,26 @@ use std::collections::{BTreeMap, VecDeque};
 
 use wingbeat_base::SeededRandom;
 
-use super::journal::{MAX_BYTES, Miss};
-use super::message::{Offer, Run};
+use super::journal::{MAX_BYTES, MissCause};
+use super::message::{NodeRunId, Offer};
 use super::*;
 
-struct Node {
+struct JournalNode {
     journal: Journal,
     started_at: Time,
     is_cut: bool,
     removed: Vec<String>,
-    misses: Vec<Miss>,
+    misses: Vec<MissCause>,
 }
 
-struct Network {
-    nodes: BTreeMap<Run, Node>,
+struct JournalNetwork {
+    nodes: BTreeMap<NodeRunId, JournalNode>,
     now: Time,
     random: SeededRandom,
     loss_percent: u64,
 }
 
-impl Network {
+impl JournalNetwork {
     /// Starts the nodes 0 to `count - 1`.
     fn of(count: u64) -> Self {
         let mut network = Self { nodes: BTreeMap::new(), now: 0, random: SeededRandom::new(0), loss_percent: 0 };
@@ -32,48 +32,50 @@ impl Network {
         network
     }
 
-    fn at<R>(&mut self, run: Run, change: impl FnOnce(&mut Node, Time) -> R) -> R {
+    fn at<R>(&mut self, run: NodeRunId, change: impl FnOnce(&mut JournalNode, Time) -> R) -> R {
         let node = self.nodes.get_mut(&run).unwrap();
         let result = change(node, self.now - node.started_at);
         node.misses.extend(node.journal.take_miss(self.now - node.started_at));
         result
     }
 
-    fn runs(&self) -> Vec<Run> {
+    fn runs(&self) -> Vec<NodeRunId> {
         self.nodes.keys().copied().collect()
     }
 
-    fn start(&mut self, run: Run) {
+    fn start(&mut self, run: NodeRunId) {
         self.now += 1;
         let (removed, misses) = Default::default();
-        self.nodes
-            .insert(run, Node { journal: Journal::new(run), started_at: self.now, is_cut: true, removed, misses });
+        self.nodes.insert(
+            run,
+            JournalNode { journal: Journal::new(run), started_at: self.now, is_cut: true, removed, misses },
+        );
         self.connect(run);
     }
 
-    fn stop(&mut self, run: Run) {
+    fn stop(&mut self, run: NodeRunId) {
         self.at(run, |node, _| node.journal.announce(true));
         self.exchange();
         self.nodes.remove(&run);
     }
 
-    fn cut(&mut self, run: Run) {
+    fn cut(&mut self, run: NodeRunId) {
         self.at(run, |node, now| node.journal.handle_disconnected(now));
         self.at(run, |node, _| node.is_cut = true);
     }
 
-    fn connect(&mut self, run: Run) {
+    fn connect(&mut self, run: NodeRunId) {
         self.at(run, |node, now| node.journal.handle_connected(now));
         self.at(run, |node, _| node.is_cut = false);
         self.nodes.values_mut().for_each(|node| node.journal.announce(false));
         self.exchange();
     }
 
-    fn reaches(&mut self, from: Run, to: Run) -> bool {
+    fn reaches(&mut self, from: NodeRunId, to: NodeRunId) -> bool {
         from != to && !self.nodes[&from].is_cut && !self.nodes[&to].is_cut && !self.random.chance(self.loss_percent)
     }
 
-    fn log_out(&mut self, from: Run, id: &str) {
+    fn log_out(&mut self, from: NodeRunId, id: &str) {
         let (label, removal) = (self.nodes[&from].journal.next_label(), Removal { id: id.into(), topic: None });
         for to in self.runs() {
             if (to == from || self.reaches(from, to)) && self.at(to, |node, now| node.journal.add(label, &removal, now))
@@ -115,8 +117,9 @@ impl Network {
         }
     }
 
-    /// Waits until all timeouts have passed. Returns the ids that a node has removed, and the misses that it has reported.
-    fn outcome(&mut self, run: Run) -> String {
+    /// Waits until all timeouts have passed. Returns the ids that a node has removed, and the misses that it has
+    /// reported.
+    fn outcome(&mut self, run: NodeRunId) -> String {
         self.wait(400);
         format!("{:?} {:?}", self.nodes[&run].removed, self.nodes[&run].misses)
     }
@@ -124,7 +127,7 @@ impl Network {
 
 #[test]
 fn a_node_catches_up_after_a_cut_or_makes_its_clients_log_in_again() {
-    type During = fn(&mut Network);
+    type During = fn(&mut JournalNetwork);
     let replace: During = |network| {
         network.start(7);
         network.stop(1);
@@ -143,7 +146,7 @@ fn a_node_catches_up_after_a_cut_or_makes_its_clients_log_in_again() {
         ("the only other node stops", 2, |network| network.stop(1), "[] [NoWitness]"),
     ];
     for (name, nodes, during, expected) in cases {
-        let mut network = Network::of(nodes);
+        let mut network = JournalNetwork::of(nodes);
         network.cut(0);
         network.log_out(1, "ada");
         during(&mut network);
@@ -155,7 +158,7 @@ fn a_node_catches_up_after_a_cut_or_makes_its_clients_log_in_again() {
 #[test]
 fn a_pause_of_the_process_counts_as_a_cut() {
     for (paused, cut, expected) in [(290, 0, r#"["ada"] []"#), (370, 0, "[] [LongCut]"), (200, 170, "[] [LongCut]")] {
-        let mut network = Network::of(3);
+        let mut network = JournalNetwork::of(3);
         let frozen = network.nodes.remove(&0).unwrap();
         network.log_out(1, "ada");
         network.stop(1);
@@ -171,7 +174,7 @@ fn a_pause_of_the_process_counts_as_a_cut() {
 
 #[test]
 fn the_time_between_a_pause_and_a_cut_does_not_count() {
-    let mut network = Network::of(2);
+    let mut network = JournalNetwork::of(2);
     network.at(0, |node, now| node.journal.handle_pause(now - 12_000, now));
     network.wait(55);
     network.cut(0);
@@ -187,12 +190,12 @@ fn pauses_in_close_succession_add_up() {
     journal.handle_pause(202_000, 402_000);
     journal.handle_disconnected(403_000);
     journal.handle_connected(404_000);
-    assert_eq!(journal.take_miss(404_000), Some(Miss::LongCut));
+    assert_eq!(journal.take_miss(404_000), Some(MissCause::LongCut));
 }
 
 #[test]
 fn a_node_gives_up_its_witnesses_only_while_it_is_connected() {
-    let mut network = Network::of(2);
+    let mut network = JournalNetwork::of(2);
     network.cut(0);
     network.stop(1);
     network.connect(0);
@@ -206,7 +209,7 @@ fn a_node_gives_up_its_witnesses_only_while_it_is_connected() {
 
 #[test]
 fn reconnects_do_not_prolong_the_wait_for_a_witness() {
-    let mut network = Network::of(2);
+    let mut network = JournalNetwork::of(2);
     network.cut(0);
     network.stop(1);
     for _ in 0..7 {
@@ -214,13 +217,13 @@ fn reconnects_do_not_prolong_the_wait_for_a_witness() {
         network.wait(45);
         network.cut(0);
     }
-    assert_eq!(network.nodes[&0].misses, [Miss::NoWitness]);
+    assert_eq!(network.nodes[&0].misses, [MissCause::NoWitness]);
 }
 
 #[test]
 fn the_cut_of_one_node_closes_no_client_of_another() {
     for (seconds, other_reconnects) in [(200, true), (7_200, false)] {
-        let mut network = Network::of(2);
+        let mut network = JournalNetwork::of(2);
         network.log_out(1, "before");
         network.wait(400);
         network.cut(1);
@@ -237,7 +240,7 @@ fn the_cut_of_one_node_closes_no_client_of_another() {
 
 #[test]
 fn a_new_node_does_not_need_the_old_removals_of_a_node_that_stops() {
-    let mut network = Network::of(1);
+    let mut network = JournalNetwork::of(1);
     network.log_out(0, "old");
     network.loss_percent = 100;
     network.start(1);
@@ -250,7 +253,7 @@ fn a_new_node_does_not_need_the_old_removals_of_a_node_that_stops() {
 #[test]
 fn a_cut_that_the_node_does_not_notice_has_the_same_limit() {
     for (seconds, expected) in [(300, r#"["ada"] []"#), (400, "[] [Forgotten]")] {
-        let mut network = Network::of(2);
+        let mut network = JournalNetwork::of(2);
         network.loss_percent = 100;
         network.log_out(1, "ada");
         network.wait(seconds);
@@ -261,7 +264,7 @@ fn a_cut_that_the_node_does_not_notice_has_the_same_limit() {
 
 #[test]
 fn a_removal_that_no_node_can_supply_counts_as_missed() {
-    let mut network = Network::of(2);
+    let mut network = JournalNetwork::of(2);
     network.loss_percent = 100;
     network.log_out(1, "ada");
     network.loss_percent = 0;
@@ -272,7 +275,7 @@ fn a_removal_that_no_node_can_supply_counts_as_missed() {
 
 #[test]
 fn what_happened_before_the_start_of_a_node_does_not_concern_it() {
-    let mut network = Network::of(1);
+    let mut network = JournalNetwork::of(1);
     network.log_out(0, "forgotten");
     network.wait(400);
     network.log_out(0, "kept");
@@ -287,10 +290,10 @@ fn what_happened_before_the_start_of_a_node_does_not_concern_it() {
 
 #[test]
 fn a_full_journal_lets_nobody_through() {
-    let mut network = Network::of(2);
+    let mut network = JournalNetwork::of(2);
     network.cut(0);
     let large = Removal { id: "x".repeat(1 << 16).into(), topic: None };
-    network.at(1, |Node { journal, .. }, now| {
+    network.at(1, |JournalNode { journal, .. }, now| {
         (0..MAX_BYTES >> 16).for_each(|_| assert!(journal.add(journal.next_label(), &large, now)));
         journal.announce(false);
     });
@@ -298,13 +301,13 @@ fn a_full_journal_lets_nobody_through() {
         let (_, message) = network.at(from, |node, now| node.journal.take_messages(0, now)).remove(0);
         network.at(to, |node, now| node.journal.handle_message("other", message, now));
     }
-    assert_eq!(network.nodes[&0].misses, [Miss::Forgotten]);
+    assert_eq!(network.nodes[&0].misses, [MissCause::Forgotten]);
 }
 
 #[test]
 fn each_node_gets_each_removal_once_through_random_cuts_and_losses() {
     for seed in 0..200 {
-        let (mut network, mut random, mut made) = (Network::of(3), SeededRandom::new(seed), Vec::new());
+        let (mut network, mut random, mut made) = (JournalNetwork::of(3), SeededRandom::new(seed), Vec::new());
         (network.random, network.loss_percent) = (SeededRandom::new(!seed), 20);
         for _ in 0..100 {
             let run = random.within(0..3);
@@ -334,13 +337,18 @@ fn no_number_in_a_message_makes_the_journal_panic() {
         let (mut journal, mut random) = (Journal::new(0), SeededRandom::new(seed));
         for now in (0..100).map(|step| step * 20_000) {
             let mut any = || [0, 1, 2, 3, u64::MAX - 1, u64::MAX][random.index(6)];
-            let (run, [at, other]) = (any() % 2, [(); 2].map(|()| Aged(any(), any() as u32)));
+            let (run, [at, other]) = (any() % 2, [(); 2].map(|()| AgedNumber(any(), any() as u32)));
             let message = match any() {
-                0 => Message::Ask { run, after: at.0 },
-                1 => Message::Status { from: any(), offers: vec![Offer { run, up_to: at, has_ended: any() == 0 }] },
-                _ => {
-                    Message::Answer { run, forgotten: other, records: vec![Record { at, id: "a".into(), topic: None }] }
-                }
+                0 => CatchUpMessage::Ask { run, after: at.0 },
+                1 => CatchUpMessage::Status {
+                    from: any(),
+                    offers: vec![Offer { run, up_to: at, has_ended: any() == 0 }],
+                },
+                _ => CatchUpMessage::Answer {
+                    run,
+                    forgotten: other,
+                    records: vec![RemovalRecord { at, id: "a".into(), topic: None }],
+                },
             };
             assert!(journal.handle_message("other", message, now).len() <= 1);
             journal.handle_tick(now);
@@ -359,7 +367,7 @@ fn the_formats() {
     ] {
         assert_eq!(serde_json::to_string(&serde_json::from_str::<Announcement>(json).unwrap()).unwrap(), json);
     }
-    let label = Label { run: 255, number: 16 };
+    let label = RemovalId { run: 255, number: 16 };
     assert_eq!(label.to_origin(), "\0ff:10");
-    assert_eq!(["\0ff:10", "ff:10", "\0", "\0ff:"].map(Label::from_origin), [Some(label), None, None, None]);
+    assert_eq!(["\0ff:10", "ff:10", "\0", "\0ff:"].map(RemovalId::from_origin), [Some(label), None, None, None]);
 }

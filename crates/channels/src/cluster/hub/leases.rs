@@ -13,7 +13,7 @@ use crate::cluster::{AdapterError, BoxFuture, Claim, Leases};
 
 /// The leases of all nodes.
 #[derive(Debug, Default)]
-pub(super) struct Owners {
+pub(super) struct HubOwners {
     /// The node and the end of each lease.
     leases: HashMap<u64, (Arc<str>, Instant)>,
     /// The lease and the generation of each topic.
@@ -22,7 +22,7 @@ pub(super) struct Owners {
     epoch: u64,
 }
 
-impl Owners {
+impl HubOwners {
     pub(super) fn begin_epoch(&mut self) {
         self.leases.clear();
         self.topics.clear();
@@ -46,7 +46,7 @@ impl Owners {
 
 /// The leases as one node sees them.
 pub(super) struct HubLeases {
-    pub(super) owners: Arc<Mutex<Owners>>,
+    pub(super) owners: Arc<Mutex<HubOwners>>,
     pub(super) node: Arc<str>,
     pub(super) duration: Duration,
     pub(super) is_connected: Arc<AtomicBool>,
@@ -55,7 +55,7 @@ pub(super) struct HubLeases {
 impl HubLeases {
     fn answer<'a, T>(
         &'a self,
-        answer: impl FnOnce(&mut Owners) -> T + Send + 'a,
+        answer: impl FnOnce(&mut HubOwners) -> T + Send + 'a,
     ) -> BoxFuture<'a, Result<T, AdapterError>> {
         Box::pin(async move {
             if !self.is_connected.load(Ordering::Relaxed) {

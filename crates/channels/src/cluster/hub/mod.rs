@@ -13,8 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use self::leases::{HubLeases, Owners};
-use self::shared_log::{Entries, HubLog};
+use self::leases::{HubLeases, HubOwners};
+use self::shared_log::{HubEntries, HubLog};
 use super::adapter::{Adapter, AdapterError};
 use super::inbound::Inbound;
 use super::leases::Leases;
@@ -33,17 +33,17 @@ use crate::history::LogLimits;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Hub {
-    nodes: Arc<RwLock<Nodes>>,
-    log: Arc<Entries>,
-    owners: Arc<Mutex<Owners>>,
+    nodes: Arc<RwLock<HubInbounds>>,
+    log: Arc<HubEntries>,
+    owners: Arc<Mutex<HubOwners>>,
 }
 
 wingbeat_base::unwind_safe!(Hub, HubNode);
 
 #[derive(Default)]
-struct Nodes(BTreeMap<String, Inbound>);
+struct HubInbounds(BTreeMap<String, Inbound>);
 
-impl fmt::Debug for Nodes {
+impl fmt::Debug for HubInbounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
     }

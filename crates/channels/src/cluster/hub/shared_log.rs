@@ -18,13 +18,13 @@ const KNOWN_FOR: Duration = Duration::from_secs(120);
 
 /// The entries of all nodes.
 #[derive(Debug, Default)]
-pub(super) struct Entries {
-    kept: Mutex<Kept>,
+pub(super) struct HubEntries {
+    kept: Mutex<HubLogState>,
     appended: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct HubLogState {
     entries: VecDeque<Bytes>,
     /// The size of the entries.
     bytes: usize,
@@ -35,7 +35,7 @@ struct Kept {
     last: u64,
 }
 
-impl Kept {
+impl HubLogState {
     /// Appends an entry, unless its id is known.
     fn append(&mut self, id: u64, entry: Bytes, now: Instant) {
         while let Some((since, oldest)) = self.known.front().copied()
@@ -63,13 +63,13 @@ impl Kept {
 
 /// The log as one node sees it.
 pub(super) struct HubLog {
-    pub(super) entries: Arc<Entries>,
+    pub(super) entries: Arc<HubEntries>,
     /// Whether the node is connected to the hub.
     pub(super) is_connected: Arc<AtomicBool>,
     pub(super) max_bytes: AtomicUsize,
 }
 
-impl Entries {
+impl HubEntries {
     /// Wakes all readers: there is a new entry, or a node was shut down.
     pub(super) fn wake(&self) {
         self.appended.notify_waiters();
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn ids_are_known_for_two_minutes_and_then_forgotten() {
-        let (mut kept, start) = (Kept::default(), Instant::now());
+        let (mut kept, start) = (HubLogState::default(), Instant::now());
         let mut append = |id, after| {
             kept.append(id, Bytes::new(), start + after);
             (kept.last, kept.ids.len(), kept.known.len())

@@ -23,11 +23,11 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
 
 pub(super) use self::profile::Profile;
-use self::roster::Roster;
+use self::roster::NodeRoster;
 use super::catch_up::{self, CatchUp};
 use crate::envelope::Envelope;
 use crate::history::Feed;
-use crate::worker::Local;
+use crate::worker::LocalDelivery;
 
 /// The payload of an envelope in which a node announces itself, or exchanges removals with other nodes.
 #[derive(Serialize, Deserialize)]
@@ -37,17 +37,17 @@ pub(super) enum Announcement {
     Hello(Profile),
     Alive(Profile),
     Goodbye(()),
-    Removals(catch_up::Message),
+    Removals(catch_up::CatchUpMessage),
 }
 
 /// See the [module](self).
 pub(crate) struct Nodes {
-    local: Arc<Local>,
-    roster: RwLock<Roster>,
+    local: Arc<LocalDelivery>,
+    roster: RwLock<NodeRoster>,
     /// Set if this node reads the shared log: the node's view of the log, and the `Notify` that wakes the task that
     /// appends.
     log: OnceLock<(Arc<Feed>, Arc<Notify>)>,
-    /// A copy of [`Roster::has_differences`], so that a broadcast takes no lock while all nodes are alike.
+    /// A copy of [`NodeRoster::has_differences`], so that a broadcast takes no lock while all nodes are alike.
     has_differences: AtomicBool,
     have_answered: AtomicBool,
     /// Whether this node has announced itself to the other nodes since it last connected to the broker.
@@ -60,7 +60,7 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub(super) fn new(local: Arc<Local>) -> Self {
+    pub(super) fn new(local: Arc<LocalDelivery>) -> Self {
         let [has_differences, have_answered, is_known, has_left] = Default::default();
         let (roster, log, asked) = Default::default();
         let catch_up = CatchUp::new(local.clone());
@@ -79,7 +79,7 @@ impl Nodes {
 
     /// Sets the settings that this node announces. Call this before the adapter starts.
     pub(super) fn set_own(&self, own: Profile) {
-        self.change(|roster| *roster = Roster::new(own));
+        self.change(|roster| *roster = NodeRoster::new(own));
     }
 
     pub(super) fn own(&self) -> Profile {
@@ -166,7 +166,7 @@ impl Nodes {
 
     /// Call this once a second.
     pub(super) fn handle_tick(&self) {
-        self.change(Roster::handle_tick);
+        self.change(NodeRoster::handle_tick);
     }
 
     pub(super) fn handle_envelope(&self, envelope: &Envelope) {
@@ -194,7 +194,7 @@ impl Nodes {
         }
     }
 
-    fn change<R>(&self, change: impl FnOnce(&mut Roster) -> R) -> R {
+    fn change<R>(&self, change: impl FnOnce(&mut NodeRoster) -> R) -> R {
         let mut roster = self.roster.write();
         let result = change(&mut roster);
         self.has_differences.store(roster.has_differences(), Ordering::Relaxed);

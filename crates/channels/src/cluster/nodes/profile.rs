@@ -3,13 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::Summary;
+use crate::history::HistorySummary;
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Profile {
     pub(crate) version: String,
-    pub(crate) histories: Vec<Summary>,
+    pub(crate) histories: Vec<HistorySummary>,
     pub(crate) reads_log: bool,
     pub(crate) sends_by_topic: bool,
     pub(crate) subscribes_by_topic: bool,
@@ -29,7 +29,7 @@ impl Profile {
     }
 
     /// Whether the node has the topics and events of `history`, perhaps in several histories.
-    pub(super) fn has(&self, history: &Summary) -> bool {
+    pub(super) fn has(&self, history: &HistorySummary) -> bool {
         self.histories.iter().any(|own| own.spans(history))
     }
 
@@ -59,7 +59,7 @@ impl Profile {
     }
 
     fn describe_histories(&self) -> String {
-        let mut histories = Vec::from_iter(self.histories.iter().map(Summary::to_string));
+        let mut histories = Vec::from_iter(self.histories.iter().map(HistorySummary::to_string));
         histories.sort_unstable();
         if histories.is_empty() { "none".into() } else { histories.join(" and ") }
     }

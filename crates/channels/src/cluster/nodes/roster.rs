@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::profile::Profile;
-use crate::history::Summary;
+use crate::history::HistorySummary;
 
 /// A node is forgotten after this many ticks without an announcement. By then, three of its announcements are missing.
 const MAX_SILENT_TICKS: u32 = 35;
@@ -13,7 +13,7 @@ const MAX_NODES: usize = 4_096;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Roster {
+pub(super) struct NodeRoster {
     own: Profile,
     /// The profile of each node, and the number of ticks since its last announcement.
     nodes: HashMap<String, (Profile, u32)>,
@@ -22,7 +22,7 @@ pub(super) struct Roster {
     differences: HashSet<String>,
 }
 
-impl Roster {
+impl NodeRoster {
     pub(super) fn new(own: Profile) -> Self {
         Self { own, ..Self::default() }
     }
@@ -50,7 +50,7 @@ impl Roster {
 
     /// Whether another node lacks `history`, and no node with that history has been running to report the broadcasts
     /// that bypassed it.
-    pub(super) fn has_unseen_strays(&self, history: &Summary) -> bool {
+    pub(super) fn has_unseen_strays(&self, history: &HistorySummary) -> bool {
         self.others().any(|(_, node)| !node.has(history))
             && !self.others().any(|(_, node)| node.has(history) && node.has_caught_up)
     }
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_difference_is_reported_once_while_any_node_has_it() {
-        let mut roster = Roster::new(Profile::default());
+        let mut roster = NodeRoster::new(Profile::default());
         let other = || Profile { secret: Some("0a1b2c3d".into()), sends_by_topic: true, ..Profile::default() };
         assert_eq!(roster.handle_announcement("same", Profile::default()), [""; 0]);
         let warnings = roster.handle_announcement("a", other());
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_silent_node_is_forgotten() {
-        let mut roster = Roster::new(Profile::default());
+        let mut roster = NodeRoster::new(Profile::default());
         roster.handle_announcement("silent", Profile { version: "9".into(), ..Profile::default() });
         for tick in 0..=MAX_SILENT_TICKS {
             assert_eq!(roster.count(), if tick == 0 { 2 } else { 3 });

@@ -1,11 +1,11 @@
-//! The bytes of a checkpoint: a series of items, which is cut into parts at any byte. Brokers store it, so its form must
-//! not change. A reader skips items of a kind that it does not know.
+//! The bytes of a checkpoint: a series of items, which is cut into parts at any byte. Brokers store it, so its form
+//! must not change. A reader skips items of a kind that it does not know.
 //!
 //! ```text
 //! each item: kind u8, length u32, content
 //!
 //! 1  topic     place, name            the following messages are of this topic, which has lost those up to the place
-//! 2  message   see `Record`
+//! 2  message   see `KeptRecord`
 //! 3  dropped   hash u64, place        a topic that has lost all its messages
 //! 4  run       first offset u64, last offset u64, first mark u32, length u32
 //! 5  end       place, place           the places up to which any topic counts as dropped, and as bypassed
@@ -16,8 +16,8 @@
 
 use bytes::{Buf as _, BufMut as _, BytesMut};
 
-use crate::delivery::Place;
-use crate::history::runs::Run;
+use crate::delivery::LogPlace;
+use crate::history::runs::MarkRun;
 
 const TOPIC: u8 = 1;
 const MESSAGE: u8 = 2;
@@ -28,22 +28,22 @@ const BYPASSED: u8 = 6;
 
 const HEAD_BYTES: usize = 5;
 
-/// The size of one encoded [`Run`] (a range of log entries from one node) in a checkpoint, in bytes.
+/// The size of one encoded [`MarkRun`] (a range of log entries from one node) in a checkpoint, in bytes.
 pub(super) const RUN_BYTES: usize = HEAD_BYTES + 24;
 
 /// See the [module](self).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Item<'a> {
-    Topic { name: &'a str, dropped: Place },
+pub(super) enum CheckpointItem<'a> {
+    Topic { name: &'a str, dropped: LogPlace },
     Message(&'a [u8]),
-    Dropped { key: u64, place: Place },
-    Run(Run),
-    End { dropped: Place, bypassed: Place },
-    Bypassed { key: u64, place: Place },
+    Dropped { key: u64, place: LogPlace },
+    Run(MarkRun),
+    End { dropped: LogPlace, bypassed: LogPlace },
+    Bypassed { key: u64, place: LogPlace },
     Unknown,
 }
 
-impl<'a> Item<'a> {
+impl<'a> CheckpointItem<'a> {
     pub(super) fn encode(self, output: &mut BytesMut) {
         let start = output.len();
         output.put_bytes(0, HEAD_BYTES);
@@ -62,7 +62,7 @@ impl<'a> Item<'a> {
                 put_place(output, place);
                 if matches!(self, Self::Dropped { .. }) { DROPPED } else { BYPASSED }
             }
-            Self::Run(Run { first_offset, last_offset, first_mark, length }) => {
+            Self::Run(MarkRun { first_offset, last_offset, first_mark, length }) => {
                 output.put_u64(first_offset);
                 output.put_u64(last_offset);
                 output.put_u32(first_mark);
@@ -94,7 +94,7 @@ impl<'a> Item<'a> {
             TOPIC => Self::Topic { dropped: take_place(input)?, name: str::from_utf8(content).ok()? },
             MESSAGE => Self::Message(content),
             DROPPED => Self::Dropped { key: input.try_get_u64().ok()?, place: take_place(input)? },
-            RUN => Self::Run(Run {
+            RUN => Self::Run(MarkRun {
                 first_offset: input.try_get_u64().ok()?,
                 last_offset: input.try_get_u64().ok()?,
                 first_mark: input.try_get_u32().ok()?,
@@ -107,13 +107,13 @@ impl<'a> Item<'a> {
     }
 }
 
-fn put_place(output: &mut BytesMut, Place { offset, index }: Place) {
+fn put_place(output: &mut BytesMut, LogPlace { offset, index }: LogPlace) {
     output.put_u64(offset);
     output.put_u32(index);
 }
 
-fn take_place(input: &mut &[u8]) -> Option<Place> {
-    Some(Place { offset: input.try_get_u64().ok()?, index: input.try_get_u32().ok()? })
+fn take_place(input: &mut &[u8]) -> Option<LogPlace> {
+    Some(LogPlace { offset: input.try_get_u64().ok()?, index: input.try_get_u32().ok()? })
 }
 
 #[cfg(test)]
@@ -122,25 +122,31 @@ mod tests {
 
     #[test]
     fn the_layout() {
-        let place = Place { offset: 7, index: 8 };
-        let run = Run { first_offset: 1, last_offset: 2, first_mark: 3, length: 4 };
+        let place = LogPlace { offset: 7, index: 8 };
+        let run = MarkRun { first_offset: 1, last_offset: 2, first_mark: 3, length: 4 };
         for (item, expected) in [
-            (Item::Topic { name: "t", dropped: place }, &b"\x01\0\0\0\x0d\0\0\0\0\0\0\0\x07\0\0\0\x08t"[..]),
-            (Item::Message(b"m"), b"\x02\0\0\0\x01m"),
-            (Item::Dropped { key: 9, place }, b"\x03\0\0\0\x14\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x07\0\0\0\x08"),
-            (Item::Run(run), b"\x04\0\0\0\x18\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\0\0\0\x04"),
+            (CheckpointItem::Topic { name: "t", dropped: place }, &b"\x01\0\0\0\x0d\0\0\0\0\0\0\0\x07\0\0\0\x08t"[..]),
+            (CheckpointItem::Message(b"m"), b"\x02\0\0\0\x01m"),
             (
-                Item::End { dropped: place, bypassed: Place::default() },
+                CheckpointItem::Dropped { key: 9, place },
+                b"\x03\0\0\0\x14\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x07\0\0\0\x08",
+            ),
+            (CheckpointItem::Run(run), b"\x04\0\0\0\x18\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\0\0\0\x04"),
+            (
+                CheckpointItem::End { dropped: place, bypassed: LogPlace::default() },
                 b"\x05\0\0\0\x18\0\0\0\0\0\0\0\x07\0\0\0\x08\0\0\0\0\0\0\0\0\0\0\0\0",
             ),
-            (Item::Bypassed { key: 9, place }, b"\x06\0\0\0\x14\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x07\0\0\0\x08"),
-            (Item::Unknown, b"\0\0\0\0\0"),
+            (
+                CheckpointItem::Bypassed { key: 9, place },
+                b"\x06\0\0\0\x14\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x07\0\0\0\x08",
+            ),
+            (CheckpointItem::Unknown, b"\0\0\0\0\0"),
         ] {
             let mut bytes = BytesMut::new();
             item.encode(&mut bytes);
             assert_eq!(bytes, expected);
-            assert!((0..bytes.len()).all(|end| Item::split_off(&mut bytes[..end].into()).is_none()));
-            assert_eq!(Item::decode(&Item::split_off(&mut bytes).unwrap()), Some(item));
+            assert!((0..bytes.len()).all(|end| CheckpointItem::split_off(&mut bytes[..end].into()).is_none()));
+            assert_eq!(CheckpointItem::decode(&CheckpointItem::split_off(&mut bytes).unwrap()), Some(item));
         }
     }
 }

@@ -5,19 +5,19 @@ use std::time::Instant;
 
 use bytes::BytesMut;
 
-use super::format::Item;
-use crate::delivery::Place;
-use crate::history::memory::{Memory, Record};
+use super::format::CheckpointItem;
+use crate::delivery::LogPlace;
+use crate::history::memory::{HistoryMemory, KeptRecord};
 use crate::history::moment::Moment;
-use crate::history::runs::{Run, Runs};
-use crate::history::summary::Summary;
+use crate::history::runs::{MarkRun, MarkRuns};
+use crate::history::summary::HistorySummary;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Loader {
-    start: Place,
-    older: Memory,
-    runs: Vec<Run>,
+pub(super) struct CheckpointLoader {
+    start: LogPlace,
+    older: HistoryMemory,
+    runs: Vec<MarkRun>,
     /// The start of an item that continues in the next part.
     input: BytesMut,
     /// The topic of the next messages.
@@ -27,28 +27,38 @@ pub(super) struct Loader {
 
 /// The checkpoint is malformed.
 #[derive(Debug)]
-pub(super) struct Malformed;
+pub(super) struct MalformedCheckpoint;
 
-impl Loader {
-    pub(super) fn new(memory: &Memory) -> Self {
+impl CheckpointLoader {
+    pub(super) fn new(memory: &HistoryMemory) -> Self {
         let (start, older) = (memory.start(), memory.for_older_messages());
         Self { start, older, runs: Vec::new(), input: BytesMut::new(), topic: String::new(), has_ended: false }
     }
 
     /// Reads the next part. The checkpoint may be of a history that has more topics or events than `history`.
-    pub(super) fn handle_part(&mut self, part: &[u8], history: &Summary, now: Moment) -> Result<(), Malformed> {
+    pub(super) fn handle_part(
+        &mut self,
+        part: &[u8],
+        history: &HistorySummary,
+        now: Moment,
+    ) -> Result<(), MalformedCheckpoint> {
         self.input.extend_from_slice(part);
-        while let Some(item) = Item::split_off(&mut self.input) {
-            self.handle_item(Item::decode(&item).ok_or(Malformed)?, history, now)?;
+        while let Some(item) = CheckpointItem::split_off(&mut self.input) {
+            self.handle_item(CheckpointItem::decode(&item).ok_or(MalformedCheckpoint)?, history, now)?;
             self.older.shrink();
         }
         Ok(())
     }
 
     /// Call this after the last part.
-    pub(super) fn finish(self, memory: &mut Memory, runs: &mut Runs, now: Instant) -> Result<(), Malformed> {
+    pub(super) fn finish(
+        self,
+        memory: &mut HistoryMemory,
+        runs: &mut MarkRuns,
+        now: Instant,
+    ) -> Result<(), MalformedCheckpoint> {
         if !self.has_ended {
-            return Err(Malformed);
+            return Err(MalformedCheckpoint);
         }
         memory.continue_from(self.older, now);
         runs.add_older(self.runs);
@@ -57,30 +67,35 @@ impl Loader {
 
     /// Applies one item of the checkpoint. Losses after `start` are ignored: this node has read those log entries
     /// itself, and its limits may be higher than those of the node that wrote the checkpoint.
-    fn handle_item(&mut self, item: Item<'_>, history: &Summary, now: Moment) -> Result<(), Malformed> {
+    fn handle_item(
+        &mut self,
+        item: CheckpointItem<'_>,
+        history: &HistorySummary,
+        now: Moment,
+    ) -> Result<(), MalformedCheckpoint> {
         match item {
-            Item::Topic { name, dropped } => {
+            CheckpointItem::Topic { name, dropped } => {
                 name.clone_into(&mut self.topic);
-                if dropped > Place::default() && history.has_topic(name) {
+                if dropped > LogPlace::default() && history.has_topic(name) {
                     self.older.drop_upto(name, dropped.min(self.start));
                 }
             }
-            Item::Message(stored) => {
-                let record = Record::decode(stored).ok_or(Malformed)?;
+            CheckpointItem::Message(stored) => {
+                let record = KeptRecord::decode(stored).ok_or(MalformedCheckpoint)?;
                 if record.place() <= self.start && history.keeps(&self.topic, record.event()) {
                     let age = now.wall.duration_since(record.sent_at()).unwrap_or_default();
                     self.older.add_older(&self.topic, record, age, now.instant);
                 }
             }
-            Item::Dropped { key, place } => self.older.dropped_mut().add(key, place.min(self.start)),
-            Item::Run(run) if run.first_offset <= self.start.offset => self.runs.push(run),
-            Item::Bypassed { key, place } => self.older.bypassed_mut().add(key, place.min(self.start)),
-            Item::End { dropped, bypassed } => {
+            CheckpointItem::Dropped { key, place } => self.older.dropped_mut().add(key, place.min(self.start)),
+            CheckpointItem::Run(run) if run.first_offset <= self.start.offset => self.runs.push(run),
+            CheckpointItem::Bypassed { key, place } => self.older.bypassed_mut().add(key, place.min(self.start)),
+            CheckpointItem::End { dropped, bypassed } => {
                 self.older.dropped_mut().raise_floor(dropped.min(self.start));
                 self.older.bypassed_mut().raise_floor(bypassed.min(self.start));
                 self.has_ended = true;
             }
-            Item::Run(_) | Item::Unknown => {}
+            CheckpointItem::Run(_) | CheckpointItem::Unknown => {}
         }
         Ok(())
     }
@@ -94,22 +109,22 @@ mod tests {
     use proptest::prelude::*;
     use wingbeat_phoenix::{Payload, TopicPattern};
 
-    use super::super::writer::Writer;
+    use super::super::writer::CheckpointWriter;
     use super::*;
     use crate::delivery::{Broadcast, Position, Stamp};
     use crate::history::History;
 
     const TOPICS: [&str; 3] = ["a:1", "a:2", "b:1"];
 
-    fn add(memory: &mut Memory, topic: usize, offset: u64, now: Moment) {
-        let position = Position { mark: 7, place: Place { offset, index: 1 } };
+    fn add(memory: &mut HistoryMemory, topic: usize, offset: u64, now: Moment) {
+        let position = Position { mark: 7, place: LogPlace { offset, index: 1 } };
         let stamp = Stamp { position, author: None, sent_at: now.wall };
         let broadcast = Broadcast::stamped(Arc::default(), TOPICS[topic].into(), "e", Payload::empty(), None, stamp);
         memory.add(&broadcast, Duration::ZERO, now.instant);
     }
 
-    fn missed(memory: &Memory, topic: &str, after: u64) -> Option<Vec<u64>> {
-        let records = memory.between(topic, Place::end_of(after), Place::end_of(u64::MAX))?;
+    fn missed(memory: &HistoryMemory, topic: &str, after: u64) -> Option<Vec<u64>> {
+        let records = memory.between(topic, LogPlace::end_of(after), LogPlace::end_of(u64::MAX))?;
         Some(records.map(|record| record.place().offset).collect())
     }
 
@@ -123,23 +138,23 @@ mod tests {
         ) {
             let now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
             let (history, start) = (History::new().with_max_messages(3), start.index(topics.len()) as u64);
-            let summary = &Summary::of_all(&[(TopicPattern::parse("a:*").unwrap(), history)])[0];
+            let summary = &HistorySummary::of_all(&[(TopicPattern::parse("a:*").unwrap(), history)])[0];
             let read_after = |start, keeps: fn(usize) -> bool| {
-                let mut memory = Memory::new(history, Place::end_of(start), now.instant);
+                let mut memory = HistoryMemory::new(history, LogPlace::end_of(start), now.instant);
                 let messages = (1..).zip(&topics).filter(|(offset, topic)| *offset > start && keeps(**topic));
                 messages.for_each(|(offset, topic)| add(&mut memory, *topic, offset, now));
                 memory
             };
-            let (early, mut writer) = (read_after(0, |_| true), Writer::new(1, Place::end_of(u64::MAX), 0));
-            let parts = Vec::from_iter(std::iter::from_fn(|| writer.take_part(&early, &Runs::default(), part_bytes)));
+            let (early, mut writer) = (read_after(0, |_| true), CheckpointWriter::new(1, LogPlace::end_of(u64::MAX), 0));
+            let parts = Vec::from_iter(std::iter::from_fn(|| writer.take_part(&early, &MarkRuns::default(), part_bytes)));
             prop_assert_eq!(parts.iter().position(|part| part.is_last), Some(parts.len() - 1));
             let load = |parts: &mut dyn Iterator<Item = &[u8]>| {
                 let mut late = read_after(start, |topic| topic < 2);
-                let mut loader = Loader::new(&late);
+                let mut loader = CheckpointLoader::new(&late);
                 for part in parts {
                     loader.handle_part(part, summary, now)?;
                 }
-                loader.finish(&mut late, &mut Runs::default(), now.instant).map(|()| late)
+                loader.finish(&mut late, &mut MarkRuns::default(), now.instant).map(|()| late)
             };
 
             let late = load(&mut parts.iter().map(|part| &part.bytes[..])).unwrap();

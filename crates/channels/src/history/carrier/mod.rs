@@ -2,8 +2,9 @@
 //! clients the same messages as the running nodes do.
 //!
 //! A node drops messages by topic, but a broker drops the oldest entries of the whole log. So a busy topic pushes the
-//! messages of quiet topics out of the log. Before that happens, one node appends a *checkpoint* of the history, as Raft
-//! writes a snapshot before it compacts its log. A new node takes from the checkpoint what lies before the log's oldest entry.
+//! messages of quiet topics out of the log. Before that happens, one node appends a *checkpoint* of the history, as
+//! Raft writes a snapshot before it compacts its log. A new node takes from the checkpoint what lies before the log's
+//! oldest entry.
 //!
 //! ```text
 //!  dropped by the broker │ messages │ claim │ part │ messages │ part │ messages ... one window ... │ claim │ part
@@ -13,7 +14,7 @@
 //! that, and on NATS a message could not enter the log and its list in one step. Checkpoints need only what every log
 //! offers.
 //!
-//! A checkpoint is due after a certain amount of new messages (one [window](Needs::window)), or when a new node
+//! A checkpoint is due after a certain amount of new messages (one [window](LogNeeds::window)), or when a new node
 //! announces that it lacks messages that this node has. Only one checkpoint is written at a time. A node that finds a
 //! checkpoint due appends a *claim*. The claim wins only if the log has no other winning claim, and no part of a
 //! checkpoint, after the last entry that the claiming node had read. All nodes read the same log, so they agree on the
@@ -29,16 +30,16 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::warn_throttled;
 
-use self::loader::Loader;
-use self::needs::Needs;
-use self::writer::Writer;
+use self::loader::CheckpointLoader;
+use self::needs::LogNeeds;
+use self::writer::CheckpointWriter;
 use super::log::{LogLimits, max_quiet};
-use super::memory::Memory;
+use super::memory::HistoryMemory;
 use super::moment::Moment;
-use super::note::{Holding, Note, Part};
-use super::runs::Runs;
-use super::summary::Summary;
-use crate::delivery::Place;
+use super::note::{CheckpointPart, HeldHistory, Note};
+use super::runs::MarkRuns;
+use super::summary::HistorySummary;
+use crate::delivery::LogPlace;
 
 /// The fewest bytes of messages between two regular checkpoints of a history, outside tests. A single log entry can
 /// have 1 MiB.
@@ -65,10 +66,10 @@ const MAX_SPREAD: Duration = Duration::from_secs(8);
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Carrier {
+pub(super) struct CheckpointKeeper {
     /// The checkpoint state of each history, in the order of `LogState::memories`.
-    histories: Box<[Carried]>,
-    needs: Needs,
+    histories: Box<[CheckpointedHistory]>,
+    needs: LogNeeds,
     /// The bytes of all log entries that the node has read since the first [`Note`] (a message between nodes), without
     /// the checkpoints.
     written: u64,
@@ -92,12 +93,12 @@ pub(super) struct Carrier {
 
 /// One history of this node.
 #[derive(Debug)]
-struct Carried {
-    own: Holding,
+struct CheckpointedHistory {
+    own: HeldHistory,
     /// The quality of the checkpoint from which the node has loaded its older messages; `None` if it has loaded none.
     loaded: Option<Rank>,
     /// Where the newest checkpoint began that contains all of this node's messages of the history: the offset in the
-    /// log, and the value of `Carrier::written` there.
+    /// log, and the value of `CheckpointKeeper::written` there.
     covered_at: (u64, u64),
     /// Another node has announced that it lacks messages up to this offset, and this node has some of them. A
     /// checkpoint is due unless one has begun after this offset.
@@ -113,34 +114,34 @@ type Rank = ([u64; 3], Reverse<u64>);
 #[derive(Debug)]
 struct Checkpoint {
     id: u64,
-    of: Holding,
-    /// Where the checkpoint began: the offset of the winning claim to write it, and the value of `Carrier::written`
-    /// there.
+    of: HeldHistory,
+    /// Where the checkpoint began: the offset of the winning claim to write it, and the value of
+    /// `CheckpointKeeper::written` there.
     claimed_at: (u64, u64),
     /// When the node read the winning claim to write this checkpoint.
     began_at: Instant,
     /// The number of parts that the node has read.
     parts: u32,
     /// The index and the loader of each history of this node that this checkpoint would improve.
-    loaders: Vec<(usize, Loader)>,
+    loaders: Vec<(usize, CheckpointLoader)>,
     /// The index of the history and its writer; set only on the node that writes the checkpoint.
-    writer: Option<(usize, Writer)>,
+    writer: Option<(usize, CheckpointWriter)>,
 }
 
 /// Where in the log, and when, the node reads a message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reading {
-    pub(super) place: Place,
+pub(super) struct ReadContext {
+    pub(super) place: LogPlace,
     /// The age of the message. It is zero unless the node is still reading the old entries of the log.
     pub(super) age: Duration,
     pub(super) now: Moment,
 }
 
-impl Carrier {
+impl CheckpointKeeper {
     /// Creates the state for a node that reads the log from the entry after the offset `start`.
-    pub(super) fn new(histories: &[Summary], start: u64, min_window: u64) -> Self {
-        let carried = |history: &Summary| Carried {
-            own: Holding { history: history.clone(), lacks: start },
+    pub(super) fn new(histories: &[HistorySummary], start: u64, min_window: u64) -> Self {
+        let carried = |history: &HistorySummary| CheckpointedHistory {
+            own: HeldHistory { history: history.clone(), lacks: start },
             loaded: None,
             covered_at: (0, 0),
             wanted_after: 0,
@@ -148,7 +149,7 @@ impl Carrier {
         };
         Self {
             histories: histories.iter().map(carried).collect(),
-            needs: Needs::new(histories, min_window),
+            needs: LogNeeds::new(histories, min_window),
             written: 0,
             has_read_note: false,
             current: None,
@@ -176,7 +177,7 @@ impl Carrier {
     /// Call this with the age of each message in the log. A history whose age limit is lower needs no checkpoint,
     /// because all messages that the log has dropped are even older.
     pub(super) fn handle_age(&mut self, age: Duration) {
-        for Carried { own, .. } in self.histories.iter_mut().filter(|it| age > it.own.history.max_age()) {
+        for CheckpointedHistory { own, .. } in self.histories.iter_mut().filter(|it| age > it.own.history.max_age()) {
             own.lacks = 0;
         }
     }
@@ -186,7 +187,7 @@ impl Carrier {
     pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
         // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
         let may_come = now < self.heard_at.max(self.busy_until).map_or(since, |at| at.max(since)) + ANSWER_TIMEOUT;
-        self.histories.iter().any(Carried::is_lacking) && may_come && now < since + MAX_WAIT
+        self.histories.iter().any(CheckpointedHistory::is_lacking) && may_come && now < since + MAX_WAIT
     }
 
     /// Whether any node is writing a checkpoint, or this node has claimed one.
@@ -207,7 +208,7 @@ impl Carrier {
     /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
     /// is getting old, or this node is new and lacks messages.
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
-        let asks = self.asked_at.is_none() && self.histories.iter().any(Carried::is_lacking);
+        let asks = self.asked_at.is_none() && self.histories.iter().any(CheckpointedHistory::is_lacking);
         self.asked_at.get_or_insert(now);
         if !asks && self.histories.iter().all(|it| it.named_until.is_some_and(|until| now < until)) {
             return None;
@@ -220,8 +221,8 @@ impl Carrier {
     /// If `now` is `None`, there is no rate limit.
     pub(super) fn poll_part(
         &mut self,
-        memories: &[Memory],
-        runs: &Runs,
+        memories: &[HistoryMemory],
+        runs: &MarkRuns,
         max_bytes: usize,
         now: Option<Instant>,
     ) -> Option<Note> {
@@ -245,7 +246,7 @@ impl Carrier {
         }
         // Drop a checkpoint whose writer has stopped, because its loaders hold memory.
         self.current = None;
-        let is_due = |Carried { covered_at: (offset, written), wanted_after, .. }: &Carried| {
+        let is_due = |CheckpointedHistory { covered_at: (offset, written), wanted_after, .. }: &CheckpointedHistory| {
             self.written - written >= self.needs.window() || *wanted_after >= (*offset).max(1)
         };
         let due = self.histories.iter().enumerate().filter(|(_, history)| is_due(history));
@@ -255,9 +256,9 @@ impl Carrier {
         Some(Note::Claim { id, seen, of: history.own.clone() })
     }
 
-    pub(super) fn handle_histories(&mut self, holdings: &[Holding], Reading { place, age, now }: Reading) {
+    pub(super) fn handle_histories(&mut self, holdings: &[HeldHistory], ReadContext { place, age, now }: ReadContext) {
         self.has_read_note = true;
-        for Holding { history: other, lacks } in holdings {
+        for HeldHistory { history: other, lacks } in holdings {
             self.needs.add(other, age, now.instant);
             for history in &mut self.histories {
                 if history.own.history == *other {
@@ -272,7 +273,14 @@ impl Carrier {
         }
     }
 
-    pub(super) fn handle_claim(&mut self, id: u64, seen: u64, of: Holding, memories: &[Memory], reading: Reading) {
+    pub(super) fn handle_claim(
+        &mut self,
+        id: u64,
+        seen: u64,
+        of: HeldHistory,
+        memories: &[HistoryMemory],
+        reading: ReadContext,
+    ) {
         self.has_read_note = true;
         self.needs.add(&of.history, reading.age, reading.now.instant);
         let own = self.claim.take_if(|(own, ..)| *own == id);
@@ -280,20 +288,27 @@ impl Carrier {
             return;
         }
         self.handle_progress(reading);
-        let writer = own.map(|(_, index, _)| (index, Writer::new(id, reading.place, of.history.max_bytes)));
+        let writer = own.map(|(_, index, _)| (index, CheckpointWriter::new(id, reading.place, of.history.max_bytes)));
         let gains = |index: &usize| {
-            let (Carried { own, loaded, .. }, start) = (&self.histories[*index], memories[*index].start().offset);
+            let (CheckpointedHistory { own, loaded, .. }, start) =
+                (&self.histories[*index], memories[*index].start().offset);
             let is_better = (own.lacks > 0 || loaded.is_some()) && Some(rank(&of, &own.history)) > *loaded;
             is_better && of.history.includes(&own.history) && of.lacks < start
         };
         let loaders = (0..memories.len()).filter(|index| writer.is_none() && gains(index));
-        let loaders = loaders.map(|index| (index, Loader::new(&memories[index]))).collect();
+        let loaders = loaders.map(|index| (index, CheckpointLoader::new(&memories[index]))).collect();
         let claimed_at = (reading.place.offset, self.written);
         self.current =
             Some(Checkpoint { id, of, claimed_at, began_at: reading.now.instant, parts: 0, loaders, writer });
     }
 
-    pub(super) fn handle_part(&mut self, part: &Part, memories: &mut [Memory], runs: &mut Runs, reading: Reading) {
+    pub(super) fn handle_part(
+        &mut self,
+        part: &CheckpointPart,
+        memories: &mut [HistoryMemory],
+        runs: &mut MarkRuns,
+        reading: ReadContext,
+    ) {
         self.handle_progress(reading);
         let Some(mut checkpoint) = self.current.take_if(|current| current.id == part.id) else {
             // The checkpoint of this part began before the first entry that this node has read, or a later checkpoint
@@ -316,16 +331,16 @@ impl Carrier {
         }
     }
 
-    fn handle_progress(&mut self, Reading { place, age, now }: Reading) {
+    fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) {
         self.last_part = place.offset;
         (self.busy_until, self.heard_at) = (Some(now.instant + STALL.saturating_sub(age)), Some(now.instant));
     }
 
-    fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [Memory], runs: &mut Runs, now: Instant) {
+    fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
         let Checkpoint { of, claimed_at, loaders, .. } = checkpoint;
         self.busy_until = None;
         for (index, loader) in loaders {
-            let Carried { own, loaded, .. } = &mut self.histories[index];
+            let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
             match loader.finish(&mut memories[index], runs, now) {
                 Ok(()) => {
                     *loaded = Some(rank(&of, &own.history));
@@ -338,7 +353,7 @@ impl Carrier {
                 Err(_) => warn_malformed(),
             }
         }
-        for Carried { own, covered_at, .. } in &mut self.histories {
+        for CheckpointedHistory { own, covered_at, .. } in &mut self.histories {
             if has_all_of(&of.history, &own.history) && of.lacks <= own.lacks {
                 *covered_at = claimed_at;
             }
@@ -346,7 +361,7 @@ impl Carrier {
     }
 }
 
-impl Carried {
+impl CheckpointedHistory {
     fn is_lacking(&self) -> bool {
         self.own.lacks > 0 && self.loaded.is_none_or(|(limits, _)| limits != self.own.history.limits())
     }
@@ -357,12 +372,12 @@ impl Carried {
     }
 }
 
-fn rank(checkpoint: &Holding, own: &Summary) -> Rank {
+fn rank(checkpoint: &HeldHistory, own: &HistorySummary) -> Rank {
     (checkpoint.history.common_limits(own), Reverse(checkpoint.lacks))
 }
 
 /// Whether `history` keeps every message that `other` keeps.
-fn has_all_of(history: &Summary, other: &Summary) -> bool {
+fn has_all_of(history: &HistorySummary, other: &HistorySummary) -> bool {
     history.includes(other) && history.common_limits(other) == other.limits()
 }
 

@@ -1,5 +1,5 @@
-//! How much the shared log must keep for the histories of all nodes. If each node trimmed the log by its own limits, the
-//! node with the lowest ones would cut what the others keep.
+//! How much the shared log must keep for the histories of all nodes. If each node trimmed the log by its own limits,
+//! the node with the lowest ones would cut what the others keep.
 //!
 //! Nodes announce their histories in the log itself. So a node knows the limits of the other nodes before it first
 //! trims the log, even if those nodes are restarting.
@@ -8,9 +8,9 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use crate::history::log::{LogLimits, max_quiet};
-use crate::history::summary::Summary;
+use crate::history::summary::HistorySummary;
 
-/// The size of the log, as a multiple of the [bytes between two checkpoints](Needs::window). The log needs that much
+/// The size of the log, as a multiple of the [bytes between two checkpoints](LogNeeds::window). The log needs that much
 /// space for each of: the last checkpoints, the messages since then, the next checkpoints, and the messages that are
 /// appended while these are written.
 const WINDOWS_IN_LOG: u64 = 4;
@@ -28,24 +28,24 @@ const MAX_HISTORIES: usize = 1_024;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Needs {
+pub(super) struct LogNeeds {
     /// Each history that the log must have space for, and until when; `None` means for ever.
-    histories: Vec<(Summary, Option<Instant>)>,
+    histories: Vec<(HistorySummary, Option<Instant>)>,
     min_window: u64,
     window: u64,
     max_age: Duration,
 }
 
-impl Needs {
-    pub(super) fn new(own: &[Summary], min_window: u64) -> Self {
+impl LogNeeds {
+    pub(super) fn new(own: &[HistorySummary], min_window: u64) -> Self {
         let histories = own.iter().map(|history| (history.clone(), None)).collect();
         let mut needs = Self { histories, min_window, window: 0, max_age: Duration::ZERO };
         needs.add_up();
         needs
     }
 
-    /// The bytes of messages after which a history gets its next checkpoint. The checkpoints of all histories together are no
-    /// larger, so they at most double what is written to the log.
+    /// The bytes of messages after which a history gets its next checkpoint. The checkpoints of all histories together
+    /// are no larger, so they at most double what is written to the log.
     pub(super) fn window(&self) -> u64 {
         self.window
     }
@@ -58,7 +58,7 @@ impl Needs {
     }
 
     /// Records that a node has announced `history` in the log. `age` is the age of that announcement.
-    pub(super) fn add(&mut self, history: &Summary, age: Duration, now: Instant) {
+    pub(super) fn add(&mut self, history: &HistorySummary, age: Duration, now: Instant) {
         let until = now.checked_add(history.max_age().saturating_add(GRACE).saturating_sub(age));
         if let Some((_, known)) = self.histories.iter_mut().find(|(known, _)| known == history) {
             *known = known.zip(until).map(|(known, until)| known.max(until));
@@ -94,14 +94,14 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
-    fn summary(pattern: &str, hours: u32, max_bytes: usize) -> Summary {
+    fn summary(pattern: &str, hours: u32, max_bytes: usize) -> HistorySummary {
         let history = History::new().with_max_age(hours * HOUR).with_max_bytes(max_bytes);
-        Summary::of_all(&[(TopicPattern::parse(pattern).unwrap(), history)])[0].clone()
+        HistorySummary::of_all(&[(TopicPattern::parse(pattern).unwrap(), history)])[0].clone()
     }
 
     #[test]
     fn the_highest_limits_of_each_pattern_count_until_no_node_has_named_them_for_long() {
-        let (mut needs, now) = (Needs::new(&[summary("a:*", 1, 100)], 0), Instant::now());
+        let (mut needs, now) = (LogNeeds::new(&[summary("a:*", 1, 100)], 0), Instant::now());
         let own = LogLimits::new(HOUR + Duration::from_secs(660), 400);
         assert_eq!(needs.limits(), own);
         for history in [summary("a:*", 1, 100), summary("a:*", 24, 1_000), summary("b:*", 1, 10)] {

@@ -6,40 +6,40 @@
 
 use bytes::BytesMut;
 
-use super::format::{Item, RUN_BYTES};
-use crate::delivery::Place;
-use crate::history::memory::Memory;
-use crate::history::note::Part;
-use crate::history::runs::Runs;
+use super::format::{CheckpointItem, RUN_BYTES};
+use crate::delivery::LogPlace;
+use crate::history::memory::HistoryMemory;
+use crate::history::note::CheckpointPart;
+use crate::history::runs::MarkRuns;
 
-/// The [`Runs`] in a checkpoint, which validate old positions, may take the history's memory limit divided by this
+/// The [`MarkRuns`] in a checkpoint, which validate old positions, may take the history's memory limit divided by this
 /// number.
 const RUNS_SHARE: u64 = 16;
 
-/// A checkpoint may always contain this many [`Runs`] (ranges of log entries from one node), however small its history
-/// is.
+/// A checkpoint may always contain this many [`MarkRuns`] (ranges of log entries from one node), however small its
+/// history is.
 const MIN_RUNS: usize = 256;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Writer {
+pub(super) struct CheckpointWriter {
     id: u64,
     /// The checkpoint has the messages up to this place.
-    upto: Place,
+    upto: LogPlace,
     max_runs: usize,
     /// Where to continue: the slot of the next topic, and the place of its last message that has been written. `None`
     /// once the whole checkpoint is encoded.
-    next: Option<(usize, Place)>,
+    next: Option<(usize, LogPlace)>,
     output: BytesMut,
     parts: u32,
     taken_bytes: u64,
 }
 
-impl Writer {
+impl CheckpointWriter {
     /// Begins the checkpoint `id`, with the messages up to `upto`. `max_bytes` is the memory limit of the history.
-    pub(super) fn new(id: u64, upto: Place, max_bytes: u64) -> Self {
+    pub(super) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
         let max_runs = usize::try_from(max_bytes / RUNS_SHARE).unwrap_or(usize::MAX) / RUN_BYTES;
-        let next = Some((0, Place::default()));
+        let next = Some((0, LogPlace::default()));
         Self { id, upto, max_runs: max_runs.max(MIN_RUNS), next, output: BytesMut::new(), parts: 0, taken_bytes: 0 }
     }
 
@@ -49,7 +49,12 @@ impl Writer {
     }
 
     /// The next part, with up to `max_bytes` of the checkpoint. `None` after the last one.
-    pub(super) fn take_part(&mut self, memory: &Memory, runs: &Runs, max_bytes: usize) -> Option<Part> {
+    pub(super) fn take_part(
+        &mut self,
+        memory: &HistoryMemory,
+        runs: &MarkRuns,
+        max_bytes: usize,
+    ) -> Option<CheckpointPart> {
         while let Some((slot, after)) = self.next.filter(|_| self.output.len() < max_bytes) {
             self.next = self.write_topic(memory, slot, after, max_bytes);
             if self.next.is_none() {
@@ -60,31 +65,37 @@ impl Writer {
         let (number, is_last) = (self.parts, self.next.is_none() && self.output.is_empty());
         self.parts += 1;
         self.taken_bytes += bytes.len() as u64;
-        (!bytes.is_empty()).then_some(Part { id: self.id, number, is_last, bytes })
+        (!bytes.is_empty()).then_some(CheckpointPart { id: self.id, number, is_last, bytes })
     }
 
     /// Writes the next topic, until the output has `max_bytes`. Returns where to continue; `None` if there is no topic.
-    fn write_topic(&mut self, memory: &Memory, slot: usize, after: Place, max_bytes: usize) -> Option<(usize, Place)> {
+    fn write_topic(
+        &mut self,
+        memory: &HistoryMemory,
+        slot: usize,
+        after: LogPlace,
+        max_bytes: usize,
+    ) -> Option<(usize, LogPlace)> {
         let (found, recent) = memory.topic_from(slot)?;
-        let after = if found == slot { after } else { Place::default() };
+        let after = if found == slot { after } else { LogPlace::default() };
         let mut records = recent.between(after, self.upto).peekable();
         if records.peek().is_some() || recent.dropped() > after {
-            Item::Topic { name: recent.name(), dropped: recent.dropped() }.encode(&mut self.output);
+            CheckpointItem::Topic { name: recent.name(), dropped: recent.dropped() }.encode(&mut self.output);
         }
         for record in records {
-            Item::Message(record.stored()).encode(&mut self.output);
+            CheckpointItem::Message(record.stored()).encode(&mut self.output);
             if self.output.len() >= max_bytes {
                 return Some((found, record.place()));
             }
         }
-        Some((found + 1, Place::default()))
+        Some((found + 1, LogPlace::default()))
     }
 
-    fn write_end(&mut self, memory: &Memory, runs: &Runs) {
-        let dropped = memory.dropped().topics().map(|(key, place)| Item::Dropped { key, place });
-        let runs = runs.newest().take(self.max_runs).map(Item::Run);
-        let bypassed = memory.bypassed().topics().map(|(key, place)| Item::Bypassed { key, place });
-        let end = Item::End { dropped: memory.dropped().floor(), bypassed: memory.bypassed().floor() };
+    fn write_end(&mut self, memory: &HistoryMemory, runs: &MarkRuns) {
+        let dropped = memory.dropped().topics().map(|(key, place)| CheckpointItem::Dropped { key, place });
+        let runs = runs.newest().take(self.max_runs).map(CheckpointItem::Run);
+        let bypassed = memory.bypassed().topics().map(|(key, place)| CheckpointItem::Bypassed { key, place });
+        let end = CheckpointItem::End { dropped: memory.dropped().floor(), bypassed: memory.bypassed().floor() };
         dropped.chain(bypassed).chain(runs).chain([end]).for_each(|item| item.encode(&mut self.output));
     }
 }

@@ -18,30 +18,30 @@ use wingbeat_phoenix::{Payload, Topic};
 
 pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
-use super::entry::Message;
+use super::entry::LogMessage;
 use super::marks::Marks;
 use super::moment::Moment;
-use super::queue::{Item, Queues, Serial};
+use super::queue::{FeedItem, FeedQueues, Serial};
 use super::state::{HistoryId, LogState, Patterns};
-use super::strays::Strays;
-use super::unkept::Unkept;
+use super::strays::BypassReports;
+use super::unkept::UnkeptFilter;
 use crate::delivery::{Broadcast, BroadcastContext, Position, Stamp, SubscriberId, WorkerSet};
 
 /// See the [module](self).
 pub(crate) struct Feed {
     patterns: Patterns,
     context: Arc<BroadcastContext>,
-    source: Source,
+    source: FeedSource,
     /// When the feed was created.
     epoch: Instant,
     state: Mutex<LogState>,
     /// Set when the endpoint has workers.
-    started: OnceLock<Started>,
+    started: OnceLock<StartedFeed>,
     /// The senders on this node, so that they do not get their own messages from the shared log.
     senders: Mutex<Authors<SubscriberId>>,
     /// Set if the log has messages that no history keeps and no node may miss, such as logouts or broadcasts from SQL.
-    unkept: Option<Mutex<Unkept>>,
-    strays: Mutex<Strays>,
+    unkept: Option<Mutex<UnkeptFilter>>,
+    strays: Mutex<BypassReports>,
     /// When the node first finished reading the old entries of the shared log.
     live_since: OnceLock<Instant>,
     /// Set once the node waits for no checkpoint any more.
@@ -52,15 +52,15 @@ pub(crate) struct Feed {
 
 /// Where the entries of a feed come from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Source {
+pub(crate) enum FeedSource {
     /// The entries come from this node alone. `mark` is a random number that identifies this log in positions.
     Own { mark: u32 },
-    /// The entries come from the shared log, through a [`Reader`](super::Reader). At least `min_window` bytes of
-    /// messages lie between two regular checkpoints of a history.
+    /// The entries come from the shared log, through a [`SharedLogReader`](super::SharedLogReader). At least
+    /// `min_window` bytes of messages lie between two regular checkpoints of a history.
     Shared { min_window: u64 },
 }
 
-impl Source {
+impl FeedSource {
     /// An empty state. In a shared log, the next entry is the one after the offset `after`.
     fn new_state(self, patterns: &Patterns, after: u64, context: &Arc<BroadcastContext>, epoch: Instant) -> LogState {
         let (marks, min_window) = match self {
@@ -71,14 +71,14 @@ impl Source {
     }
 }
 
-struct Started {
+struct StartedFeed {
     /// The position of the newest message when the workers started.
     start: Position,
-    queues: Mutex<Queues>,
+    queues: Mutex<FeedQueues>,
 }
 
 /// A broadcast, and the history that keeps it.
-pub(crate) struct Kept<'a> {
+pub(crate) struct KeptBroadcast<'a> {
     pub(crate) history: HistoryId,
     pub(crate) topic: &'a Topic,
     pub(crate) event: &'a str,
@@ -87,10 +87,10 @@ pub(crate) struct Kept<'a> {
 
 /// The queue of a worker is full, or the queue of messages for the shared log (the outbox).
 #[derive(Debug)]
-pub(crate) struct Full;
+pub(crate) struct FullQueue;
 
 impl Feed {
-    pub(crate) fn new(patterns: Patterns, source: Source, context: Arc<BroadcastContext>, now: Instant) -> Self {
+    pub(crate) fn new(patterns: Patterns, source: FeedSource, context: Arc<BroadcastContext>, now: Instant) -> Self {
         Self {
             state: Mutex::new(source.new_state(&patterns, 0, &context, now)),
             patterns,
@@ -103,14 +103,14 @@ impl Feed {
             strays: Mutex::default(),
             live_since: OnceLock::new(),
             is_ending: false.into(),
-            is_settled: matches!(source, Source::Own { .. }).into(),
+            is_settled: matches!(source, FeedSource::Own { .. }).into(),
         }
     }
 
     /// Makes the feed deliver the messages that [no history keeps](super::unkept) and that were sent after `start`,
     /// even while the node reads old entries.
     pub(crate) fn with_unkept_since(self, start: Option<SystemTime>) -> Self {
-        Self { unkept: start.map(|start| Unkept::since(start).into()), ..self }
+        Self { unkept: start.map(|start| UnkeptFilter::since(start).into()), ..self }
     }
 
     /// Whether the log has messages that [no history keeps](super::unkept), such as logouts.
@@ -127,7 +127,7 @@ impl Feed {
     /// Creates a queue for each worker. Later calls do nothing.
     pub(crate) fn start(&self, workers: usize) {
         let state = self.state();
-        self.started.get_or_init(|| Started { start: state.last(), queues: Mutex::new(Queues::new(workers)) });
+        self.started.get_or_init(|| StartedFeed { start: state.last(), queues: Mutex::new(FeedQueues::new(workers)) });
     }
 
     pub(crate) fn context(&self) -> &BroadcastContext {
@@ -150,39 +150,39 @@ impl Feed {
     }
 
     /// Makes a message for the shared log. `except` will not get the message when this node reads it back from the log.
-    pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>, now: Moment) -> Message {
+    pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>, now: Moment) -> LogMessage {
         let author = except.map(SubscriberId::author);
         if let (Some(author), Some(except)) = (author, except) {
             self.senders.lock().add(author, except, now.instant);
         }
-        Message { author, sent_at: now.wall, envelope }
+        LogMessage { author, sent_at: now.wall, envelope }
     }
 
     /// Adds a message to the log of a single node. `publish` is called with each message, in the order of the log.
     pub(crate) fn append(
         &self,
-        message: Kept<'_>,
+        message: KeptBroadcast<'_>,
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
-    ) -> Result<(), Full> {
+    ) -> Result<(), FullQueue> {
         let state = self.state();
         if self.is_full() {
-            return Err(Full);
+            return Err(FullQueue);
         }
         self.add(state, message, except, now, publish);
         Ok(())
     }
 
     /// As [`append`](Self::append), but also if a queue [is full](Self::is_full).
-    pub(crate) fn append_always(&self, message: Kept<'_>, now: Moment, publish: impl FnOnce(&Broadcast)) {
+    pub(crate) fn append_always(&self, message: KeptBroadcast<'_>, now: Moment, publish: impl FnOnce(&Broadcast)) {
         self.add(self.state(), message, None, now, publish);
     }
 
     fn add(
         &self,
         mut state: MutexGuard<'_, LogState>,
-        Kept { history, topic, event, payload }: Kept<'_>,
+        KeptBroadcast { history, topic, event, payload }: KeptBroadcast<'_>,
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
@@ -193,7 +193,7 @@ impl Feed {
         state.add(Some(history), &broadcast, Duration::ZERO, position.place, now.instant);
         self.note_bytes(&state);
         publish(&broadcast);
-        self.post(&Item::Message(broadcast));
+        self.post(&FeedItem::Message(broadcast));
     }
 
     /// Empties the queue of a worker that has ended.
@@ -208,11 +208,11 @@ impl Feed {
     /// The position at which workers start. `None` in a cluster, where workers get that position from an
     /// [`Item::Resume`].
     pub(super) fn first_position(&self) -> Option<Position> {
-        matches!(self.source, Source::Own { .. })
+        matches!(self.source, FeedSource::Own { .. })
             .then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
     }
 
-    pub(super) fn take_items(&self, worker: usize, last: Serial) -> VecDeque<(Serial, Item)> {
+    pub(super) fn take_items(&self, worker: usize, last: Serial) -> VecDeque<(Serial, FeedItem)> {
         self.queues().map(|mut queues| queues.take_items(worker, last)).unwrap_or_default()
     }
 
@@ -232,18 +232,18 @@ impl Feed {
         self.queues().is_some_and(|queues| queues.is_full())
     }
 
-    fn queues(&self) -> Option<MutexGuard<'_, Queues>> {
+    fn queues(&self) -> Option<MutexGuard<'_, FeedQueues>> {
         Some(self.started.get()?.queues.lock())
     }
 
-    fn post(&self, item: &Item) {
+    fn post(&self, item: &FeedItem) {
         let Some(mut queues) = self.queues() else { return };
         // Choose the workers under the lock of the queues. If a client joins meanwhile, its worker has then either
         // skipped this message already, so that a replay sends it, or finds it in its queue.
         let to = match item {
-            Item::Message(broadcast) => self.context.interests.workers(broadcast.topic()),
-            Item::Passed(_) => WorkerSet::NONE,
-            Item::Gap(_) | Item::Pause | Item::Resume(_) => WorkerSet::ALL,
+            FeedItem::Message(broadcast) => self.context.interests.workers(broadcast.topic()),
+            FeedItem::Passed(_) => WorkerSet::NONE,
+            FeedItem::Gap(_) | FeedItem::Pause | FeedItem::Resume(_) => WorkerSet::ALL,
         };
         queues.push(item, to);
     }

@@ -8,7 +8,7 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
 
 use super::Feed;
-use crate::history::entry::Message;
+use crate::history::entry::LogMessage;
 use crate::history::log::LogLimits;
 use crate::history::moment::Moment;
 use crate::history::note::{Note, PART_OVERHEAD};
@@ -35,8 +35,8 @@ impl Feed {
     }
 
     /// Checks whether the node still waits for a checkpoint, and returns when to call again. While the node [delivers
-    /// new messages](crate::history::Reader::is_live), call this after each read and at the returned time. Then call
-    /// [`poll_note`](Self::poll_note).
+    /// new messages](crate::history::SharedLogReader::is_live), call this after each read and at the returned time.
+    /// Then call [`poll_note`](Self::poll_note).
     pub(crate) fn handle_time(&self, now: Instant) -> Instant {
         let (state, since) = (self.state(), *self.live_since.get_or_init(|| now));
         if !self.is_settled() && !state.carrier.awaits_checkpoint(since, now) {
@@ -52,7 +52,7 @@ impl Feed {
         max_entry_bytes: usize,
         now: Moment,
         mut random: impl FnMut() -> u64,
-    ) -> Option<Message> {
+    ) -> Option<LogMessage> {
         let mut state = self.state();
         let (seen, part_bytes) = (state.last().place.offset, max_entry_bytes.min(MAX_PART_BYTES));
         let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
@@ -68,7 +68,7 @@ impl Feed {
 
     /// The announcement of this node's histories, as the first entry of an empty log; `None` if the node has no
     /// histories.
-    pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Message> {
+    pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<LogMessage> {
         let note = self.state().carrier.histories_note()?;
         encode(&note, max_entry_bytes, now, random)
     }
@@ -105,7 +105,7 @@ impl Feed {
 
 /// Encodes a message for other nodes. `None` if it is too large: the broker would refuse it, which would hold up the
 /// messages behind it.
-fn encode(note: &Note, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Message> {
+fn encode(note: &Note, max_entry_bytes: usize, now: Moment, random: u64) -> Option<LogMessage> {
     let message = note.encode(random, now.wall);
     let bytes = message.len();
     if bytes > max_entry_bytes {

@@ -5,14 +5,14 @@ use std::time::Duration;
 use wingbeat_phoenix::Topic;
 
 use super::Feed;
-use crate::delivery::{Broadcast, Place, Position, Stamp};
+use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::history::carrier::{ENTRY_OVERHEAD, Reading};
-use crate::history::entry::{Entry, EntryError, Message};
+use crate::history::carrier::{ENTRY_OVERHEAD, ReadContext};
+use crate::history::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::marks::Marks;
 use crate::history::moment::Moment;
 use crate::history::note::Note;
-use crate::history::queue::Item;
+use crate::history::queue::FeedItem;
 use crate::history::state::LogState;
 
 /// Something in the log cannot be decoded.
@@ -33,28 +33,28 @@ impl Feed {
         let former = std::mem::replace(&mut *state, empty);
         self.note_bytes(&state);
         self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
-        self.post(&Item::Pause);
+        self.post(&FeedItem::Pause);
         former.into_marks()
     }
 
     /// The node has read all old entries.
     pub(in crate::history) fn resume(&self) {
         let state = self.state();
-        self.post(&Item::Resume(state.last()));
+        self.post(&FeedItem::Resume(state.last()));
     }
 
     /// Adds the next entry of the shared log. If `is_live` is `false`, the entry is an old one, which workers do not
     /// deliver. `is_first` means that the log was empty before this entry, so workers begin to deliver with it.
     pub(in crate::history) fn add_entry(
         &self,
-        entry: Result<Entry, EntryError>,
+        entry: Result<EntryContent, EntryError>,
         mark: u32,
         is_first: bool,
         is_live: bool,
         now: Moment,
         publish: impl Fn(&Broadcast),
     ) -> Option<Unreadable> {
-        let post = |item: Item| {
+        let post = |item: FeedItem| {
             if is_live {
                 self.post(&item);
             }
@@ -62,20 +62,20 @@ impl Feed {
         let mut state = self.state();
         let mut position = state.begin_entry(mark);
         if is_first {
-            post(Item::Resume(position));
+            post(FeedItem::Resume(position));
         }
         let messages = match entry {
-            Ok(Entry { messages, .. }) => messages,
+            Ok(EntryContent { messages, .. }) => messages,
             Err(error) => {
-                position.place = Place::end_of(position.place.offset);
+                position.place = LogPlace::end_of(position.place.offset);
                 state.skip(position.place);
-                post(Item::Gap(position));
+                post(FeedItem::Gap(position));
                 return Some(Unreadable::Entry(error));
             }
         };
         if messages.is_empty() {
             state.carrier.count(ENTRY_OVERHEAD);
-            post(Item::Passed(position));
+            post(FeedItem::Passed(position));
         }
         let mut unreadable = None;
         for message in messages {
@@ -84,7 +84,7 @@ impl Feed {
                 Ok(envelope) => envelope,
                 Err(error) => {
                     state.skip(position.place);
-                    post(Item::Gap(position));
+                    post(FeedItem::Gap(position));
                     unreadable = (!message.is_notice()).then_some(Unreadable::Message(error)).or(unreadable);
                     continue;
                 }
@@ -94,17 +94,17 @@ impl Feed {
             let age =
                 if is_live { Duration::ZERO } else { now.wall.duration_since(message.sent_at).unwrap_or_default() };
             state.carrier.handle_age(age);
-            let reading = Reading { place: position.place, age, now };
+            let reading = ReadContext { place: position.place, age, now };
             let bytes = message.len() + if position.place.index == 1 { ENTRY_OVERHEAD } else { 0 };
             if let Some(payload) = Note::payload_of(&envelope) {
                 let is_gap = self.add_note(&mut state, Note::decode(payload.clone()), bytes, reading);
-                post(if is_gap { Item::Gap(position) } else { Item::Passed(position) });
+                post(if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) });
                 continue;
             }
             state.carrier.count(bytes);
             if let Some(broadcast) = self.add_message(&mut state, &message, &envelope, position, reading, is_live) {
                 publish(&broadcast);
-                self.post(&Item::Message(broadcast));
+                self.post(&FeedItem::Message(broadcast));
             }
         }
         self.note_bytes(&state);
@@ -112,7 +112,7 @@ impl Feed {
     }
 
     /// Handles a message between nodes. Returns whether the clients that are connected to this node must get a gap.
-    fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: Reading) -> bool {
+    fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: ReadContext) -> bool {
         match note {
             Some(Note::Claim { .. } | Note::Part(_)) => {}
             _ => state.carrier.count(bytes),
@@ -128,10 +128,10 @@ impl Feed {
     fn add_message(
         &self,
         state: &mut LogState,
-        &Message { author, sent_at, .. }: &Message,
+        &LogMessage { author, sent_at, .. }: &LogMessage,
         envelope: &Envelope,
         position: Position,
-        Reading { place, age, now }: Reading,
+        ReadContext { place, age, now }: ReadContext,
         is_live: bool,
     ) -> Option<Broadcast> {
         let except = author.and_then(|author| self.senders.lock().get(author));

@@ -9,7 +9,7 @@ use std::hash::Hasher as _;
 
 use fnv::FnvHasher;
 
-use crate::delivery::Place;
+use crate::delivery::LogPlace;
 
 /// The memory that one topic takes in a hash table, in bytes. It allows for a table that is half empty.
 const TOPIC_BYTES: usize = 48;
@@ -18,17 +18,17 @@ const TOPIC_BYTES: usize = 48;
 #[derive(Debug)]
 pub(crate) struct Losses {
     /// Any topic may have lost messages up to this place in the log.
-    floor: Place,
+    floor: LogPlace,
     /// The topics are stored in two generations. When `newer` is full, it replaces `older`, and `floor` rises to the
     /// latest loss among the topics that are forgotten.
-    older: HashMap<u64, Place>,
-    newer: HashMap<u64, Place>,
+    older: HashMap<u64, LogPlace>,
+    newer: HashMap<u64, LogPlace>,
     max_newer: usize,
 }
 
 impl Losses {
     /// An empty list that uses up to `max_bytes` of memory. All messages up to `floor` count as lost.
-    pub(super) fn new(floor: Place, max_bytes: usize) -> Self {
+    pub(super) fn new(floor: LogPlace, max_bytes: usize) -> Self {
         Self { floor, older: HashMap::new(), newer: HashMap::new(), max_newer: max_bytes / TOPIC_BYTES / 2 }
     }
 
@@ -43,31 +43,31 @@ impl Losses {
         (self.older.len() + self.newer.len()) * TOPIC_BYTES
     }
 
-    pub(crate) fn floor(&self) -> Place {
+    pub(crate) fn floor(&self) -> LogPlace {
         self.floor
     }
 
     /// The place up to which `topic` may have lost messages.
-    pub(crate) fn of(&self, topic: &str) -> Place {
+    pub(crate) fn of(&self, topic: &str) -> LogPlace {
         let key = Self::key(topic);
         [&self.older, &self.newer].into_iter().filter_map(|topics| topics.get(&key)).fold(self.floor, |a, b| a.max(*b))
     }
 
     /// The key and the place of each topic, the older ones first.
-    pub(crate) fn topics(&self) -> impl Iterator<Item = (u64, Place)> {
+    pub(crate) fn topics(&self) -> impl Iterator<Item = (u64, LogPlace)> {
         self.older.iter().chain(&self.newer).map(|(key, place)| (*key, *place))
     }
 
-    pub(crate) fn raise_floor(&mut self, place: Place) {
+    pub(crate) fn raise_floor(&mut self, place: LogPlace) {
         self.floor = self.floor.max(place);
     }
 
-    pub(crate) fn add(&mut self, key: u64, place: Place) {
+    pub(crate) fn add(&mut self, key: u64, place: LogPlace) {
         let known = self.newer.entry(key).or_default();
         *known = place.max(*known);
         if self.newer.len() >= self.max_newer {
             let forgotten = std::mem::replace(&mut self.older, std::mem::take(&mut self.newer));
-            self.floor = forgotten.into_values().fold(self.floor, Place::max);
+            self.floor = forgotten.into_values().fold(self.floor, LogPlace::max);
         }
     }
 }

@@ -16,28 +16,28 @@ use hashbrown::HashTable;
 use slab::Slab;
 
 pub(super) use self::losses::Losses;
-use self::recent::Recent;
-pub(super) use self::record::Record;
+use self::recent::TopicHistory;
+pub(super) use self::record::KeptRecord;
 use super::options::History;
-use crate::delivery::{Broadcast, Place, Position};
+use crate::delivery::{Broadcast, LogPlace, Position};
 
 /// Each list of [`Losses`] may use the history's memory limit divided by this number.
 const LOSSES_SHARE: usize = 8;
 
 /// The kept messages by topic.
 #[derive(Debug)]
-pub(crate) struct Memory {
+pub(crate) struct HistoryMemory {
     limits: History,
     /// The instant from which the expiry times of the records are measured.
     epoch: Instant,
     /// The node has read the log itself only after this place. Older messages come from a checkpoint.
-    start: Place,
-    topics: Slab<Recent>,
+    start: LogPlace,
+    topics: Slab<TopicHistory>,
     /// The slots of `topics`, by name. A map with names as keys would take half as much memory again.
     slots: HashTable<u32>,
     hasher: RandomState,
     /// A heap with one item for each topic, which finds the topic with the oldest message.
-    oldest: BinaryHeap<Reverse<Oldest>>,
+    oldest: BinaryHeap<Reverse<OldestMessage>>,
     /// The memory of `topics`, in bytes.
     bytes: usize,
     /// The topics that have lost all their messages.
@@ -48,23 +48,23 @@ pub(crate) struct Memory {
 }
 
 /// An item of the heap that finds the oldest message: the topic in `slot` has no message before this offset and index.
-/// A [`Place`] as a field would waste four bytes of padding.
+/// A [`LogPlace`] as a field would waste four bytes of padding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Oldest {
+struct OldestMessage {
     offset: u64,
     index: u32,
     slot: u32,
 }
 
-impl Oldest {
-    fn new(Place { offset, index }: Place, slot: u32) -> Reverse<Self> {
+impl OldestMessage {
+    fn new(LogPlace { offset, index }: LogPlace, slot: u32) -> Reverse<Self> {
         Reverse(Self { offset, index, slot })
     }
 }
 
-impl Memory {
+impl HistoryMemory {
     /// An empty store for the messages of one history. Messages up to `start` count as dropped.
-    pub(crate) fn new(limits: History, start: Place, epoch: Instant) -> Self {
+    pub(crate) fn new(limits: History, start: LogPlace, epoch: Instant) -> Self {
         Self {
             limits,
             epoch,
@@ -75,7 +75,7 @@ impl Memory {
             oldest: BinaryHeap::new(),
             bytes: 0,
             dropped: Losses::new(start, limits.max_bytes / LOSSES_SHARE),
-            bypassed: Losses::new(Place::default(), limits.max_bytes / LOSSES_SHARE),
+            bypassed: Losses::new(LogPlace::default(), limits.max_bytes / LOSSES_SHARE),
         }
     }
 
@@ -85,7 +85,7 @@ impl Memory {
     }
 
     /// Drops all messages. Every message up to `place` then counts as dropped, even one that was never added.
-    pub(crate) fn clear(&mut self, place: Place) {
+    pub(crate) fn clear(&mut self, place: LogPlace) {
         *self = Self::new(self.limits, self.start, self.epoch);
         self.dropped.raise_floor(place);
     }
@@ -93,15 +93,15 @@ impl Memory {
     /// Adds the newest message, which has the age `age` already. Drops old messages that exceed the limits.
     pub(crate) fn add(&mut self, broadcast: &Broadcast, age: Duration, now: Instant) {
         let Some(stamp) = broadcast.stamp() else { return };
-        self.push(broadcast.topic(), Record::new(broadcast, stamp, self.expiry(age, now)));
+        self.push(broadcast.topic(), KeptRecord::new(broadcast, stamp, self.expiry(age, now)));
         self.shrink();
         self.expire(now);
     }
 
     /// Drops the messages of `topic` up to `place`. Its messages up to there that were never added count as dropped,
     /// too.
-    pub(crate) fn drop_upto(&mut self, topic: &str, place: Place) {
-        let slot = self.slot(topic).unwrap_or_else(|| self.insert(Recent::new(topic, None), place));
+    pub(crate) fn drop_upto(&mut self, topic: &str, place: LogPlace) {
+        let slot = self.slot(topic).unwrap_or_else(|| self.insert(TopicHistory::new(topic, None), place));
         self.change(slot, |recent| recent.drop_upto(place));
     }
 
@@ -129,28 +129,28 @@ impl Memory {
     pub(crate) fn between(
         &self,
         topic: &str,
-        after: Place,
-        upto: Place,
-    ) -> Option<impl Iterator<Item = &Record> + use<'_>> {
+        after: LogPlace,
+        upto: LogPlace,
+    ) -> Option<impl Iterator<Item = &KeptRecord> + use<'_>> {
         let recent = self.recent(topic);
         let records = recent.into_iter().flat_map(move |recent| recent.between(after, upto));
         (after >= self.dropped_of(topic, recent)).then_some(records)
     }
 
     /// The position just before the last `count` messages of `topic` up to `upto`. `None` if there are none.
-    pub(crate) fn before_last(&self, topic: &str, count: usize, upto: Place) -> Option<Position> {
+    pub(crate) fn before_last(&self, topic: &str, count: usize, upto: LogPlace) -> Option<Position> {
         let recent = self.recent(topic)?;
         let (start, end) = (recent.count_upto(self.dropped_of(topic, Some(recent))), recent.count_upto(upto));
         let first = start.max(end.saturating_sub(count));
         recent.get(first).filter(|_| first < end).map(|record| record.position().just_before())
     }
 
-    fn recent(&self, topic: &str) -> Option<&Recent> {
+    fn recent(&self, topic: &str) -> Option<&TopicHistory> {
         self.slot(topic).map(|slot| &self.topics[slot as usize])
     }
 
-    fn dropped_of(&self, topic: &str, recent: Option<&Recent>) -> Place {
-        self.dropped.of(topic).max(recent.map(Recent::dropped).unwrap_or_default())
+    fn dropped_of(&self, topic: &str, recent: Option<&TopicHistory>) -> LogPlace {
+        self.dropped.of(topic).max(recent.map(TopicHistory::dropped).unwrap_or_default())
     }
 
     fn expiry(&self, age: Duration, now: Instant) -> Duration {
@@ -162,26 +162,26 @@ impl Memory {
     }
 
     /// Adds the newest message of `topic`, within the limit of messages.
-    fn push(&mut self, topic: &str, record: Record) {
+    fn push(&mut self, topic: &str, record: KeptRecord) {
         let (place, max_messages) = (record.place(), self.limits.max_messages);
         match self.slot(topic) {
             Some(slot) => self.change(slot, |recent| recent.push(record, max_messages)),
             None if max_messages == 0 => self.dropped.add(Losses::key(topic), place),
-            None => drop(self.insert(Recent::new(topic, Some(record)), place)),
+            None => drop(self.insert(TopicHistory::new(topic, Some(record)), place)),
         }
     }
 
     /// Adds a topic that has no message before `place`. Returns its slot.
-    fn insert(&mut self, recent: Recent, place: Place) -> u32 {
+    fn insert(&mut self, recent: TopicHistory, place: LogPlace) -> u32 {
         self.bytes += recent.bytes();
         let slot = self.topics.insert(recent) as u32;
         let hash = |slot: &u32| self.hasher.hash_one(self.topics[*slot as usize].name());
         self.slots.insert_unique(hash(&slot), slot, hash);
-        self.oldest.push(Oldest::new(place, slot));
+        self.oldest.push(OldestMessage::new(place, slot));
         slot
     }
 
-    fn change(&mut self, slot: u32, change: impl FnOnce(&mut Recent)) {
+    fn change(&mut self, slot: u32, change: impl FnOnce(&mut TopicHistory)) {
         let recent = &mut self.topics[slot as usize];
         self.bytes -= recent.bytes();
         change(recent);
@@ -190,13 +190,13 @@ impl Memory {
 
     /// Drops the oldest message if `is_due` accepts it, or first repairs an outdated item at the top of the heap. Call
     /// this in a loop. Returns `false` if there is no message, or the oldest is not due.
-    fn drop_oldest_if(&mut self, is_due: impl Fn(&Record) -> bool) -> bool {
-        let Some(&top @ Reverse(Oldest { slot, .. })) = self.oldest.peek() else { return false };
+    fn drop_oldest_if(&mut self, is_due: impl Fn(&KeptRecord) -> bool) -> bool {
+        let Some(&top @ Reverse(OldestMessage { slot, .. })) = self.oldest.peek() else { return false };
         let recent = &self.topics[slot as usize];
         match recent.get(0).map(|first| (first, first.place())) {
             None => self.remove_oldest_topic(recent.dropped()),
-            Some((_, place)) if Oldest::new(place, slot) != top => {
-                *self.oldest.peek_mut().expect("it has a top") = Oldest::new(place, slot);
+            Some((_, place)) if OldestMessage::new(place, slot) != top => {
+                *self.oldest.peek_mut().expect("it has a top") = OldestMessage::new(place, slot);
             }
             Some((first, _)) if !is_due(first) => return false,
             Some((_, place)) if recent.len() == 1 => self.remove_oldest_topic(place),
@@ -205,8 +205,8 @@ impl Memory {
         true
     }
 
-    fn remove_oldest_topic(&mut self, dropped: Place) {
-        let Some(Reverse(Oldest { slot, .. })) = self.oldest.pop() else { return };
+    fn remove_oldest_topic(&mut self, dropped: LogPlace) {
+        let Some(Reverse(OldestMessage { slot, .. })) = self.oldest.pop() else { return };
         let recent = self.topics.remove(slot as usize);
         if let Ok(entry) = self.slots.find_entry(self.hasher.hash_one(recent.name()), |other| *other == slot) {
             entry.remove();
@@ -217,13 +217,13 @@ impl Memory {
 }
 
 /// Methods for the writer and the loader of a checkpoint.
-impl Memory {
-    pub(super) fn start(&self) -> Place {
+impl HistoryMemory {
+    pub(super) fn start(&self) -> LogPlace {
         self.start
     }
 
     /// The first topic in `slot` or a later one. A topic keeps its slot while it has messages.
-    pub(super) fn topic_from(&self, slot: usize) -> Option<(usize, &Recent)> {
+    pub(super) fn topic_from(&self, slot: usize) -> Option<(usize, &TopicHistory)> {
         (slot..self.topics.capacity()).find_map(|slot| Some((slot, self.topics.get(slot)?)))
     }
 
@@ -235,13 +235,13 @@ impl Memory {
         &mut self.dropped
     }
 
-    /// An empty `Memory` into which a checkpoint loads the messages up to the [start](Self::start) of `self`.
+    /// An empty `HistoryMemory` into which a checkpoint loads the messages up to the [start](Self::start) of `self`.
     pub(super) fn for_older_messages(&self) -> Self {
-        Self::new(self.limits, Place::default(), self.epoch)
+        Self::new(self.limits, LogPlace::default(), self.epoch)
     }
 
     /// Adds a message of a checkpoint. The messages of each topic must come in order.
-    pub(super) fn add_older(&mut self, topic: &str, mut record: Record, age: Duration, now: Instant) {
+    pub(super) fn add_older(&mut self, topic: &str, mut record: KeptRecord, age: Duration, now: Instant) {
         record.set_expiry(self.expiry(age, now));
         self.push(topic, record);
     }

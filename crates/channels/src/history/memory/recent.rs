@@ -3,10 +3,10 @@
 
 use std::collections::VecDeque;
 
-use super::record::Record;
-use crate::delivery::Place;
+use super::record::KeptRecord;
+use crate::delivery::LogPlace;
 
-/// The memory of a topic in the tables of a [`Memory`](super::Memory), in bytes.
+/// The memory of a topic in the tables of a [`HistoryMemory`](super::HistoryMemory), in bytes.
 const TOPIC_BYTES: usize = 60;
 
 /// The memory that a record takes in its topic's list, without its content, in bytes. It allows for a list that is half
@@ -15,94 +15,98 @@ const ITEM_BYTES: usize = 24;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Recent {
+pub(crate) struct TopicHistory {
     name: Box<str>,
-    records: Records,
+    records: TopicRecords,
 }
 
 #[derive(Debug)]
-enum Records {
-    One(Record),
-    List(Box<List>),
+enum TopicRecords {
+    One(KeptRecord),
+    List(Box<RecordList>),
 }
 
 #[derive(Debug, Default)]
-struct List {
-    records: VecDeque<Record>,
+struct RecordList {
+    records: VecDeque<KeptRecord>,
     /// The memory of the records, in bytes.
     bytes: usize,
-    dropped: Place,
+    dropped: LogPlace,
 }
 
-impl Recent {
+impl TopicHistory {
     /// A topic with this message, or without messages.
-    pub(super) fn new(name: &str, record: Option<Record>) -> Self {
-        Self { name: name.into(), records: record.map_or_else(|| Records::List(Box::default()), Records::One) }
+    pub(super) fn new(name: &str, record: Option<KeptRecord>) -> Self {
+        Self {
+            name: name.into(),
+            records: record.map_or_else(|| TopicRecords::List(Box::default()), TopicRecords::One),
+        }
     }
 
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// The place of the newest message that the topic has dropped since this `Recent` was created.
-    pub(crate) fn dropped(&self) -> Place {
+    /// The place of the newest message that the topic has dropped since this `TopicHistory` was created.
+    pub(crate) fn dropped(&self) -> LogPlace {
         match &self.records {
-            Records::One(_) => Place::default(),
-            Records::List(list) => list.dropped,
+            TopicRecords::One(_) => LogPlace::default(),
+            TopicRecords::List(list) => list.dropped,
         }
     }
 
     /// The approximate memory of the topic and its messages, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let records = match &self.records {
-            Records::One(record) => allocated(record.len()),
-            Records::List(list) => allocated(size_of::<List>()) + allocated(0) + list.bytes,
+            TopicRecords::One(record) => allocated(record.len()),
+            TopicRecords::List(list) => allocated(size_of::<RecordList>()) + allocated(0) + list.bytes,
         };
         TOPIC_BYTES + allocated(self.name.len()) + records
     }
 
     pub(super) fn len(&self) -> usize {
         match &self.records {
-            Records::One(_) => 1,
-            Records::List(list) => list.records.len(),
+            TopicRecords::One(_) => 1,
+            TopicRecords::List(list) => list.records.len(),
         }
     }
 
-    pub(super) fn get(&self, index: usize) -> Option<&Record> {
+    pub(super) fn get(&self, index: usize) -> Option<&KeptRecord> {
         match &self.records {
-            Records::One(record) => (index == 0).then_some(record),
-            Records::List(list) => list.records.get(index),
+            TopicRecords::One(record) => (index == 0).then_some(record),
+            TopicRecords::List(list) => list.records.get(index),
         }
     }
 
     /// The number of messages up to `place`.
-    pub(super) fn count_upto(&self, place: Place) -> usize {
+    pub(super) fn count_upto(&self, place: LogPlace) -> usize {
         match &self.records {
-            Records::One(record) => usize::from(record.place() <= place),
-            Records::List(list) => list.records.partition_point(|record| record.place() <= place),
+            TopicRecords::One(record) => usize::from(record.place() <= place),
+            TopicRecords::List(list) => list.records.partition_point(|record| record.place() <= place),
         }
     }
 
     /// The messages after the place `after` and up to `upto`.
-    pub(crate) fn between(&self, after: Place, upto: Place) -> impl Iterator<Item = &Record> + use<'_> {
+    pub(crate) fn between(&self, after: LogPlace, upto: LogPlace) -> impl Iterator<Item = &KeptRecord> + use<'_> {
         (self.count_upto(after)..self.count_upto(upto)).filter_map(|index| self.get(index))
     }
 
-    /// Adds the newest message, and keeps at most `max_messages`. Ignores a message that is not the newest, which only a
-    /// damaged checkpoint can contain.
-    pub(super) fn push(&mut self, record: Record, max_messages: usize) {
+    /// Adds the newest message, and keeps at most `max_messages`. Ignores a message that is not the newest, which only
+    /// a damaged checkpoint can contain.
+    pub(super) fn push(&mut self, record: KeptRecord, max_messages: usize) {
         let list = self.list();
-        if record.place() <= list.records.back().map_or(list.dropped, Record::place) {
+        if record.place() <= list.records.back().map_or(list.dropped, KeptRecord::place) {
             return;
         }
         list.push(record);
-        if let Some(oldest) = list.records.front().map(Record::place).filter(|_| list.records.len() > max_messages) {
+        if let Some(oldest) = list.records.front().map(KeptRecord::place).filter(|_| list.records.len() > max_messages)
+        {
             self.drop_upto(oldest);
         }
     }
 
     /// Drops the messages up to `place`. Messages up to there that were never added count as dropped, too.
-    pub(super) fn drop_upto(&mut self, place: Place) {
+    pub(super) fn drop_upto(&mut self, place: LogPlace) {
         let count = (0..).take_while(|index| self.get(*index).is_some_and(|record| record.place() <= place)).count();
         let list = self.list();
         list.bytes -= list.records.drain(..count).map(|record| in_list(&record)).sum::<usize>();
@@ -113,31 +117,31 @@ impl Recent {
     }
 
     /// Removes and returns all messages.
-    pub(super) fn take_records(&mut self) -> VecDeque<Record> {
+    pub(super) fn take_records(&mut self) -> VecDeque<KeptRecord> {
         std::mem::take(self.list()).records
     }
 
-    fn list(&mut self) -> &mut List {
-        if let Records::One(_) = self.records
-            && let Records::One(record) = std::mem::replace(&mut self.records, Records::List(Box::default()))
+    fn list(&mut self) -> &mut RecordList {
+        if let TopicRecords::One(_) = self.records
+            && let TopicRecords::One(record) = std::mem::replace(&mut self.records, TopicRecords::List(Box::default()))
         {
             self.list().push(record);
         }
         match &mut self.records {
-            Records::List(list) => list,
-            Records::One(_) => unreachable!("it has just become a list"),
+            TopicRecords::List(list) => list,
+            TopicRecords::One(_) => unreachable!("it has just become a list"),
         }
     }
 }
 
-impl List {
-    fn push(&mut self, record: Record) {
+impl RecordList {
+    fn push(&mut self, record: KeptRecord) {
         self.bytes += in_list(&record);
         self.records.push_back(record);
     }
 }
 
-fn in_list(record: &Record) -> usize {
+fn in_list(record: &KeptRecord) -> usize {
     ITEM_BYTES + allocated(record.len())
 }
 

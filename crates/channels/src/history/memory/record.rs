@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Numbers are big-endian, and times are in nanoseconds. The expiry counts from a moment of this node, and "sent at"
-//! from 1970. A [checkpoint](crate::history::carrier) stores all that follows the expiry, so that part must keep its form.
+//! from 1970. A [checkpoint](crate::history::carrier) stores all that follows the expiry, so that part must keep its
+//! form.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -14,7 +15,7 @@ use std::time::{Duration, SystemTime};
 use bytes::{BufMut as _, Bytes};
 use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 
-use crate::delivery::{Author, Broadcast, BroadcastContext, Place, Position, Stamp, SubscriberId};
+use crate::delivery::{Author, Broadcast, BroadcastContext, LogPlace, Position, Stamp, SubscriberId};
 use crate::envelope::object;
 
 /// Where each field begins.
@@ -33,9 +34,9 @@ const HAS_AUTHOR: u8 = 2;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Record(Box<[u8]>);
+pub(crate) struct KeptRecord(Box<[u8]>);
 
-impl Record {
+impl KeptRecord {
     pub(super) fn new(broadcast: &Broadcast, Stamp { position, author, sent_at }: Stamp, expiry: Duration) -> Self {
         let (kind, payload) = match broadcast.payload().borrow() {
             PayloadRef::Json(json) => (0, json.get().as_bytes()),
@@ -86,8 +87,8 @@ impl Record {
         self.0[..OFFSET].copy_from_slice(&nanos(expiry).to_be_bytes());
     }
 
-    pub(crate) fn place(&self) -> Place {
-        Place { offset: u64::from_be_bytes(self.field(OFFSET)), index: u32::from_be_bytes(self.field(INDEX)) }
+    pub(crate) fn place(&self) -> LogPlace {
+        LogPlace { offset: u64::from_be_bytes(self.field(OFFSET)), index: u32::from_be_bytes(self.field(INDEX)) }
     }
 
     pub(crate) fn position(&self) -> Position {

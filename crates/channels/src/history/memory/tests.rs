@@ -7,8 +7,8 @@ use wingbeat_phoenix::Payload;
 use super::*;
 use crate::delivery::{Author, Stamp};
 
-fn place(offset: u64) -> Place {
-    Place { offset, index: 1 }
+fn place(offset: u64) -> LogPlace {
+    LogPlace { offset, index: 1 }
 }
 
 fn broadcast(topic: &str, offset: u64, payload: Payload) -> Broadcast {
@@ -17,23 +17,23 @@ fn broadcast(topic: &str, offset: u64, payload: Payload) -> Broadcast {
     Broadcast::stamped(Arc::default(), topic.into(), "said", payload, None, stamp)
 }
 
-fn add(memory: &mut Memory, topic: &str, offset: u64) {
+fn add(memory: &mut HistoryMemory, topic: &str, offset: u64) {
     memory.add(&broadcast(topic, offset, Payload::Binary(vec![0; 200].into())), Duration::ZERO, memory.epoch);
 }
 
-fn memory(limits: History) -> Memory {
-    Memory::new(limits, Place::default(), Instant::now())
+fn memory(limits: History) -> HistoryMemory {
+    HistoryMemory::new(limits, LogPlace::default(), Instant::now())
 }
 
 /// The offsets of the messages of `topic` after the offset `after`.
-fn missed(memory: &Memory, topic: &str, after: u64) -> Option<Vec<u64>> {
+fn missed(memory: &HistoryMemory, topic: &str, after: u64) -> Option<Vec<u64>> {
     let records = memory.between(topic, place(after), place(u64::MAX))?;
     Some(records.map(|record| record.place().offset).collect())
 }
 
 #[test]
 fn the_tables_take_what_is_counted_for_them() {
-    assert_eq!([size_of::<Recent>(), size_of::<Oldest>(), size_of::<Record>()], [32, 16, 16]);
+    assert_eq!([size_of::<TopicHistory>(), size_of::<OldestMessage>(), size_of::<KeptRecord>()], [32, 16, 16]);
 }
 
 #[test]
@@ -76,13 +76,13 @@ fn the_key_of_a_topic_stays_the_same() {
 fn the_stored_form_of_a_record() {
     let sent_at = SystemTime::UNIX_EPOCH + Duration::from_nanos(9);
     let stamp = Stamp { position: Position { mark: 7, place: place(2) }, author: Author::from_bits(5), sent_at };
-    let record = Record::new(&broadcast("t", 0, Payload::empty()), stamp, Duration::MAX);
+    let record = KeptRecord::new(&broadcast("t", 0, Payload::empty()), stamp, Duration::MAX);
     let expected = b"\0\0\0\0\0\0\0\x02\0\0\0\x01\0\0\0\x07\0\0\0\0\0\0\0\x09\x02\0\0\0\x04\
                      \0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\0said{}";
     assert_eq!(record.stored(), expected);
-    let read = Record::decode(expected).expect("a record").to_broadcast(&Arc::default(), &"t".into());
+    let read = KeptRecord::decode(expected).expect("a record").to_broadcast(&Arc::default(), &"t".into());
     assert_eq!((read.event(), read.payload().as_json(), read.sent_at()), ("said", Some("{}"), Some(sent_at)));
-    assert!((0..expected.len()).all(|end| Record::decode(&expected[..end]).is_none()));
+    assert!((0..expected.len()).all(|end| KeptRecord::decode(&expected[..end]).is_none()));
 }
 
 proptest! {

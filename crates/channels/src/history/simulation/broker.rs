@@ -9,11 +9,11 @@ use bytes::Bytes;
 use super::*;
 use crate::envelope::Envelope;
 use crate::history::carrier::ENTRY_OVERHEAD;
-use crate::history::note::{Note, Part};
+use crate::history::note::{CheckpointPart, Note};
 use crate::history::{LogBounds, LogEntry};
 
 #[derive(Default)]
-pub(super) struct Broker {
+pub(super) struct HistoryBroker {
     entries: Vec<Bytes>,
     ids: HashSet<u64>,
     /// The number of old entries that the broker has dropped.
@@ -27,24 +27,31 @@ pub(super) struct Broker {
 
 /// The counters of the broker at the time of a node's last read.
 #[derive(Default)]
-pub(super) struct Session {
+pub(super) struct ReadSession {
     cuts: u32,
     flushes: u32,
 }
 
-impl Broker {
+impl HistoryBroker {
     /// Appends an entry, and drops the oldest ones beyond `limits`. Returns whether the node gets the confirmation.
-    pub(super) fn append(&mut self, id: u64, bytes: &Bytes, limits: Option<LogLimits>, world: &mut World) -> bool {
+    pub(super) fn append(
+        &mut self,
+        id: u64,
+        bytes: &Bytes,
+        limits: Option<LogLimits>,
+        world: &mut HistoryWorld,
+    ) -> bool {
         if self.is_away {
             return false;
         }
-        if self.ids.insert(id) || world.has(Fault::ForgetsIds) {
+        if self.ids.insert(id) || world.has(HistoryFault::ForgetsIds) {
             self.entries.push(bytes.clone());
-            let Entry { mark, messages } = Entry::decode(bytes).expect("a node wrote it");
-            let number = |message: &Message| {
+            let EntryContent { mark, messages } = EntryContent::decode(bytes).expect("a node wrote it");
+            let number = |message: &LogMessage| {
                 let envelope = Envelope::decode(&message.envelope, usize::MAX).expect("a node wrote it");
                 let note = Note::payload_of(&envelope).and_then(|payload| Note::decode(payload.clone()));
-                world.reach.checkpoints += u64::from(matches!(note, Some(Note::Part(Part { is_last: true, .. }))));
+                world.reach.checkpoints +=
+                    u64::from(matches!(note, Some(Note::Part(CheckpointPart { is_last: true, .. }))));
                 world.reach.checkpoint_bytes +=
                     if matches!(note, Some(Note::Part(_))) { bytes.len() as u64 } else { 0 };
                 note.is_none().then(|| envelope.event().parse::<u64>().expect("a number"))
@@ -76,7 +83,12 @@ impl Broker {
     }
 
     /// A few entries after `after`; `None` for an error.
-    pub(super) fn read(&self, after: u64, session: &mut Session, world: &mut World) -> Option<Vec<LogEntry>> {
+    pub(super) fn read(
+        &self,
+        after: u64,
+        session: &mut ReadSession,
+        world: &mut HistoryWorld,
+    ) -> Option<Vec<LogEntry>> {
         if self.is_away || std::mem::replace(&mut session.cuts, self.cuts) != self.cuts {
             return None;
         }
@@ -87,11 +99,11 @@ impl Broker {
         // log itself.
         let is_long_enough = self.entries.len() as u64 >= after;
         let is_replaced = is_long_enough && std::mem::replace(&mut session.flushes, self.flushes) != self.flushes;
-        (!is_replaced || world.has(Fault::ReadsAnyLog)).then_some(entries)
+        (!is_replaced || world.has(HistoryFault::ReadsAnyLog)).then_some(entries)
     }
 
     /// Fails at random.
-    pub(super) fn fail(&mut self, world: &mut World) {
+    pub(super) fn fail(&mut self, world: &mut HistoryWorld) {
         let length = self.entries.len() as u64;
         match world.random.within(0..10) {
             0..4 => self.is_away = !self.is_away,
@@ -100,7 +112,7 @@ impl Broker {
                 // Lose the entries that were not on disk yet.
                 let kept = world.random.within(self.dropped..length);
                 self.entries.truncate(kept as usize);
-                world.truth.head = self.entries.last().map(|entry| (Entry::read_mark(entry), kept));
+                world.truth.head = self.entries.last().map(|entry| (EntryContent::read_mark(entry), kept));
                 world.reach.lost_ends += 1;
             }
             7 => {

@@ -6,13 +6,13 @@ use serde_json::json;
 use wingbeat_phoenix::IntoPayload as _;
 
 use super::*;
-use crate::delivery::{Interest, Lane, MemberIndex};
-use crate::history::Client as Connection;
+use crate::delivery::{DeliveryLane, Interest, MemberIndex};
+use crate::history::ReplayClient as Connection;
 use crate::serializers::SerializerId;
 
 /// What the server sends.
-enum Frame {
-    Joined(Answer),
+enum ServerFrame {
+    Joined(HistoryAnswer),
     Message(Position, u64),
     Heartbeat(Position),
     Gap(Position),
@@ -21,7 +21,7 @@ enum Frame {
 }
 
 /// A connection with one join, which the worker answers later.
-struct Link {
+struct ClientLink {
     node: usize,
     worker: usize,
     member: Member,
@@ -32,12 +32,12 @@ struct Link {
     index: Option<MemberIndex>,
     /// Whether the client has got the answer.
     has_answer: bool,
-    frames: VecDeque<Frame>,
+    frames: VecDeque<ServerFrame>,
     /// The server has seen the connection congested, and waits for it to drain.
     is_congested: bool,
 }
 
-pub(super) struct Client {
+pub(super) struct HistoryClient {
     index: usize,
     topic: usize,
     /// The last position that the client got, which it sends when it joins again.
@@ -47,23 +47,23 @@ pub(super) struct Client {
     numbers: HashSet<u64>,
     /// How many messages had been sent when the client last loaded its state.
     loaded_after: u64,
-    link: Option<Link>,
+    link: Option<ClientLink>,
     has_announcement: bool,
 }
 
-impl Connection for Link {
-    fn send_answer(&mut self, answer: Answer) {
-        self.frames.push_back(Frame::Joined(answer));
+impl Connection for ClientLink {
+    fn send_answer(&mut self, answer: HistoryAnswer) {
+        self.frames.push_back(ServerFrame::Joined(answer));
     }
 
     fn send(&mut self, broadcast: &Broadcast) -> bool {
         let position = broadcast.stamp().expect("it has a history").position;
-        self.frames.push_back(Frame::Message(position, broadcast.event().parse().expect("a number")));
+        self.frames.push_back(ServerFrame::Message(position, broadcast.event().parse().expect("a number")));
         true
     }
 
     fn send_gap(&mut self, at: Position) {
-        self.frames.push_back(Frame::Gap(at));
+        self.frames.push_back(ServerFrame::Gap(at));
     }
 
     fn is_congested(&mut self) -> bool {
@@ -72,7 +72,7 @@ impl Connection for Link {
     }
 }
 
-impl Client {
+impl HistoryClient {
     pub(super) fn new(index: usize) -> Self {
         let (topic, numbers) = (index % TOPICS.len(), HashSet::new());
         Self { index, topic, at: None, author: None, numbers, loaded_after: 0, link: None, has_announcement: false }
@@ -92,8 +92,8 @@ impl Client {
     }
 
     /// Cuts the connection. Frames that the client has not read are lost.
-    pub(super) fn cut(&mut self, nodes: &[Node], world: &World) {
-        if let Some(Link { node, worker, member, index: Some(index), .. }) = self.link.take() {
+    pub(super) fn cut(&mut self, nodes: &[HistoryNode], world: &HistoryWorld) {
+        if let Some(ClientLink { node, worker, member, index: Some(index), .. }) = self.link.take() {
             let (worker, topic) = (&nodes[node].workers[worker], &world.topics[self.topic]);
             worker.registry.unsubscribe(topic, index);
             worker.progress.forget(topic, member.id);
@@ -115,7 +115,12 @@ impl Client {
         self.has_announcement = true;
     }
 
-    pub(super) fn check_announcement(&mut self, node: usize, topic: usize, world: &mut World) -> Result<(), String> {
+    pub(super) fn check_announcement(
+        &mut self,
+        node: usize,
+        topic: usize,
+        world: &mut HistoryWorld,
+    ) -> Result<(), String> {
         let has_heard = std::mem::take(&mut self.has_announcement);
         let link = self.link.as_ref().filter(|link| link.node == node && link.index.is_some() && self.topic == topic);
         world.reach.announced_while_congested += u64::from(link.is_some_and(|link| link.is_congested));
@@ -126,7 +131,7 @@ impl Client {
     }
 
     /// Broadcasts a message to all other clients, or to all.
-    pub(super) fn say(&self, nodes: &mut [Node], world: &mut World) {
+    pub(super) fn say(&self, nodes: &mut [HistoryNode], world: &mut HistoryWorld) {
         let Some(link) = self.link.as_ref().filter(|link| link.has_answer) else { return };
         let from =
             world.random.chance(50).then_some((self.index, SubscriberId::channel(link.member.id, link.request.author)));
@@ -134,18 +139,18 @@ impl Client {
     }
 
     /// Sends a heartbeat. Before the join is handled, the reply has the position of another topic of the connection.
-    pub(super) fn beat(&mut self, nodes: &[Node], world: &World) {
+    pub(super) fn beat(&mut self, nodes: &[HistoryNode], world: &HistoryWorld) {
         let Some(link) = &mut self.link else { return };
         let (node, member) = (&nodes[link.node], (world.topics[self.topic].clone(), link.member.id));
         let at = node.workers[link.worker].progress.position(&node.feed, [member].into_iter());
-        link.frames.extend(at.map(Frame::Heartbeat));
+        link.frames.extend(at.map(ServerFrame::Heartbeat));
     }
 
     /// Advances the join by one step: the client connects and sends it, the worker begins it, or the worker finishes
     /// it.
-    pub(super) fn join(&mut self, nodes: &mut [Node], world: &mut World) {
+    pub(super) fn join(&mut self, nodes: &mut [HistoryNode], world: &mut HistoryWorld) {
         let Some(link) = &mut self.link else { return self.connect(nodes, world) };
-        let Node { feed, interests, workers, .. } = &mut nodes[link.node];
+        let HistoryNode { feed, interests, workers, .. } = &mut nodes[link.node];
         let Worker { progress, registry, timer, .. } = &mut workers[link.worker];
         if link.index.is_some() {
             return;
@@ -167,18 +172,21 @@ impl Client {
         }
     }
 
-    fn connect(&mut self, nodes: &[Node], world: &mut World) {
+    fn connect(&mut self, nodes: &[HistoryNode], world: &mut HistoryWorld) {
         let node = world.random.index(nodes.len());
         let worker = world.random.index(nodes[node].workers.len());
-        let author = self.author.filter(|_| !world.has(Fault::ForgetsAuthor)).map(|author| author.to_string());
+        let author = self.author.filter(|_| !world.has(HistoryFault::ForgetsAuthor)).map(|author| author.to_string());
         let history = json!({ "at": self.at.map(|at| at.to_string()), "self": author, "last": self.index % 2 * 9 });
         let payload = json!({ "phx_history": history }).into_payload().expect("JSON");
         let request = HistoryRequest::read(payload.borrow()).expect("it is right").expect("it asks");
-        let member =
-            Member { id: world.new_member(), serializer: SerializerId::all().next().expect("one"), lane: Lane::FAST };
-        let frames = (0..world.random.index(2) * 4).map(|_| Frame::Other).collect();
+        let member = Member {
+            id: world.new_member(),
+            serializer: SerializerId::all().next().expect("one"),
+            lane: DeliveryLane::FAST,
+        };
+        let frames = (0..world.random.index(2) * 4).map(|_| ServerFrame::Other).collect();
         let interest = world.random.chance(50).then(|| nodes[node].interests.add(&world.topics[self.topic], worker));
-        self.link = Some(Link {
+        self.link = Some(ClientLink {
             node,
             worker,
             member,
@@ -192,48 +200,49 @@ impl Client {
     }
 
     /// Takes the next frame. Returns `false` if there is none.
-    pub(super) fn receive(&mut self, nodes: &[Node], world: &mut World) -> Result<bool, String> {
+    pub(super) fn receive(&mut self, nodes: &[HistoryNode], world: &mut HistoryWorld) -> Result<bool, String> {
         let Some(link) = &mut self.link else { return Ok(false) };
         let Some(frame) = link.frames.pop_front() else { return Ok(false) };
-        if link.frames.len() <= 1 && std::mem::take(&mut link.is_congested) && !world.has(Fault::NeverDrains) {
-            let Node { feed, workers, .. } = &nodes[link.node];
+        if link.frames.len() <= 1 && std::mem::take(&mut link.is_congested) && !world.has(HistoryFault::NeverDrains) {
+            let HistoryNode { feed, workers, .. } = &nodes[link.node];
             let Worker { progress, registry, .. } = &workers[link.worker];
             Replay { feed, progress, registry, topic: &world.topics[self.topic], member: link.member }.resume(link);
         }
-        if let Frame::Joined(Answer { author, .. }) = frame {
+        if let ServerFrame::Joined(HistoryAnswer { author, .. }) = frame {
             (self.author, link.has_answer) = (Some(author), true);
         }
         match frame {
-            Frame::Gap(_) if world.has(Fault::HidesGap) => {}
-            Frame::Gap(at) | Frame::Joined(Answer { state: RecoveryState::Gap | RecoveryState::New, at, .. }) => {
+            ServerFrame::Gap(_) if world.has(HistoryFault::HidesGap) => {}
+            ServerFrame::Gap(at)
+            | ServerFrame::Joined(HistoryAnswer { state: RecoveryState::Gap | RecoveryState::New, at, .. }) => {
                 // The client loads its state again.
                 self.at = Some(at);
                 self.numbers.clear();
                 self.loaded_after = world.messages.len() as u64;
                 world.reach.gaps += 1;
             }
-            Frame::Joined(Answer { at, .. }) => {
+            ServerFrame::Joined(HistoryAnswer { at, .. }) => {
                 self.move_to(at, None, world)?;
                 world.reach.recovered += 1;
             }
-            Frame::Message(position, number) => {
+            ServerFrame::Message(position, number) => {
                 if !self.numbers.insert(number) {
                     return Err(format!("{} heard {number} again", self.index));
                 }
                 self.move_to(position, Some(number), world)?;
                 world.reach.heard += 1;
             }
-            Frame::Heartbeat(at) if link.has_answer || world.has(Fault::EagerHeartbeat) => {
+            ServerFrame::Heartbeat(at) if link.has_answer || world.has(HistoryFault::EagerHeartbeat) => {
                 self.move_to(at, None, world)?;
             }
-            Frame::Heartbeat(_) | Frame::Other => {}
+            ServerFrame::Heartbeat(_) | ServerFrame::Other => {}
         }
         Ok(true)
     }
 
     /// Moves the client to the position `to`, which came with the message `heard`. Fails if the log has any other
     /// message for this client between the two positions.
-    fn move_to(&mut self, to: Position, heard: Option<u64>, world: &World) -> Result<(), String> {
+    fn move_to(&mut self, to: Position, heard: Option<u64>, world: &HistoryWorld) -> Result<(), String> {
         let (index, Some(from)) = (self.index, self.at.replace(to)) else { return Err("no answer".into()) };
         let mut due =
             world.truth.between(from, to).ok_or_else(|| format!("{index} went from {from} to {to} without a gap"))?;
@@ -244,21 +253,21 @@ impl Client {
         }
     }
 
-    fn is_due(&self, number: u64, world: &World) -> bool {
+    fn is_due(&self, number: u64, world: &HistoryWorld) -> bool {
         let (topic, author) = world.messages[number as usize];
         topic == self.topic && author != Some(self.index)
     }
 
     /// Checks that the client has got a message that the broker has confirmed, or else a gap. This holds even if the
     /// log lost the message before any node had read it.
-    pub(super) fn check_confirmed(&self, number: u64, world: &World) -> Result<(), String> {
+    pub(super) fn check_confirmed(&self, number: u64, world: &HistoryWorld) -> Result<(), String> {
         match self.is_due(number, world) && number >= self.loaded_after && !self.numbers.contains(&number) {
             true => Err(format!("{} lacks the confirmed message {number}, without a gap", self.index)),
             false => Ok(()),
         }
     }
 
-    pub(super) fn check_all_heard(&mut self, world: &World) -> Result<(), String> {
+    pub(super) fn check_all_heard(&mut self, world: &HistoryWorld) -> Result<(), String> {
         let end = world.truth.end().ok_or("the log is still empty")?;
         self.move_to(end, None, world).map_err(|broken| format!("in the end, {broken}"))
     }

@@ -2,8 +2,8 @@
 //! its answers and no data, so each new node must give clients the same messages as a node that has run all the time.
 
 use super::*;
-use crate::history::marks::Check;
-use crate::history::note::{Holding, Note};
+use crate::history::marks::PositionCheck;
+use crate::history::note::{HeldHistory, Note};
 
 const SCHEDULES: u64 = 100;
 const STEPS: usize = 600;
@@ -15,28 +15,34 @@ const TOPICS: usize = 12;
 /// may differ by a few messages.
 const ROOMY: usize = 8_000;
 
-struct Cluster {
-    broker: Broker,
+struct DeployCluster {
+    broker: HistoryBroker,
     /// The first node has the full limits of the history. The other nodes may have lower limits.
-    nodes: Vec<Node>,
+    nodes: Vec<HistoryNode>,
     /// The node that new nodes are compared with. It has the full limits and runs all the time, but appends nothing.
-    witness: Node,
+    witness: HistoryNode,
     history: History,
     /// Positions that clients may have.
     positions: Vec<Position>,
 }
 
-impl Cluster {
-    fn new(world: &mut World) -> Self {
+impl DeployCluster {
+    fn new(world: &mut HistoryWorld) -> Self {
         world.topics = (0..TOPICS).map(|number| format!("log:{number}").into()).collect();
         let max_bytes = if world.random.chance(70) { ROOMY } else { ROOMY / 2 };
         let history = History::new().with_max_age(Duration::from_secs(86_400)).with_max_bytes(max_bytes);
         let history = history.with_max_messages(world.random.within(1..5) as usize);
         let nodes = (0..world.random.within(1..4)).map(|_| new_node(history, world)).collect();
-        Self { broker: Broker::default(), nodes, witness: new_node(history, world), history, positions: Vec::new() }
+        Self {
+            broker: HistoryBroker::default(),
+            nodes,
+            witness: new_node(history, world),
+            history,
+            positions: Vec::new(),
+        }
     }
 
-    fn step(&mut self, world: &mut World) {
+    fn step(&mut self, world: &mut HistoryWorld) {
         world.now += world.random.upto(Duration::from_millis(200));
         let topic = if world.random.chance(92) { 0 } else { world.random.index(TOPICS) };
         let sender = world.random.index(self.nodes.len());
@@ -52,7 +58,7 @@ impl Cluster {
     }
 
     /// Lets time pass in which nobody sends.
-    fn rest(&mut self, world: &mut World) {
+    fn rest(&mut self, world: &mut HistoryWorld) {
         for _ in 0..20 {
             world.now += Duration::from_secs(1);
             while self.nodes.iter_mut().fold(false, |works, node| works | node.work(Some(&mut self.broker), world)) {}
@@ -61,7 +67,7 @@ impl Cluster {
     }
 
     /// Kills one node or all, at any point of their work, and starts others.
-    fn replace(&mut self, world: &mut World) -> Result<(), String> {
+    fn replace(&mut self, world: &mut HistoryWorld) -> Result<(), String> {
         let (one, is_all) = (world.random.index(self.nodes.len()), world.random.chance(40));
         for index in (0..self.nodes.len()).filter(|index| is_all || *index == one) {
             let is_lower = index > 0 && world.random.chance(50);
@@ -74,8 +80,8 @@ impl Cluster {
 
     /// Compares the messages that the first node recovers with those that were sent, and with those of the node that
     /// has run all the time.
-    fn check(&self, world: &World) -> Result<(), String> {
-        if !self.nodes.iter().all(Node::is_ready) {
+    fn check(&self, world: &HistoryWorld) -> Result<(), String> {
+        if !self.nodes.iter().all(HistoryNode::is_ready) {
             return Err("a node is not ready".into());
         }
         let end = self.nodes[0].feed.state().last();
@@ -96,25 +102,25 @@ impl Cluster {
     }
 }
 
-fn new_node(history: History, world: &mut World) -> Node {
-    let mut node = Node::new(history, true, world);
+fn new_node(history: History, world: &mut HistoryWorld) -> HistoryNode {
+    let mut node = HistoryNode::new(history, true, world);
     node.is_old = false;
     node
 }
 
 /// The sorted numbers of the messages that a client with the position `after` recovers; `None` for a gap.
-fn missed(node: &Node, topic: &Topic, after: Position) -> Option<Vec<u64>> {
+fn missed(node: &HistoryNode, topic: &Topic, after: Position) -> Option<Vec<u64>> {
     let (history, mut state) = (node.feed.patterns().find(topic)?, node.feed.state());
-    let end = Some(state.last()).filter(|_| state.check(after) == Check::Known)?;
+    let end = Some(state.last()).filter(|_| state.check(after) == PositionCheck::Known)?;
     let missed = state.next_missed(history, topic, after.place, end, |_| true)?;
     let mut numbers = Vec::from_iter(missed.iter().map(|it| it.event().parse::<u64>().expect("a number")));
     numbers.sort_unstable();
     Some(numbers)
 }
 
-fn run(seed: u64, fault: Option<Fault>) -> Result<(), String> {
-    let world = &mut World::new(seed, fault, connection());
-    let mut cluster = Cluster::new(world);
+fn run(seed: u64, fault: Option<HistoryFault>) -> Result<(), String> {
+    let world = &mut HistoryWorld::new(seed, fault, connection());
+    let mut cluster = DeployCluster::new(world);
     cluster.rest(world);
     for _ in 0..STEPS {
         cluster.step(world);
@@ -136,17 +142,18 @@ fn a_new_node_answers_as_one_that_has_run_all_the_time() {
         env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").map_or(5 * SCHEDULES, |all| all / 20), |it| it..it + 1);
     seeds.for_each(|seed| run(seed, None).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}")));
     assert!(
-        (0..SCHEDULES).any(|seed| run(seed, Some(Fault::NoNotes)).is_err()),
+        (0..SCHEDULES).any(|seed| run(seed, Some(HistoryFault::NoNotes)).is_err()),
         "nobody notices a lack of checkpoints"
     );
 }
 
 #[test]
 fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
-    let world = &mut World::new(0, None, connection());
+    let world = &mut HistoryWorld::new(0, None, connection());
     world.has_faults = false;
     let history = History::new().with_max_bytes(2_000);
-    let (mut broker, mut sender, mut late) = (Broker::default(), new_node(history, world), new_node(history, world));
+    let (mut broker, mut sender, mut late) =
+        (HistoryBroker::default(), new_node(history, world), new_node(history, world));
     for step in 0..300 {
         world.now += Duration::from_millis(100);
         sender.broadcast(0, None, world);
@@ -160,8 +167,8 @@ fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
 
 /// Returns a cluster with a new node and a running node, whose log has lost all but its last entry. An operator, or a
 /// node of an older release, may keep the log shorter than the nodes ask for.
-fn with_short_log(max_messages: usize, world: &mut World) -> Cluster {
-    let mut cluster = Cluster::new(world);
+fn with_short_log(max_messages: usize, world: &mut HistoryWorld) -> DeployCluster {
+    let mut cluster = DeployCluster::new(world);
     cluster.history = cluster.history.with_max_bytes(ROOMY).with_max_messages(max_messages);
     (cluster.nodes, cluster.witness) = (vec![new_node(cluster.history, world)], new_node(cluster.history, world));
     cluster.rest(world);
@@ -172,7 +179,7 @@ fn with_short_log(max_messages: usize, world: &mut World) -> Cluster {
     cluster
 }
 
-fn work_until_the_first_is_ready(cluster: &mut Cluster, world: &mut World) {
+fn work_until_the_first_is_ready(cluster: &mut DeployCluster, world: &mut HistoryWorld) {
     while !cluster.nodes[0].is_ready() {
         world.now += Duration::from_millis(10);
         cluster.nodes.iter_mut().for_each(|node| _ = node.work(Some(&mut cluster.broker), world));
@@ -181,7 +188,7 @@ fn work_until_the_first_is_ready(cluster: &mut Cluster, world: &mut World) {
 
 #[test]
 fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
-    let world = &mut World::new(0, None, connection());
+    let world = &mut HistoryWorld::new(0, None, connection());
     let mut cluster = with_short_log(4, world);
     work_until_the_first_is_ready(&mut cluster, world);
     cluster.nodes.truncate(1);
@@ -191,7 +198,7 @@ fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
 
 #[test]
 fn a_checkpoint_takes_time_and_a_new_node_waits_for_the_next_writer_if_the_first_dies() {
-    let world = &mut World::new(0, None, connection());
+    let world = &mut HistoryWorld::new(0, None, connection());
     let mut cluster = with_short_log(50, world);
     let before = world.reach;
     world.has_faults = false;
@@ -205,13 +212,13 @@ fn a_checkpoint_takes_time_and_a_new_node_waits_for_the_next_writer_if_the_first
 
 #[test]
 fn a_note_about_a_former_log_causes_no_checkpoints() {
-    let world = &mut World::new(0, None, connection());
+    let world = &mut HistoryWorld::new(0, None, connection());
     world.has_faults = false;
-    let mut cluster = Cluster::new(world);
+    let mut cluster = DeployCluster::new(world);
     cluster.rest(world);
     let history = cluster.nodes[0].feed.patterns().summaries()[0].clone();
-    let note = Note::Histories(vec![Holding { history, lacks: 500 }]).encode(1, world.moment().wall);
-    cluster.broker.append(1, &Entry { mark: 1, messages: vec![note] }.encode(), None, world);
+    let note = Note::Histories(vec![HeldHistory { history, lacks: 500 }]).encode(1, world.moment().wall);
+    cluster.broker.append(1, &EntryContent { mark: 1, messages: vec![note] }.encode(), None, world);
     let before = cluster.broker.bounds().expect("a log").last;
     cluster.rest(world);
     assert_eq!(cluster.broker.bounds().expect("a log").last, before);
@@ -219,9 +226,9 @@ fn a_note_about_a_former_log_causes_no_checkpoints() {
 
 #[test]
 fn the_log_of_an_older_release_gets_no_checkpoint_at_once() {
-    let world = &mut World::new(0, Some(Fault::NoNotes), connection());
+    let world = &mut HistoryWorld::new(0, Some(HistoryFault::NoNotes), connection());
     world.has_faults = false;
-    let mut cluster = Cluster::new(world);
+    let mut cluster = DeployCluster::new(world);
     cluster.rest(world);
     (0..STEPS).for_each(|_| cluster.step(world));
     cluster.rest(world);

@@ -5,7 +5,8 @@
 //!
 //! Each client must get each message of its topic once and in order, or be told of a gap, at the latest [`QUIET`] after
 //! the last fault. A seed determines the whole schedule: `HISTORY_SEED=n` runs only the schedule with this seed,
-//! `HISTORY_SCHEDULES=n` runs n schedules. Each [`Fault`] breaks one rule on purpose, and the simulation must notice it.
+//! `HISTORY_SCHEDULES=n` runs n schedules. Each [`HistoryFault`] breaks one rule on purpose, and the simulation must
+//! notice it.
 
 mod broker;
 mod client;
@@ -21,21 +22,21 @@ use wingbeat_base::SeededRandom;
 use wingbeat_phoenix::{Payload, Topic, TopicPattern};
 use wingbeat_transport::ConnectionId;
 
-use super::entry::Entry;
+use super::entry::EntryContent;
 use super::feed::Feed;
 use super::moment::Moment;
 use super::outbox::{Outbox, SendStep};
-use super::progress::{Excluded, Members};
-use super::reader::{ReadStep, Reader};
+use super::progress::{Excluded, MemberSink};
+use super::reader::{ReadStep, SharedLogReader};
 use super::state::Patterns;
 use super::*;
 use crate::delivery::{
-    Author, Broadcast, BroadcastContext, Member, MemberId, Place, Position, Registry, SubscriberId, connection,
+    Author, Broadcast, BroadcastContext, LogPlace, Member, MemberId, Position, Registry, SubscriberId, connection,
 };
-use broker::{Broker, Session};
-use client::Client;
-use node::{Node, Worker};
-use truth::Truth;
+use broker::{HistoryBroker, ReadSession};
+use client::HistoryClient;
+use node::{HistoryNode, Worker};
+use truth::EntryTree;
 
 const SCHEDULES: u64 = 10_000;
 const STEPS: usize = 250;
@@ -46,7 +47,7 @@ const QUIET: Duration = Duration::from_secs(15);
 
 /// A deliberate mistake in the code around the state machines, which the simulation must notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
+enum HistoryFault {
     /// A client joins again without the sender id that it got in its earlier join.
     ForgetsAuthor,
     /// A client takes the position of a heartbeat before its join is answered.
@@ -71,25 +72,25 @@ enum Fault {
     NoNotes,
 }
 
-const FAULTS: [Fault; 10] = [
-    Fault::ForgetsAuthor,
-    Fault::EagerHeartbeat,
-    Fault::HidesGap,
-    Fault::ForgetsIds,
-    Fault::ReadsAnyLog,
-    Fault::ReadsForEver,
-    Fault::NoTimer,
-    Fault::NeverDrains,
-    Fault::NoNotice,
-    Fault::NoCatchUp,
+const FAULTS: [HistoryFault; 10] = [
+    HistoryFault::ForgetsAuthor,
+    HistoryFault::EagerHeartbeat,
+    HistoryFault::HidesGap,
+    HistoryFault::ForgetsIds,
+    HistoryFault::ReadsAnyLog,
+    HistoryFault::ReadsForEver,
+    HistoryFault::NoTimer,
+    HistoryFault::NeverDrains,
+    HistoryFault::NoNotice,
+    HistoryFault::NoCatchUp,
 ];
 
 /// State that all parts of the simulation share.
-struct World {
+struct HistoryWorld {
     random: SeededRandom,
     start: Instant,
     now: Instant,
-    fault: Option<Fault>,
+    fault: Option<HistoryFault>,
     /// Whether the broker still loses answers.
     has_faults: bool,
     connection: ConnectionId,
@@ -97,13 +98,13 @@ struct World {
     topics: Vec<Topic>,
     /// By number: the topic, and the client that does not get the message.
     messages: Vec<(usize, Option<usize>)>,
-    truth: Truth,
-    reach: Reach,
+    truth: EntryTree,
+    reach: HistoryCoverage,
 }
 
 /// Counts how often each interesting case occurs: a case that never occurs is not tested.
 #[derive(Clone, Copy, Debug, Default)]
-struct Reach {
+struct HistoryCoverage {
     heard: u64,
     recovered: u64,
     gaps: u64,
@@ -116,7 +117,7 @@ struct Reach {
     checkpoint_bytes: u64,
 }
 
-impl Reach {
+impl HistoryCoverage {
     fn counts(self) -> [u64; 9] {
         [
             self.heard,
@@ -132,8 +133,8 @@ impl Reach {
     }
 }
 
-impl World {
-    fn new(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Self {
+impl HistoryWorld {
+    fn new(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Self {
         let start = Instant::now();
         Self {
             random: SeededRandom::new(seed),
@@ -145,12 +146,12 @@ impl World {
             instances: 0,
             topics: TOPICS.map(Topic::from).into(),
             messages: Vec::new(),
-            truth: Truth::default(),
-            reach: Reach::default(),
+            truth: EntryTree::default(),
+            reach: HistoryCoverage::default(),
         }
     }
 
-    fn has(&self, fault: Fault) -> bool {
+    fn has(&self, fault: HistoryFault) -> bool {
         self.fault == Some(fault)
     }
 
@@ -165,19 +166,19 @@ impl World {
 }
 
 /// Runs one schedule. `Err` says which rule was broken.
-fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reach, String> {
-    let world = &mut World::new(seed, fault, connection);
+fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Result<HistoryCoverage, String> {
+    let world = &mut HistoryWorld::new(seed, fault, connection);
     let has_broker = world.random.chance(70);
-    let mut broker = has_broker.then(Broker::default);
+    let mut broker = has_broker.then(HistoryBroker::default);
     let count = if has_broker { world.random.within(1..4) } else { 1 };
     let (usual, has_small_log) = (random_history(world), world.random.chance(30));
-    let new_node = |world: &mut World| {
+    let new_node = |world: &mut HistoryWorld| {
         let history = if world.random.chance(20) { random_history(world) } else { usual };
         let max_bytes = if has_small_log { world.random.within(500..2_000) as usize } else { history.max_bytes };
-        Node::new(history.with_max_bytes(max_bytes), has_broker, world)
+        HistoryNode::new(history.with_max_bytes(max_bytes), has_broker, world)
     };
     let mut nodes: Vec<_> = (0..count).map(|_| new_node(world)).collect();
-    let mut clients: Vec<_> = (0..world.random.within(1..6) as usize).map(Client::new).collect();
+    let mut clients: Vec<_> = (0..world.random.within(1..6) as usize).map(HistoryClient::new).collect();
     for _ in 0..STEPS {
         let most = if world.random.chance(2) { 3_000 } else { 100 };
         world.now += world.random.upto(Duration::from_millis(most));
@@ -203,7 +204,7 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
         }
     }
     world.has_faults = false;
-    broker.iter_mut().for_each(Broker::recover);
+    broker.iter_mut().for_each(HistoryBroker::recover);
     pass_quiet_time(broker.as_mut(), &mut nodes, &mut clients, world)?;
     clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
     // Check confirmed messages only if the log has lost entries at most once, and has dropped no old ones. A second
@@ -216,15 +217,20 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
     Ok(world.reach)
 }
 
-fn random_history(world: &mut World) -> History {
+fn random_history(world: &mut HistoryWorld) -> History {
     let max_age = Duration::from_secs(if world.random.chance(20) { 5 } else { 300 });
     History::new().with_max_messages(world.random.within(3..40) as usize).with_max_age(max_age)
 }
 
 /// Moves the client's worker past the messages that it has skipped, as a worker does before it answers. Returns the
 /// client.
-fn prepare<'a>(client: usize, clients: &'a mut [Client], nodes: &[Node], world: &mut World) -> &'a mut Client {
-    if let Some((node, worker)) = clients[client].worker().filter(|_| !world.has(Fault::NoCatchUp)) {
+fn prepare<'a>(
+    client: usize,
+    clients: &'a mut [HistoryClient],
+    nodes: &[HistoryNode],
+    world: &mut HistoryWorld,
+) -> &'a mut HistoryClient {
+    if let Some((node, worker)) = clients[client].worker().filter(|_| !world.has(HistoryFault::NoCatchUp)) {
         world.reach.caught_up += u64::from(nodes[node].catch_up(worker, clients));
     }
     &mut clients[client]
@@ -232,10 +238,10 @@ fn prepare<'a>(client: usize, clients: &'a mut [Client], nodes: &[Node], world: 
 
 /// Lets [`QUIET`] pass. All nodes, workers and clients do their pending work, and clients without a connection join.
 fn pass_quiet_time(
-    mut broker: Option<&mut Broker>,
-    nodes: &mut [Node],
-    clients: &mut [Client],
-    world: &mut World,
+    mut broker: Option<&mut HistoryBroker>,
+    nodes: &mut [HistoryNode],
+    clients: &mut [HistoryClient],
+    world: &mut HistoryWorld,
 ) -> Result<(), String> {
     let end = world.now + QUIET;
     while world.now < end {

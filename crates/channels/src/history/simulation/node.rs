@@ -15,14 +15,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Worker {
-    pub(super) progress: Progress,
+    pub(super) progress: WorkerProgress,
     pub(super) registry: Registry,
     pub(super) timer: Option<Instant>,
     /// For each event in the worker's inbox, the number of the last queued item that the event delivers.
     events: VecDeque<Serial>,
 }
 
-pub(super) struct Node {
+pub(super) struct HistoryNode {
     pub(super) feed: Feed,
     pub(super) interests: Arc<Interests>,
     pub(super) workers: Vec<Worker>,
@@ -30,10 +30,10 @@ pub(super) struct Node {
     outbox: Outbox<u64>,
     /// The messages that the broker has confirmed while this node was ready.
     pub(super) confirmed: Vec<u64>,
-    reader: Reader,
+    reader: SharedLogReader,
     /// The limits that the node asks the broker to apply when it appends.
     limits: Option<LogLimits>,
-    session: Session,
+    session: ReadSession,
     reads_since: Option<Instant>,
     has_broker: bool,
     /// The node has an older release, which cannot read all entries.
@@ -42,19 +42,19 @@ pub(super) struct Node {
 
 /// Returns an entry as a node of an older release gets it: one in eight has a version that it does not know.
 fn of_newer_release(LogEntry { offset, entry }: LogEntry) -> LogEntry {
-    let is_new = Entry::read_mark(&entry).is_multiple_of(8);
+    let is_new = EntryContent::read_mark(&entry).is_multiple_of(8);
     let entry = if is_new { [&[u8::MAX], &entry[1..]].concat().into() } else { entry };
     LogEntry { offset, entry }
 }
 
-impl Node {
-    pub(super) fn new(history: History, has_broker: bool, world: &mut World) -> Self {
+impl HistoryNode {
+    pub(super) fn new(history: History, has_broker: bool, world: &mut HistoryWorld) -> Self {
         let own_mark = (!has_broker).then(|| world.random.next_u64() as u32);
         own_mark.into_iter().for_each(|mark| world.truth.add(mark, 0, Vec::new()));
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), history)]);
         let context = BroadcastContext::default();
         let interests = context.interests.clone();
-        let source = own_mark.map_or(Source::Shared { min_window: 0 }, |mark| Source::Own { mark });
+        let source = own_mark.map_or(FeedSource::Shared { min_window: 0 }, |mark| FeedSource::Own { mark });
         let feed = Feed::new(patterns, source, Arc::new(context), world.now);
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
@@ -63,11 +63,11 @@ impl Node {
             feed,
             interests,
             workers,
-            reader: Reader::new(&outbox, world.now),
+            reader: SharedLogReader::new(&outbox, world.now),
             outbox,
             limits: None,
             confirmed: Vec::new(),
-            session: Session::default(),
+            session: ReadSession::default(),
             reads_since: None,
             has_broker,
             is_old: has_broker && world.random.chance(20),
@@ -75,7 +75,7 @@ impl Node {
     }
 
     /// Broadcasts the next number to `topic`. `from` is the client that sends it and must not get it.
-    pub(super) fn broadcast(&mut self, topic: usize, from: Option<(usize, SubscriberId)>, world: &mut World) {
+    pub(super) fn broadcast(&mut self, topic: usize, from: Option<(usize, SubscriberId)>, world: &mut HistoryWorld) {
         let number = world.messages.len() as u64;
         world.messages.push((topic, from.map(|(client, _)| client)));
         let (topic, event, except) = (world.topics[topic].clone(), number.to_string(), from.map(|(_, id)| id));
@@ -85,7 +85,7 @@ impl Node {
             return self.outbox.push(message, number, world.now).expect("there is space");
         }
         let history = self.feed.patterns().find(&topic).expect("it has one");
-        let message = Kept { history, topic: &topic, event: &event, payload: Payload::empty() };
+        let message = KeptBroadcast { history, topic: &topic, event: &event, payload: Payload::empty() };
         let appended = self.feed.append(message, except, world.moment(), |broadcast| {
             let Position { mark, place } = broadcast.stamp().expect("it has a history").position;
             world.truth.add(mark, place.offset, vec![(place.index, number)]);
@@ -105,7 +105,7 @@ impl Node {
     }
 
     /// Takes one step of the outbox and one of the reader. Returns `false` if both wait.
-    pub(super) fn work(&mut self, broker: Option<&mut Broker>, world: &mut World) -> bool {
+    pub(super) fn work(&mut self, broker: Option<&mut HistoryBroker>, world: &mut HistoryWorld) -> bool {
         broker.is_some_and(|broker| self.send(broker, world) | self.read(broker, world))
     }
 
@@ -114,12 +114,12 @@ impl Node {
         self.reader.is_live() && self.feed.is_settled()
     }
 
-    fn send(&mut self, broker: &mut Broker, world: &mut World) -> bool {
+    fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
         if self.reader.is_live() {
             self.limits = Some(self.feed.log_limits(world.now));
             self.feed.handle_time(world.now);
             if self.outbox.takes_note()
-                && !world.has(Fault::NoNotes)
+                && !world.has(HistoryFault::NoNotes)
                 && let Some(note) = self.feed.poll_note(MAX_NOTE_BYTES, world.moment(), || world.random.next_u64())
             {
                 self.outbox.push_note(note);
@@ -139,7 +139,7 @@ impl Node {
         true
     }
 
-    pub(super) fn read(&mut self, broker: &Broker, world: &mut World) -> bool {
+    pub(super) fn read(&mut self, broker: &HistoryBroker, world: &mut HistoryWorld) -> bool {
         let now = world.now;
         match self.reader.poll_step(&self.feed, now) {
             ReadStep::Wait(_) => return false,
@@ -147,7 +147,7 @@ impl Node {
                 Some(note) => self.outbox.push_note(note),
                 None => self.outbox.request_entry(now),
             },
-            ReadStep::Notice { .. } if world.has(Fault::NoNotice) => {}
+            ReadStep::Notice { .. } if world.has(HistoryFault::NoNotice) => {}
             ReadStep::Notice { id } => self.outbox.request_notice(id),
             ReadStep::Bounds => match broker.bounds() {
                 Some(bounds) => self.reader.handle_bounds(bounds, &self.feed, now),
@@ -155,7 +155,9 @@ impl Node {
             },
             ReadStep::Entries { after } => match broker.read(after, &mut self.session, world) {
                 Some(entries) if entries.is_empty() => {
-                    if now < *self.reads_since.get_or_insert(now) + READ_TIMEOUT || world.has(Fault::ReadsForEver) {
+                    if now < *self.reads_since.get_or_insert(now) + READ_TIMEOUT
+                        || world.has(HistoryFault::ReadsForEver)
+                    {
                         return false;
                     }
                     self.reader.handle_entries(&[], &self.feed, world.moment(), |_| {});
@@ -174,10 +176,10 @@ impl Node {
     }
 
     /// Lets a worker handle its timer if that is due, and otherwise up to `most` events.
-    pub(super) fn turn(&mut self, index: usize, most: usize, clients: &mut [Client], world: &World) {
+    pub(super) fn turn(&mut self, index: usize, most: usize, clients: &mut [HistoryClient], world: &HistoryWorld) {
         let Worker { progress, registry, timer, events } = &mut self.workers[index];
-        let mut members = Wires { registry, clients };
-        if timer.take_if(|at| *at <= world.now).is_some() && !world.has(Fault::NoTimer) {
+        let mut members = WorkerConnections { registry, clients };
+        if timer.take_if(|at| *at <= world.now).is_some() && !world.has(HistoryFault::NoTimer) {
             progress.catch_up(&self.feed, index, &mut members);
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
@@ -187,10 +189,10 @@ impl Node {
     }
 
     /// A worker moves past the messages that it has skipped. Returns whether there were any.
-    pub(super) fn catch_up(&self, index: usize, clients: &mut [Client]) -> bool {
+    pub(super) fn catch_up(&self, index: usize, clients: &mut [HistoryClient]) -> bool {
         let Worker { progress, registry, .. } = &self.workers[index];
         let before = progress.delivered(&self.feed);
-        progress.catch_up(&self.feed, index, &mut Wires { registry, clients });
+        progress.catch_up(&self.feed, index, &mut WorkerConnections { registry, clients });
         progress.delivered(&self.feed) != before
     }
 
@@ -199,11 +201,13 @@ impl Node {
         &self,
         node: usize,
         topic: usize,
-        clients: &mut [Client],
-        world: &mut World,
+        clients: &mut [HistoryClient],
+        world: &mut HistoryWorld,
     ) -> Result<(), String> {
         for Worker { registry, .. } in &self.workers {
-            let reach = |member: &Member| Wires::find(clients, member).into_iter().for_each(Client::hear_announcement);
+            let reach = |member: &Member| {
+                WorkerConnections::find(clients, member).into_iter().for_each(HistoryClient::hear_announcement);
+            };
             registry.visit(&world.topics[topic], |members| members.iter().for_each(reach));
         }
         clients.iter_mut().try_for_each(|client| client.check_announcement(node, topic, world))
@@ -211,18 +215,18 @@ impl Node {
 }
 
 /// The connections of a worker.
-struct Wires<'a> {
+struct WorkerConnections<'a> {
     registry: &'a Registry,
-    clients: &'a mut [Client],
+    clients: &'a mut [HistoryClient],
 }
 
-impl Wires<'_> {
-    fn find<'a>(clients: &'a mut [Client], member: &Member) -> Option<&'a mut Client> {
+impl WorkerConnections<'_> {
+    fn find<'a>(clients: &'a mut [HistoryClient], member: &Member) -> Option<&'a mut HistoryClient> {
         clients.iter_mut().find(|client| client.is_member(member.id))
     }
 }
 
-impl Members for Wires<'_> {
+impl MemberSink for WorkerConnections<'_> {
     fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member> {
         let members = self.registry.visit(broadcast.topic(), |members| members.as_slice().to_vec());
         let mut members = members.unwrap_or_default();

@@ -25,8 +25,13 @@ pub(super) struct Greeting {
 impl<M: WireMeta> Replication<M> {
     /// Call this regularly after the start. Returns `true` once this node has the presences of all other nodes, or has
     /// given up waiting for them.
-    pub(crate) fn greet(&mut self, state: &State<M>, is_connected: bool, now: Duration) -> (bool, Output<M>) {
-        let mut output = Output::new();
+    pub(crate) fn greet(
+        &mut self,
+        state: &PresenceSet<M>,
+        is_connected: bool,
+        now: Duration,
+    ) -> (bool, ReplicationOutput<M>) {
+        let mut output = ReplicationOutput::new();
         let is_over = |greeting: &mut Greeting| {
             let has_answers = self.peers.have_answered();
             now >= greeting.since + if has_answers { ANSWERS_WITHIN } else { GIVE_UP_AFTER }
@@ -38,7 +43,11 @@ impl<M: WireMeta> Replication<M> {
         } else if self.greeting.is_none() {
             self.greeting = Some(Greeting { since: now, asked: HashSet::new() });
             self.last_id += 1;
-            output.messages.push(self.message(To::All, state, Body::Request { id: self.last_id, clocks: Vec::new() }));
+            output.messages.push(self.message(
+                MessageTarget::All,
+                state,
+                ReplicationBody::Request { id: self.last_id, clocks: Vec::new() },
+            ));
         }
         (false, output)
     }
@@ -47,10 +56,10 @@ impl<M: WireMeta> Replication<M> {
     /// them yet.
     pub(super) fn request_if_greeting(
         &mut self,
-        state: &State<M>,
+        state: &PresenceSet<M>,
         from: &Replica,
         now: Duration,
-        output: &mut Output<M>,
+        output: &mut ReplicationOutput<M>,
     ) {
         if self.greeting.as_mut().is_some_and(|greeting| greeting.asked.insert(from.name.clone())) {
             let clocks = vec![(from.clone(), state.context(from).unwrap_or(0))];

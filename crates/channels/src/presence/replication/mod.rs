@@ -25,14 +25,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use greeting::Greeting;
-use message::{Body, Message, Part, clock_bytes, head_bytes};
 pub(crate) use message::{MessageError, WireMeta};
+use message::{MessagePart, ReplicationBody, ReplicationMessage, clock_bytes, head_bytes};
 pub use options::{ReplicationOptions, ReplicationOptionsError};
-use peers::Peers;
+use peers::PeerNodes;
 
 use super::clock::Replica;
-use super::delta::{Diff, Section};
-use super::state::State;
+use super::delta::{Section, ShardDiff};
+use super::state::PresenceSet;
 
 /// The state machine that replicates one shard; see the [module](self). The caller counts all times from one fixed
 /// moment before its first call.
@@ -41,7 +41,7 @@ pub(crate) struct Replication<M> {
     options: ReplicationOptions,
     shards: u64,
     max_message_bytes: usize,
-    peers: Peers<M>,
+    peers: PeerNodes<M>,
     next_period: Duration,
     /// The clock value up to which this node has sent its own changes in heartbeats.
     sent: u64,
@@ -53,18 +53,18 @@ pub(crate) struct Replication<M> {
 
 /// The receiver of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum To {
+pub(crate) enum MessageTarget {
     All,
     Node(Arc<str>),
 }
 
 /// The result of a call of the state machine: messages that the caller must send, and a diff that it must publish.
 #[derive(Debug)]
-pub(crate) struct Output<M> {
+pub(crate) struct ReplicationOutput<M> {
     /// The messages for other nodes. The caller must send them in this order.
-    pub(crate) messages: Vec<(To, Bytes)>,
+    pub(crate) messages: Vec<(MessageTarget, Bytes)>,
     /// The joins and leaves that the caller must publish to clients and trackers.
-    pub(crate) diff: Diff<M>,
+    pub(crate) diff: ShardDiff<M>,
     /// The number of presences that are too long for the adapter. Other nodes do not see them.
     pub(crate) too_long: usize,
     /// The presences in `diff` leave because their node has shut down.
@@ -83,7 +83,7 @@ pub(crate) enum IgnoredMessage {
     SameName(Arc<str>),
 }
 
-impl To {
+impl MessageTarget {
     /// The name of the receiver; `None` for all nodes.
     pub(crate) fn node(&self) -> Option<&str> {
         match self {
@@ -93,9 +93,9 @@ impl To {
     }
 }
 
-impl<M> Output<M> {
+impl<M> ReplicationOutput<M> {
     fn new() -> Self {
-        Self { messages: Vec::new(), diff: Diff::default(), too_long: 0, is_goodbye: false }
+        Self { messages: Vec::new(), diff: ShardDiff::default(), too_long: 0, is_goodbye: false }
     }
 }
 
@@ -118,7 +118,7 @@ impl<M: WireMeta> Replication<M> {
             options,
             shards: shards as u64,
             max_message_bytes,
-            peers: Peers::new(),
+            peers: PeerNodes::new(),
             next_period,
             sent: 0,
             silent_periods,
@@ -135,8 +135,8 @@ impl<M: WireMeta> Replication<M> {
 
     /// Does the periodic work: finds silent nodes, sends a heartbeat, and requests missed changes. Call this when a
     /// broadcast period is over.
-    pub(crate) fn handle_timeout(&mut self, state: &mut State<M>, now: Duration) -> Output<M> {
-        let mut output = Output::new();
+    pub(crate) fn handle_timeout(&mut self, state: &mut PresenceSet<M>, now: Duration) -> ReplicationOutput<M> {
+        let mut output = ReplicationOutput::new();
         if now < self.next_period {
             return output;
         }
@@ -160,22 +160,22 @@ impl<M: WireMeta> Replication<M> {
     /// Handles a message of another node.
     pub(crate) fn handle_message(
         &mut self,
-        state: &mut State<M>,
+        state: &mut PresenceSet<M>,
         message: &[u8],
         now: Duration,
-    ) -> Result<Output<M>, IgnoredMessage> {
-        let Message { shards, from, body } = Message::decode(message)?;
+    ) -> Result<ReplicationOutput<M>, IgnoredMessage> {
+        let ReplicationMessage { shards, from, body } = ReplicationMessage::decode(message)?;
         if from.name == state.replica().name {
             return match from.vsn == state.replica().vsn {
-                true => Ok(Output::new()),
+                true => Ok(ReplicationOutput::new()),
                 false => Err(IgnoredMessage::SameName(from.name)),
             };
         }
         if shards != self.shards {
             return Err(IgnoredMessage::Shards { node: from.name, theirs: shards, ours: self.shards });
         }
-        let mut output = Output::new();
-        if let Body::Permdown = body {
+        let mut output = ReplicationOutput::new();
+        if let ReplicationBody::Permdown = body {
             output.is_goodbye = true;
             self.peers.permdown(state, &from, now, &mut output.diff);
             return Ok(output);
@@ -188,16 +188,16 @@ impl<M: WireMeta> Replication<M> {
             self.silent_periods = self.options.max_silent_periods;
         }
         match body {
-            Body::Heartbeat { part, clocks, sections } => {
+            ReplicationBody::Heartbeat { part, clocks, sections } => {
                 peer.handle_heartbeat(part, clocks, sections, state, &mut output.diff);
             }
-            Body::Request { id, clocks } => self.answer(state, &from, id, clocks, &mut output),
-            Body::Answer { vsn, part, sections } => {
+            ReplicationBody::Request { id, clocks } => self.answer(state, &from, id, clocks, &mut output),
+            ReplicationBody::Answer { vsn, part, sections } => {
                 if vsn == state.replica().vsn {
                     peer.handle_answer(part, sections, now, state, &mut output.diff);
                 }
             }
-            Body::Permdown => {}
+            ReplicationBody::Permdown => {}
         }
         self.request_if_greeting(state, &from, now, &mut output);
         Ok(output)
@@ -205,8 +205,8 @@ impl<M: WireMeta> Replication<M> {
 
     /// Sends this node's unsent changes now, without waiting for the next period, because the node is about to shut
     /// down.
-    pub(crate) fn flush(&mut self, state: &State<M>) -> Output<M> {
-        let mut output = Output::new();
+    pub(crate) fn flush(&mut self, state: &PresenceSet<M>) -> ReplicationOutput<M> {
+        let mut output = ReplicationOutput::new();
         if state.context(state.replica()) > Some(self.sent) {
             self.heartbeat(state, &mut output);
         }
@@ -215,19 +215,21 @@ impl<M: WireMeta> Replication<M> {
 
     /// The time up to which this node has received all changes of all nodes that are up. `None` if this node may have
     /// missed some changes.
-    pub(crate) fn complete_until(&self, state: &State<M>, now: Duration) -> Option<Duration> {
+    pub(crate) fn complete_until(&self, state: &PresenceSet<M>, now: Duration) -> Option<Duration> {
         self.peers.complete_until(state, now)
     }
 
     /// The goodbye message, which announces that `replica` shuts down. The other nodes forget the replica as soon as
     /// they receive it.
     pub(crate) fn goodbye(shards: usize, replica: &Replica) -> Bytes {
-        Message::<M> { shards: shards as u64, from: replica.clone(), body: Body::Permdown }.encode().into()
+        ReplicationMessage::<M> { shards: shards as u64, from: replica.clone(), body: ReplicationBody::Permdown }
+            .encode()
+            .into()
     }
 
     /// Sends a heartbeat with the changes since the last one. Without changes, sends a heartbeat only once in
     /// `max_silent_periods`.
-    fn heartbeat(&mut self, state: &State<M>, output: &mut Output<M>) {
+    fn heartbeat(&mut self, state: &PresenceSet<M>, output: &mut ReplicationOutput<M>) {
         let changes = state.section(state.replica(), self.sent);
         self.silent_periods += 1;
         if changes.is_none() && self.silent_periods < self.options.max_silent_periods {
@@ -245,14 +247,14 @@ impl<M: WireMeta> Replication<M> {
         let parts = self.parts(state, changes.into_iter().collect(), clock_bytes, output);
         for (part, sections) in parts {
             let clocks = if part.is_last { clocks.clone() } else { Vec::new() };
-            let heartbeat = Body::Heartbeat { part, clocks, sections };
-            output.messages.push(self.message(To::All, state, heartbeat));
+            let heartbeat = ReplicationBody::Heartbeat { part, clocks, sections };
+            output.messages.push(self.message(MessageTarget::All, state, heartbeat));
         }
     }
 
     /// For each replica, the clock value up to which this node has seen its changes. Stops when the entries fill half a
     /// message.
-    fn clocks(&self, state: &State<M>) -> impl Iterator<Item = (Replica, u64)> {
+    fn clocks(&self, state: &PresenceSet<M>) -> impl Iterator<Item = (Replica, u64)> {
         let mut bytes = 0;
         let max = self.max_message_bytes / 2;
         state.clocks().map(|(replica, clock)| (replica.clone(), clock)).take_while(move |(replica, _)| {
@@ -263,27 +265,29 @@ impl<M: WireMeta> Replication<M> {
 
     fn parts(
         &mut self,
-        state: &State<M>,
+        state: &PresenceSet<M>,
         sections: Vec<Section<M>>,
         more_bytes: usize,
-        output: &mut Output<M>,
-    ) -> Vec<(Part, Vec<Section<M>>)> {
+        output: &mut ReplicationOutput<M>,
+    ) -> Vec<(MessagePart, Vec<Section<M>>)> {
         let max_bytes = self.max_message_bytes.saturating_sub(head_bytes(state.replica()) + more_bytes);
         let (parts, left_out) = parts::split(sections, max_bytes);
         output.too_long += left_out;
         self.last_id += 1;
         let (id, last) = (self.last_id, parts.len() - 1);
         let numbered = parts.into_iter().enumerate();
-        numbered.map(|(index, sections)| (Part { id, index: index as u64, is_last: index == last }, sections)).collect()
+        numbered
+            .map(|(index, sections)| (MessagePart { id, index: index as u64, is_last: index == last }, sections))
+            .collect()
     }
 
-    fn message(&self, to: To, state: &State<M>, body: Body<M>) -> (To, Bytes) {
-        let message = Message { shards: self.shards, from: state.replica().clone(), body };
+    fn message(&self, to: MessageTarget, state: &PresenceSet<M>, body: ReplicationBody<M>) -> (MessageTarget, Bytes) {
+        let message = ReplicationMessage { shards: self.shards, from: state.replica().clone(), body };
         (to, message.encode().into())
     }
 
     /// Requests changes that other nodes have seen and this node has not.
-    fn request(&mut self, state: &State<M>, now: Duration, output: &mut Output<M>) {
+    fn request(&mut self, state: &PresenceSet<M>, now: Duration, output: &mut ReplicationOutput<M>) {
         for (name, clocks) in self.peers.plan_requests(state, &self.options, now) {
             self.send_request(state, name, clocks, now, output);
         }
@@ -293,27 +297,31 @@ impl<M: WireMeta> Replication<M> {
     /// that node's answer to an earlier request is outstanding.
     fn send_request(
         &mut self,
-        state: &State<M>,
+        state: &PresenceSet<M>,
         name: Arc<str>,
         clocks: Vec<(Replica, u64)>,
         now: Duration,
-        output: &mut Output<M>,
+        output: &mut ReplicationOutput<M>,
     ) {
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| !peer.owes_answer()) else { return };
         self.last_id += 1;
         peer.expect_answer(self.last_id, now);
-        output.messages.push(self.message(To::Node(name), state, Body::Request { id: self.last_id, clocks }));
+        output.messages.push(self.message(
+            MessageTarget::Node(name),
+            state,
+            ReplicationBody::Request { id: self.last_id, clocks },
+        ));
     }
 
     /// Answers a request with the changes of each replica in `clocks` after the given clock value. The answer has no
     /// replica that the requesting node does not know, because that node names only replicas that it knows.
     fn answer(
         &mut self,
-        state: &State<M>,
+        state: &PresenceSet<M>,
         from: &Replica,
         id: u64,
         clocks: Vec<(Replica, u64)>,
-        output: &mut Output<M>,
+        output: &mut ReplicationOutput<M>,
     ) {
         // Each replica is answered once, even if the request names it several times: a short request must not cause
         // many long answers.
@@ -321,8 +329,8 @@ impl<M: WireMeta> Replication<M> {
         let clocks = clocks.iter().filter(|(replica, _)| asked.insert(replica));
         let sections = clocks.filter_map(|(replica, since)| state.section(replica, *since)).collect();
         for (part, sections) in self.parts(state, sections, 0, output) {
-            let answer = Body::Answer { vsn: from.vsn, part: Part { id, ..part }, sections };
-            output.messages.push(self.message(To::Node(from.name.clone()), state, answer));
+            let answer = ReplicationBody::Answer { vsn: from.vsn, part: MessagePart { id, ..part }, sections };
+            output.messages.push(self.message(MessageTarget::Node(from.name.clone()), state, answer));
         }
     }
 }

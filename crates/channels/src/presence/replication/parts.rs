@@ -11,7 +11,7 @@ use super::message::{REMOVED_BYTES, VALUE_BYTES, WireMeta, section_bytes};
 /// All removals of a section come before its presences, and clock values ascend. So the receiver of a part already
 /// knows every removal up to the part's last clock value.
 pub(super) fn split<M: WireMeta>(sections: Vec<Section<M>>, max_bytes: usize) -> (Vec<Vec<Section<M>>>, usize) {
-    let mut parts = Parts { done: Vec::new(), open: Vec::new(), bytes: 0, max_bytes };
+    let mut parts = PartSplitter { done: Vec::new(), open: Vec::new(), bytes: 0, max_bytes };
     let mut left_out = 0;
     for section in sections {
         let Section { replica, from, to, removed, values } = section;
@@ -50,14 +50,14 @@ pub(super) fn split<M: WireMeta>(sections: Vec<Section<M>>, max_bytes: usize) ->
     (parts.done, left_out)
 }
 
-struct Parts<M> {
+struct PartSplitter<M> {
     done: Vec<Vec<Section<M>>>,
     open: Vec<Section<M>>,
     bytes: usize,
     max_bytes: usize,
 }
 
-impl<M> Parts<M> {
+impl<M> PartSplitter<M> {
     fn begin(&mut self, section: Section<M>) {
         let bytes = section_bytes(&section.replica);
         if self.bytes + bytes > self.max_bytes && !self.open.is_empty() {

@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{Part, WireMeta};
+use super::message::{MessagePart, WireMeta};
 use super::options::ReplicationOptions;
 use crate::presence::clock::Replica;
-use crate::presence::delta::{Diff, Section};
-use crate::presence::state::State;
+use crate::presence::delta::{Section, ShardDiff};
+use crate::presence::state::PresenceSet;
 
 /// The number of parts of one answer that may wait for earlier parts.
 const MAX_EARLY: usize = 64;
 
-/// One run of another node. If that node restarts, it gets a new `Peer`.
+/// One run of another node. If that node restarts, it gets a new `PeerNode`.
 #[derive(Debug)]
-pub(super) struct Peer<M> {
+pub(super) struct PeerNode<M> {
     pub(super) replica: Replica,
     pub(super) last_heard: Duration,
     pub(super) is_up: bool,
@@ -24,7 +24,7 @@ pub(super) struct Peer<M> {
     /// For each replica, the clock value up to which the peer has seen its changes, according to the peer's last
     /// heartbeat.
     clocks: Vec<(Replica, u64)>,
-    heartbeat: Parts,
+    heartbeat: ExpectedPart,
     pending: Option<PendingRequest<M>>,
     /// The number of requests in a row that the peer did not answer in time. Each doubles the timeout of the next
     /// request.
@@ -34,21 +34,21 @@ pub(super) struct Peer<M> {
 /// A request whose answer is not complete yet.
 #[derive(Debug)]
 struct PendingRequest<M> {
-    parts: Parts,
+    parts: ExpectedPart,
     /// The parts of the answer that have arrived while an earlier part is missing, by their index.
-    early: BTreeMap<u64, (Part, Vec<Section<M>>)>,
+    early: BTreeMap<u64, (MessagePart, Vec<Section<M>>)>,
     /// When the request was sent, or the last part arrived.
     since: Duration,
 }
 
 /// Which part of a split heartbeat or answer must arrive next: the id of the series, and the index of the part.
 #[derive(Debug, Default)]
-struct Parts {
+struct ExpectedPart {
     id: u64,
     next: u64,
 }
 
-impl<M: WireMeta> Peer<M> {
+impl<M: WireMeta> PeerNode<M> {
     /// A peer that is not up yet.
     pub(super) fn new(replica: Replica, now: Duration) -> Self {
         Self {
@@ -57,7 +57,7 @@ impl<M: WireMeta> Peer<M> {
             is_up: false,
             did_not_answer: false,
             clocks: Vec::new(),
-            heartbeat: Parts::default(),
+            heartbeat: ExpectedPart::default(),
             pending: None,
             missed: 0,
         }
@@ -77,7 +77,7 @@ impl<M: WireMeta> Peer<M> {
 
     /// Whether the peer has sent a heartbeat since it came up, and `state` has all the peer's own changes up to its
     /// last heartbeat.
-    pub(super) fn is_merged_into(&self, state: &State<M>) -> bool {
+    pub(super) fn is_merged_into(&self, state: &PresenceSet<M>) -> bool {
         !self.clocks.is_empty() && !self.is_ahead(&self.replica, state.context(&self.replica).unwrap_or(0))
     }
 
@@ -88,7 +88,7 @@ impl<M: WireMeta> Peer<M> {
 
     /// Records that the request `id` is sent to the peer.
     pub(super) fn expect_answer(&mut self, id: u64, now: Duration) {
-        self.pending = Some(PendingRequest { parts: Parts { id, next: 0 }, early: BTreeMap::new(), since: now });
+        self.pending = Some(PendingRequest { parts: ExpectedPart { id, next: 0 }, early: BTreeMap::new(), since: now });
     }
 
     /// Gives up a request whose answer is overdue. An answer is not overdue while its parts still arrive.
@@ -104,11 +104,11 @@ impl<M: WireMeta> Peer<M> {
     /// Merges a part of a heartbeat, unless an earlier part is missing.
     pub(super) fn handle_heartbeat(
         &mut self,
-        part: Part,
+        part: MessagePart,
         clocks: Vec<(Replica, u64)>,
         sections: Vec<Section<M>>,
-        state: &mut State<M>,
-        diff: &mut Diff<M>,
+        state: &mut PresenceSet<M>,
+        diff: &mut ShardDiff<M>,
     ) {
         if part.is_last {
             self.clocks = clocks;
@@ -122,11 +122,11 @@ impl<M: WireMeta> Peer<M> {
     /// missing, stores this part instead.
     pub(super) fn handle_answer(
         &mut self,
-        part: Part,
+        part: MessagePart,
         sections: Vec<Section<M>>,
         now: Duration,
-        state: &mut State<M>,
-        diff: &mut Diff<M>,
+        state: &mut PresenceSet<M>,
+        diff: &mut ShardDiff<M>,
     ) {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.parts.id == part.id) else {
             // This node no longer waits for this answer, but its first part is still valid. Later parts are not merged,
@@ -161,10 +161,10 @@ impl<M: WireMeta> Peer<M> {
     }
 }
 
-impl Parts {
+impl ExpectedPart {
     /// Whether this part of a split heartbeat may be merged. Accepts a first part, and the part that follows the last
     /// accepted one. Refuses all other parts, because an earlier part is missing.
-    fn admit(&mut self, part: Part) -> bool {
+    fn admit(&mut self, part: MessagePart) -> bool {
         if part.index != 0 && (part.id, part.index) != (self.id, self.next) {
             return false;
         }
@@ -179,7 +179,7 @@ impl Parts {
 }
 
 /// Merges the sections in order, and stops at the first one that `state` refuses. Returns whether all were merged.
-fn merge<M: WireMeta>(state: &mut State<M>, sections: Vec<Section<M>>, diff: &mut Diff<M>) -> bool {
+fn merge<M: WireMeta>(state: &mut PresenceSet<M>, sections: Vec<Section<M>>, diff: &mut ShardDiff<M>) -> bool {
     sections.into_iter().all(|section| {
         let is_accepted = state.can_merge(&section);
         if is_accepted {

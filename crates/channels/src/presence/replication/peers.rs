@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::message::WireMeta;
 use super::options::ReplicationOptions;
-use super::peer::Peer;
+use super::peer::PeerNode;
 use crate::presence::clock::Replica;
-use crate::presence::delta::Diff;
-use crate::presence::state::State;
+use crate::presence::delta::ShardDiff;
+use crate::presence::state::PresenceSet;
 
 /// The most nodes that are remembered after their goodbye message, so that their late messages can be ignored.
 const MAX_DEPARTED: usize = 1_000;
@@ -17,29 +17,29 @@ const MAX_DEPARTED: usize = 1_000;
 /// The other nodes, by name. A method with a `diff` argument appends to it the presences that join or leave because a
 /// node is up, down or forgotten.
 #[derive(Debug)]
-pub(super) struct Peers<M> {
-    known: BTreeMap<Arc<str>, Peer<M>>,
+pub(super) struct PeerNodes<M> {
+    known: BTreeMap<Arc<str>, PeerNode<M>>,
     /// The nodes that have sent a goodbye message, by name: the `vsn` of the run that has ended, and when the goodbye
     /// arrived. Late messages from these runs are ignored.
     departed: HashMap<Arc<str>, (u64, Duration)>,
 }
 
-impl<M: WireMeta> Peers<M> {
+impl<M: WireMeta> PeerNodes<M> {
     pub(super) fn new() -> Self {
         Self { known: BTreeMap::new(), departed: HashMap::new() }
     }
 
-    pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut Peer<M>> {
+    pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut PeerNode<M>> {
         self.known.get_mut(name)
     }
 
     /// Whether the answers to all requests are complete.
     pub(super) fn have_answered(&self) -> bool {
-        !self.known.values().any(Peer::owes_answer)
+        !self.known.values().any(PeerNode::owes_answer)
     }
 
     /// See [`Replication::complete_until`](super::Replication::complete_until).
-    pub(super) fn complete_until(&self, state: &State<M>, now: Duration) -> Option<Duration> {
+    pub(super) fn complete_until(&self, state: &PresenceSet<M>, now: Duration) -> Option<Duration> {
         let mut up = self.known.values().filter(|peer| peer.is_up);
         up.try_fold(now, |until, peer| peer.is_merged_into(state).then(|| until.min(peer.last_heard)))
     }
@@ -54,11 +54,11 @@ impl<M: WireMeta> Peers<M> {
     /// `None` if that run of the node has ended: its messages are ignored.
     pub(super) fn note_sender(
         &mut self,
-        state: &mut State<M>,
+        state: &mut PresenceSet<M>,
         from: &Replica,
         now: Duration,
-        diff: &mut Diff<M>,
-    ) -> Option<(&mut Peer<M>, bool)> {
+        diff: &mut ShardDiff<M>,
+    ) -> Option<(&mut PeerNode<M>, bool)> {
         if self.departed.get(&from.name).is_some_and(|(vsn, _)| from.vsn <= *vsn) {
             return None;
         }
@@ -75,7 +75,7 @@ impl<M: WireMeta> Peers<M> {
             self.known.remove(&from.name);
         }
         let is_new = !self.known.contains_key(&from.name);
-        let peer = self.known.entry(from.name.clone()).or_insert_with(|| Peer::new(from.clone(), now));
+        let peer = self.known.entry(from.name.clone()).or_insert_with(|| PeerNode::new(from.clone(), now));
         peer.last_heard = now;
         if !peer.is_up {
             peer.is_up = true;
@@ -86,7 +86,13 @@ impl<M: WireMeta> Peers<M> {
 
     /// Handles the goodbye message of `from`. Forgets the known run of that node, unless it is a later run, and
     /// remembers the goodbye so that late messages are ignored.
-    pub(super) fn permdown(&mut self, state: &mut State<M>, from: &Replica, now: Duration, diff: &mut Diff<M>) {
+    pub(super) fn permdown(
+        &mut self,
+        state: &mut PresenceSet<M>,
+        from: &Replica,
+        now: Duration,
+        diff: &mut ShardDiff<M>,
+    ) {
         if self.known.get(&from.name).is_some_and(|peer| peer.replica.vsn <= from.vsn) {
             let peer = self.known.remove(&from.name).expect("it is there");
             diff.append(state.replica_permdown(&peer.replica));
@@ -104,10 +110,10 @@ impl<M: WireMeta> Peers<M> {
     /// Marks silent peers as down, and forgets those that stay silent.
     pub(super) fn detect_down(
         &mut self,
-        state: &mut State<M>,
+        state: &mut PresenceSet<M>,
         options: &ReplicationOptions,
         now: Duration,
-        diff: &mut Diff<M>,
+        diff: &mut ShardDiff<M>,
     ) {
         let ReplicationOptions { down_period, permdown_period, .. } = *options;
         self.known.retain(|_, peer| {
@@ -128,7 +134,7 @@ impl<M: WireMeta> Peers<M> {
     /// Returns the nodes to ask for changes that this node has missed, each with the clocks for its request.
     pub(super) fn plan_requests(
         &mut self,
-        state: &State<M>,
+        state: &PresenceSet<M>,
         options: &ReplicationOptions,
         now: Duration,
     ) -> BTreeMap<Arc<str>, Vec<(Replica, u64)>> {
@@ -149,7 +155,7 @@ impl<M: WireMeta> Peers<M> {
 
     /// The replicas that are up, and of whose changes another node has seen more than this node. Each comes with its
     /// node's name, and the clock value up to which this node has seen it.
-    fn behind(&self, state: &State<M>) -> Vec<(Arc<str>, Replica, u64)> {
+    fn behind(&self, state: &PresenceSet<M>) -> Vec<(Arc<str>, Replica, u64)> {
         let up = self.known.iter().filter(|(_, peer)| peer.is_up);
         let seen = up.filter_map(|(name, peer)| {
             let seen = state.context(&peer.replica)?;
@@ -159,7 +165,7 @@ impl<M: WireMeta> Peers<M> {
     }
 
     /// The peers that have seen changes of `replica` after the clock value `seen`.
-    fn ahead(&self, replica: &Replica, seen: u64) -> impl Iterator<Item = &Peer<M>> {
+    fn ahead(&self, replica: &Replica, seen: u64) -> impl Iterator<Item = &PeerNode<M>> {
         self.known.values().filter(move |peer| peer.is_ahead(replica, seen))
     }
 }

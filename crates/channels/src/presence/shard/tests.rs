@@ -5,40 +5,40 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
 use crate::presence::PresenceOptions;
-use crate::presence::client::Ignoring;
+use crate::presence::client::IgnoringTracker;
 use crate::presence::clock::Replica;
-use crate::presence::delta::Change;
+use crate::presence::delta::PresenceChange;
 use serde_json::json;
 
 const TOPIC: &str = "room:1";
 
-struct Node {
-    shard: Shard,
+struct ShardFixture {
+    shard: PresenceShard,
     is_subscribed: Arc<AtomicBool>,
-    rules: Rules,
+    rules: PresenceRules,
     refs: Refs,
     now: Instant,
 }
 
-impl Node {
+impl ShardFixture {
     fn new(options: PresenceOptions) -> Self {
-        let rules = Rules::default();
+        let rules = PresenceRules::default();
         rules.add("*", options);
         let is_subscribed = Arc::new(AtomicBool::new(true));
         let flag = is_subscribed.clone();
-        let shard = Shard::new(State::new(Replica::new("a", 1)), move |_| flag.load(Ordering::Relaxed));
+        let shard = PresenceShard::new(PresenceSet::new(Replica::new("a", 1)), move |_| flag.load(Ordering::Relaxed));
         Self { shard, is_subscribed, rules, refs: Refs::new(), now: Instant::now() }
     }
 
     fn track(&mut self, owner: u64) {
         let (topic, rule) = (Topic::from(TOPIC), self.rules.of(TOPIC));
-        let moment = Moment { now: self.now, rules: &self.rules, can_wait: true };
-        let tracking = Tracking { topic: &topic, key: "alice".into(), object: object(), owner };
+        let moment = ShardContext { now: self.now, rules: &self.rules, can_wait: true };
+        let tracking = NewPresence { topic: &topic, key: "alice".into(), object: object(), owner };
         self.shard.track(tracking, &rule, &self.refs, moment).expect("it may");
     }
 
     fn drop_out(&mut self, owner: u64) {
-        let moment = Moment { now: self.now, rules: &self.rules, can_wait: true };
+        let moment = ShardContext { now: self.now, rules: &self.rules, can_wait: true };
         self.shard.untrack(&TOPIC.into(), owner, &"alice".into(), true, moment);
     }
 
@@ -49,28 +49,28 @@ impl Node {
     fn hear(&mut self, joins: &[(&Meta, bool)], leaves: &[&Meta]) {
         let change = |meta: &Meta, is_back| {
             let (topic, key, meta) = (TOPIC.into(), "alice".into(), meta.clone());
-            Change { topic, key, meta, is_back }
+            PresenceChange { topic, key, meta, is_back }
         };
         let joins = joins.iter().map(|(meta, is_back)| change(meta, *is_back)).collect();
         let leaves = leaves.iter().map(|meta| change(meta, false)).collect();
-        let moment = Moment { now: self.now, rules: &self.rules, can_wait: true };
-        self.shard.handle_diff(Diff { joins, leaves }, moment);
+        let moment = ShardContext { now: self.now, rules: &self.rules, can_wait: true };
+        self.shard.handle_diff(ShardDiff { joins, leaves }, moment);
     }
 
     fn changes(&mut self) -> JoinsAndLeaves {
-        let moment = Moment { now: self.now, rules: &self.rules, can_wait: true };
+        let moment = ShardContext { now: self.now, rules: &self.rules, can_wait: true };
         assert!(self.shard.begin_publishing(&TOPIC.into(), self.now));
         self.shard.take_changes(&TOPIC.into(), moment).expect("there are changes").changes
     }
 }
 
-fn object() -> Object {
-    Object::new(json!({}), 10).expect("an object")
+fn object() -> MetaObject {
+    MetaObject::new(json!({}), 10).expect("an object")
 }
 
 #[test]
 fn what_lingers_ends_when_its_key_comes_elsewhere_and_not_when_another_device_of_it_stirs() {
-    let mut node = Node::new(PresenceOptions::new().with_linger(Duration::from_secs(5)));
+    let mut node = ShardFixture::new(PresenceOptions::new().with_linger(Duration::from_secs(5)));
     node.track(1);
     node.drop_out(1);
     let (other, updated) = (node.meta(None), node.meta(Some(node.refs.next())));
@@ -84,7 +84,7 @@ fn what_lingers_ends_when_its_key_comes_elsewhere_and_not_when_another_device_of
 
 #[test]
 fn who_was_away_came_back_and_left_at_once_has_left() {
-    let mut node = Node::new(PresenceOptions::new().with_window(Duration::ZERO));
+    let mut node = ShardFixture::new(PresenceOptions::new().with_window(Duration::ZERO));
     let meta = node.meta(None);
     node.hear(&[(&meta, false)], &[]);
     assert_eq!(node.changes().joins.len(), 1);
@@ -96,7 +96,7 @@ fn who_was_away_came_back_and_left_at_once_has_left() {
 
 #[test]
 fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() {
-    let mut node = Node::new(PresenceOptions::new());
+    let mut node = ShardFixture::new(PresenceOptions::new());
     let meta = node.meta(None);
     node.hear(&[(&meta, false)], &[]);
     node.changes();
@@ -112,8 +112,8 @@ fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() 
 /// count between the two, so the count must still be published.
 #[test]
 fn a_count_within_a_window_is_corrected_at_its_end() {
-    let mut node = Node::new(PresenceOptions::count_only());
-    node.rules.add_tracker("*", Ignoring);
+    let mut node = ShardFixture::new(PresenceOptions::count_only());
+    node.rules.add_tracker("*", IgnoringTracker);
     node.track(1);
     node.changes();
     node.shard.end_publishing(&TOPIC.into(), node.now);
@@ -122,14 +122,14 @@ fn a_count_within_a_window_is_corrected_at_its_end() {
     node.drop_out(2);
     node.now += Duration::from_secs(1);
     assert!(node.shard.begin_publishing(&TOPIC.into(), node.now));
-    let moment = Moment { now: node.now, rules: &node.rules, can_wait: true };
+    let moment = ShardContext { now: node.now, rules: &node.rules, can_wait: true };
     let published = node.shard.take_changes(&TOPIC.into(), moment).and_then(|changes| changes.count);
     assert_eq!(published, Some(PresenceCount { keys: 1, metas: 1 }));
 }
 
 #[test]
 fn a_topic_is_on_the_agenda_once() {
-    let mut node = Node::new(PresenceOptions::new().with_linger(Duration::from_secs(1_000)));
+    let mut node = ShardFixture::new(PresenceOptions::new().with_linger(Duration::from_secs(1_000)));
     node.track(1);
     node.drop_out(1);
     for _ in 0..50 {
@@ -139,7 +139,7 @@ fn a_topic_is_on_the_agenda_once() {
         node.shard.end_publishing(&TOPIC.into(), node.now);
         node.now += Duration::from_secs(1);
         while let Some(topic) = node.shard.agenda.take_due(node.now) {
-            let moment = Moment { now: node.now, rules: &node.rules, can_wait: true };
+            let moment = ShardContext { now: node.now, rules: &node.rules, can_wait: true };
             node.shard.handle_due(&topic, moment);
         }
     }
@@ -148,7 +148,7 @@ fn a_topic_is_on_the_agenda_once() {
 
 #[test]
 fn the_timer_leaves_the_changes_of_a_callback_to_its_worker() {
-    let (mut node, topic) = (Node::new(PresenceOptions::new().with_window(Duration::ZERO)), Topic::from(TOPIC));
+    let (mut node, topic) = (ShardFixture::new(PresenceOptions::new().with_window(Duration::ZERO)), Topic::from(TOPIC));
     node.track(1);
     node.changes();
     node.shard.end_publishing(&topic, node.now);
@@ -156,13 +156,13 @@ fn the_timer_leaves_the_changes_of_a_callback_to_its_worker() {
     assert!(node.shard.schedule_publishing(&topic, 1));
     // The topic is on the agenda since its first diff, so that the timer can drop its `ActiveTopic`.
     assert_eq!(node.shard.agenda.take_due(node.now), Some(topic.clone()));
-    assert!(!node.shard.handle_due(&topic, Moment { now: node.now, rules: &node.rules, can_wait: true }));
+    assert!(!node.shard.handle_due(&topic, ShardContext { now: node.now, rules: &node.rules, can_wait: true }));
     assert!(node.shard.handle_job(&topic, 1, node.now));
 }
 
 #[test]
 fn a_late_job_leaves_the_changes_of_a_callback_to_its_worker() {
-    let (mut node, topic) = (Node::new(PresenceOptions::new().with_window(Duration::ZERO)), Topic::from(TOPIC));
+    let (mut node, topic) = (ShardFixture::new(PresenceOptions::new().with_window(Duration::ZERO)), Topic::from(TOPIC));
     node.track(1);
     assert!(node.shard.schedule_publishing(&topic, 0));
     // The callback makes a list, which publishes the change before the job runs.
@@ -176,7 +176,7 @@ fn a_late_job_leaves_the_changes_of_a_callback_to_its_worker() {
 
 #[test]
 fn a_change_gets_a_new_job_after_a_job_that_had_nothing_to_publish() {
-    let (mut node, topic) = (Node::new(PresenceOptions::new()), Topic::from(TOPIC));
+    let (mut node, topic) = (ShardFixture::new(PresenceOptions::new()), Topic::from(TOPIC));
     node.track(1);
     assert!(node.shard.schedule_publishing(&topic, 0));
     node.drop_out(1);
@@ -192,7 +192,7 @@ fn a_topic_without_listeners_keeps_only_its_presences() {
         (PresenceOptions::count_only(), false),
         (PresenceOptions::server_only(), true),
     ] {
-        let mut node = Node::new(options);
+        let mut node = ShardFixture::new(options);
         node.is_subscribed.store(is_subscribed, Ordering::Relaxed);
         node.track(1);
         node.hear(&[(&node.meta(None), false)], &[]);
@@ -202,7 +202,7 @@ fn a_topic_without_listeners_keeps_only_its_presences() {
 
 #[test]
 fn a_leave_without_listeners_undoes_a_join_that_waits_in_the_window() {
-    let mut node = Node::new(PresenceOptions::new());
+    let mut node = ShardFixture::new(PresenceOptions::new());
     node.track(1);
     node.is_subscribed.store(false, Ordering::Relaxed);
     node.drop_out(1);

@@ -7,42 +7,42 @@ use proptest::prelude::*;
 use super::*;
 
 /// Each key with its metas, by topic.
-type List = BTreeMap<String, BTreeMap<String, Vec<u32>>>;
+type MetasByTopic = BTreeMap<String, BTreeMap<String, Vec<u32>>>;
 
 fn replica(name: &str) -> Replica {
     Replica::new(name, 1)
 }
 
-fn state(name: &str) -> State<u32> {
+fn state(name: &str) -> PresenceSet<u32> {
     replicated(name, 1_000)
 }
 
-fn replicated(name: &str, max_removals: usize) -> State<u32> {
-    let mut state = State::new(replica(name));
+fn replicated(name: &str, max_removals: usize) -> PresenceSet<u32> {
+    let mut state = PresenceSet::new(replica(name));
     state.replicate(replica(name), max_removals);
     state
 }
 
-fn join(state: &mut State<u32>, topic: &str, owner: u64, key: &str, meta: u32) {
+fn join(state: &mut PresenceSet<u32>, topic: &str, owner: u64, key: &str, meta: u32) {
     state.join(&topic.into(), owner, &key.into(), meta).unwrap();
 }
 
-fn list(state: &State<u32>) -> List {
+fn list(state: &PresenceSet<u32>) -> MetasByTopic {
     let topics = state.topics().map(|topic| {
-        let metas = |members: &[Member<u32>]| members.iter().map(|member| member.meta).collect();
+        let metas = |members: &[StoredPresence<u32>]| members.iter().map(|member| member.meta).collect();
         (topic.to_string(), state.list(topic).map(|(key, members)| (key.to_string(), metas(members))).collect())
     });
     topics.collect()
 }
 
 /// As `list`, with sorted metas, because the presences of other nodes have no order.
-fn sorted(state: &State<u32>) -> List {
+fn sorted(state: &PresenceSet<u32>) -> MetasByTopic {
     let mut list = list(state);
     list.values_mut().flat_map(|keys| keys.values_mut()).for_each(|metas| metas.sort_unstable());
     list
 }
 
-fn metas(changes: &[Change<u32>]) -> Vec<u32> {
+fn metas(changes: &[PresenceChange<u32>]) -> Vec<u32> {
     let mut metas: Vec<_> = changes.iter().map(|change| change.meta).collect();
     metas.sort_unstable();
     metas
@@ -50,15 +50,15 @@ fn metas(changes: &[Change<u32>]) -> Vec<u32> {
 
 /// Merges into the state `to` the changes of the replica named `of` that `to` has missed, as far as the state `from`
 /// has them.
-fn tell(from: &State<u32>, to: &mut State<u32>, of: &str) -> Diff<u32> {
+fn tell(from: &PresenceSet<u32>, to: &mut PresenceSet<u32>, of: &str) -> ShardDiff<u32> {
     let since = to.context(&replica(of)).unwrap_or(0);
-    from.section(&replica(of), since).map_or_else(Diff::default, |section| to.merge(section))
+    from.section(&replica(of), since).map_or_else(ShardDiff::default, |section| to.merge(section))
 }
 
 #[test]
 fn ch_t2_t5_t6_t8_an_owner_tracks_a_key_once_updates_it_and_lets_it_go() {
     let mut state = state("a");
-    let (topic, key): (Topic, Key) = ("t".into(), "k".into());
+    let (topic, key): (Topic, PresenceKey) = ("t".into(), "k".into());
     assert_eq!(state.join(&topic, 1, &key, 10), Ok(()));
     assert_eq!(state.join(&topic, 1, &key, 11), Err(AlreadyTracked));
     assert_eq!(state.join(&topic, 2, &key, 20), Ok(()));
@@ -149,7 +149,7 @@ fn ch_t20_t21_t22_t29_down_is_hidden_and_permdown_is_forgotten() {
     assert_eq!(a.context(&replica("b")), None);
     // A late message does not bring back the presences of the forgotten replica.
     assert!(a.merge(late).is_empty());
-    assert_eq!(list(&a), List::new());
+    assert_eq!(list(&a), MetasByTopic::new());
     assert!(a.replica_permdown(&replica("a")).is_empty() && a.replica_down(&replica("a")).is_empty());
 }
 
@@ -158,7 +158,7 @@ fn ch_t23_another_life_is_another_replica() {
     let mut a = state("a");
     let (old, new) = (Replica::new("b", 1), Replica::new("b", 2));
     let section = |replica: &Replica, meta| {
-        let value = Value { clock: 1, topic: "t".into(), key: "k".into(), meta };
+        let value = SentPresence { clock: 1, topic: "t".into(), key: "k".into(), meta };
         Section { replica: replica.clone(), from: 0, to: 1, removed: vec![], values: vec![value] }
     };
     a.replica_up(&old);
@@ -181,7 +181,7 @@ fn nobody_else_speaks_for_this_replica() {
 
 #[test]
 fn alone_a_state_keeps_nothing_for_others() {
-    let mut alone = State::new(replica("a"));
+    let mut alone = PresenceSet::new(replica("a"));
     for n in 0..10 {
         join(&mut alone, "t", n, "k", 1);
         alone.leave("t", n, "k");
@@ -193,7 +193,7 @@ fn alone_a_state_keeps_nothing_for_others() {
 
 #[test]
 fn what_was_tracked_before_there_were_others_is_told_to_them() {
-    let mut early = State::new(replica("early"));
+    let mut early = PresenceSet::new(replica("early"));
     for (owner, key) in [(1, "k"), (2, "k"), (1, "l")] {
         join(&mut early, "t", owner, key, owner as u32);
     }
@@ -223,11 +223,11 @@ fn a_cloud_has_its_limit() {
 /// Runs the joins, leaves and updates in `steps` on a new replica, and returns its state. Also returns sections that
 /// other nodes could get meanwhile: each entry of `tellings` selects a step, and the clock value after which the
 /// section should begin.
-fn history(name: &str, steps: &[(u8, u8)], tellings: &[(u8, u8)]) -> (State<u32>, Vec<Section<u32>>) {
+fn history(name: &str, steps: &[(u8, u8)], tellings: &[(u8, u8)]) -> (PresenceSet<u32>, Vec<Section<u32>>) {
     let mut state = replicated(name, 4);
     let mut sections = Vec::new();
     for (number, (what, key)) in steps.iter().enumerate() {
-        let (topic, key): (Topic, Key) = (format!("t{}", key % 2).into(), format!("k{}", key / 2 % 4).into());
+        let (topic, key): (Topic, PresenceKey) = (format!("t{}", key % 2).into(), format!("k{}", key / 2 % 4).into());
         let meta = number as u32 + 1_000 * u32::from(name.as_bytes()[0]);
         match what % 4 {
             0 | 1 => drop(state.join(&topic, 1, &key, meta)),
@@ -269,10 +269,10 @@ proptest! {
             let mut view = BTreeMap::new();
             for index in order {
                 let diff = a.merge(told[*index].clone());
-                for Change { topic, key, meta, .. } in diff.joins {
+                for PresenceChange { topic, key, meta, .. } in diff.joins {
                     assert!(view.insert(meta, (topic, key)).is_none());
                 }
-                for Change { topic, key, meta, .. } in diff.leaves {
+                for PresenceChange { topic, key, meta, .. } in diff.leaves {
                     assert_eq!(view.remove(&meta), Some((topic, key)));
                 }
             }

@@ -2,7 +2,7 @@
 //! epoch can neither be renewed nor claim a topic.
 
 use super::expectation::{answer_with_retries, expect_eq, in_time};
-use super::leases::{Holder, LONG, expect_greater};
+use super::leases::{LONG, LeaseHolder, expect_greater};
 use super::{Adapter, TOPIC, random};
 use crate::cluster::Claim;
 
@@ -33,11 +33,11 @@ use crate::cluster::Claim;
 pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A, lose: impl AsyncFnOnce(String)) {
     let [run] = random();
     let cluster = format!("suite-{run:08x}-epochs");
-    let start = async |node: &str| Holder::start(connect(cluster.clone(), node.into()).await, LONG).await;
+    let start = async |node: &str| LeaseHolder::start(connect(cluster.clone(), node.into()).await, LONG).await;
     // Each check has its own node: after one refusal, an adapter may refuse a lease without asking the broker.
-    let early = Pair { renews: start("a").await, claims: start("b").await };
-    let late = Pair { renews: start("c").await, claims: start("d").await };
-    let begun_again = Pair { renews: start("e").await, claims: start("f").await };
+    let early = HolderPair { renews: start("a").await, claims: start("b").await };
+    let late = HolderPair { renews: start("c").await, claims: start("d").await };
+    let begun_again = HolderPair { renews: start("e").await, claims: start("f").await };
     let owner = start("g").await;
     let old_generation = owner.take(TOPIC).await;
 
@@ -61,12 +61,12 @@ pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A,
 
 /// Two nodes whose leases began before the broker lost its data. One tries to renew its lease, the other to claim a
 /// topic.
-struct Pair<A> {
-    renews: Holder<A>,
-    claims: Holder<A>,
+struct HolderPair<A> {
+    renews: LeaseHolder<A>,
+    claims: LeaseHolder<A>,
 }
 
-impl<A> Pair<A> {
+impl<A> HolderPair<A> {
     /// Expects that `renew` and `claim` are refused, or fail. Errors are allowed until some node begins a new lease,
     /// because an adapter may create the broker's tables or streams only in `begin`.
     async fn expect_refusals_or_errors(&self) {
@@ -89,10 +89,10 @@ impl<A> Pair<A> {
 }
 
 /// The id of the lease that a node begins after the broker has lost its data.
-fn next_lease<A>(holder: &Holder<A>) -> u64 {
+fn next_lease<A>(holder: &LeaseHolder<A>) -> u64 {
     !holder.lease
 }
 
-async fn begin_next<A>(holder: &Holder<A>) -> u64 {
+async fn begin_next<A>(holder: &LeaseHolder<A>) -> u64 {
     answer_with_retries("begin", || holder.leases.begin(next_lease(holder))).await
 }

@@ -12,7 +12,7 @@ use crate::pubsub::BroadcastError;
 
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-type Request<'a, T> = BoxFuture<'a, Result<T, AdapterError>>;
+type BrokerRequest<'a, T> = BoxFuture<'a, Result<T, AdapterError>>;
 
 #[track_caller]
 pub(super) fn expect_eq<T: Debug + PartialEq>(what: impl Display, expected: T, got: T) {
@@ -46,13 +46,13 @@ pub(super) async fn in_time<T>(expected: impl Display, future: impl Future<Outpu
 }
 
 /// The broker's answer to a call of `method`, which must not fail.
-pub(super) async fn answer<T>(method: &str, request: Request<'_, T>) -> T {
+pub(super) async fn answer<T>(method: &str, request: BrokerRequest<'_, T>) -> T {
     let expected = format!("an answer to `{method}`");
     expect_ok(&expected, in_time(&expected, request).await)
 }
 
 /// As [`answer`], but repeats the call after an error, as a node does.
-pub(super) async fn answer_with_retries<'a, T>(method: &str, request: impl Fn() -> Request<'a, T>) -> T {
+pub(super) async fn answer_with_retries<'a, T>(method: &str, request: impl Fn() -> BrokerRequest<'a, T>) -> T {
     let (expected, deadline) = (format!("an answer to `{method}`"), Instant::now() + TIMEOUT);
     loop {
         match in_time(&expected, request()).await {

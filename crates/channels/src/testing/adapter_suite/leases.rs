@@ -12,7 +12,7 @@ use wingbeat_base::random_bytes;
 use wingbeat_phoenix::Payload;
 
 use super::expectation::{answer, expect_eq, expect_ok};
-use super::{Adapter, Cluster, Node, TOPIC, expect};
+use super::{Adapter, SuiteCluster, SuiteNode, TOPIC, expect};
 use crate::cluster::{Claim, Envelope, Leases};
 
 /// The duration of a lease that does not end during a test.
@@ -22,8 +22,8 @@ pub(super) const LONG: Duration = Duration::from_secs(600);
 const SHORT: Duration = Duration::from_secs(2);
 
 /// A node with a lease.
-pub(super) struct Holder<A> {
-    node: Node<A>,
+pub(super) struct LeaseHolder<A> {
+    node: SuiteNode<A>,
     pub(super) leases: Arc<dyn Leases>,
     pub(super) lease: u64,
     pub(super) epoch: u64,
@@ -31,11 +31,11 @@ pub(super) struct Holder<A> {
     begun: Instant,
 }
 
-impl<A: Adapter> Holder<A> {
+impl<A: Adapter> LeaseHolder<A> {
     pub(super) async fn start(adapter: A, duration: Duration) -> Self {
         let name = adapter.node_name().to_owned();
         let leases = adapter.leases(duration).expect("expected leases from `Adapter::leases`, got `None`");
-        let (node, lease) = (Node::start(adapter, &name, 1), u64::from_be_bytes(random_bytes()));
+        let (node, lease) = (SuiteNode::start(adapter, &name, 1), u64::from_be_bytes(random_bytes()));
         let begun = Instant::now();
         let epoch = answer("begin", leases.begin(lease)).await;
         Self { node, leases, lease, epoch, begun }
@@ -72,7 +72,7 @@ pub(super) fn expect_greater(generation: u64, earlier: u64, when: &str) {
 }
 
 pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
-    let start = async |case: &str, node: &str, duration| Holder::start(connect(case, node).await, duration).await;
+    let start = async |case: &str, node: &str, duration| LeaseHolder::start(connect(case, node).await, duration).await;
     let (a, b, c) = tokio::join!(start("leases", "a", LONG), start("leases", "b", LONG), start("leases", "c", LONG));
     expect_eq("nodes that start together must have one epoch", [a.epoch; 3], [a.epoch, b.epoch, c.epoch]);
     only_the_last_generation_releases(&a, &b).await;
@@ -89,7 +89,7 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
     expect_eq("the epoch must not change when the last lease ends", other.epoch, next.epoch);
 }
 
-async fn only_the_last_generation_releases<A: Adapter>(a: &Holder<A>, b: &Holder<A>) {
+async fn only_the_last_generation_releases<A: Adapter>(a: &LeaseHolder<A>, b: &LeaseHolder<A>) {
     let first = a.take(TOPIC).await;
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
     assert!(
@@ -113,7 +113,7 @@ async fn only_the_last_generation_releases<A: Adapter>(a: &Holder<A>, b: &Holder
     answer("release", a.leases.release("never claimed", last)).await;
 }
 
-async fn any_text_is_a_topic<A: Adapter>(a: &Holder<A>, b: &Holder<A>) {
+async fn any_text_is_a_topic<A: Adapter>(a: &LeaseHolder<A>, b: &LeaseHolder<A>) {
     let long = ["a", "b"].map(|last| "x".repeat((64 << 10) - 1) + last);
     let short = ["", " ", "a.b", "a.*", "a.>", "A.B", "a b", "{a}", "%s", "epoch", "\0\r\n", "żółć:☃"];
     let mut owned = Vec::new();
@@ -130,7 +130,7 @@ async fn any_text_is_a_topic<A: Adapter>(a: &Holder<A>, b: &Holder<A>) {
 }
 
 /// All nodes claim the topics `PREFIX:0` to `PREFIX:49` at once.
-async fn one_of_several_claims_is_granted<A: Adapter>(holders: [&Holder<A>; 3], prefix: &str) {
+async fn one_of_several_claims_is_granted<A: Adapter>(holders: [&LeaseHolder<A>; 3], prefix: &str) {
     let mut claims = JoinSet::new();
     for number in 0..50 {
         for (index, holder) in holders.into_iter().enumerate() {
@@ -151,7 +151,7 @@ async fn one_of_several_claims_is_granted<A: Adapter>(holders: [&Holder<A>; 3], 
     }
 }
 
-async fn an_ended_lease_owns_nothing<A: Adapter>(ended: &Holder<A>, others: [&Holder<A>; 3]) {
+async fn an_ended_lease_owns_nothing<A: Adapter>(ended: &LeaseHolder<A>, others: [&LeaseHolder<A>; 3]) {
     expect_eq("the epoch of a repeated `begin`", ended.epoch, answer("begin", ended.leases.begin(ended.lease)).await);
     for number in 0..50 {
         ended.take(&format!("ended:{number}")).await;
@@ -172,7 +172,7 @@ async fn an_ended_lease_owns_nothing<A: Adapter>(ended: &Holder<A>, others: [&Ho
 
 /// A lease ends only after its full duration has passed since its last renewal. On a busy machine, the test may claim
 /// or renew too late. So it accepts the end of the lease at any step, as long as that duration has passed.
-async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, other: &Holder<A>) {
+async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &LeaseHolder<A>, other: &LeaseHolder<A>) {
     let assert_is_due = |renewed: Instant| {
         let lasted = renewed.elapsed();
         assert!(lasted >= SHORT, "expected a lease to last {SHORT:?} from its last renewal, got {lasted:?}");
@@ -216,7 +216,7 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, othe
 
 /// Broadcasts keep their order, although each is sent from a new thread, and every second one is a direct broadcast to
 /// one node.
-pub(super) async fn order_is_kept_across_threads_and_receivers<A: Adapter>(cluster: &Cluster<A>) {
+pub(super) async fn order_is_kept_across_threads_and_receivers<A: Adapter>(cluster: &SuiteCluster<A>) {
     let (mut heard, sender) = (cluster.b.subscribe(TOPIC).await, &cluster.a.adapter);
     let (numbers, receiver) = (Vec::from_iter(0..200), cluster.b.adapter.node_name());
     for n in &numbers {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::expectation::{expect_eq, expect_ok, expect_sent, expect_sequence, in_time};
-use super::{Adapter, Node, Subscription, next_number};
+use super::{Adapter, Subscription, SuiteNode, next_number};
 use crate::history::History;
 
 const TOPIC: &str = "log:1";
@@ -12,9 +12,10 @@ const TOPIC: &str = "log:1";
 /// subscription.
 const COUNT: usize = 300;
 
-async fn start<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A, case: &str, name: &str) -> Node<A> {
+async fn start<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A, case: &str, name: &str) -> SuiteNode<A> {
     let history = History::new().with_max_messages(3 * COUNT);
-    let node = Node::start_with(connect(case, name).await, name, 2, |endpoint| endpoint.with_history("log:*", history));
+    let node =
+        SuiteNode::start_with(connect(case, name).await, name, 2, |endpoint| endpoint.with_history("log:*", history));
     in_time(format!("node {name} to read the shared log to its end"), node.handle.ready()).await;
     node
 }
@@ -62,7 +63,7 @@ pub(super) async fn late_nodes_get_old_messages<A: Adapter>(connect: &impl Async
         expect_ok(expected, in_time(expected, said).await);
     }
     let late = start(connect, "late", "b").await;
-    let numbers = |node: &Node<A>| -> Vec<String> {
+    let numbers = |node: &SuiteNode<A>| -> Vec<String> {
         let history = node.handle.history(TOPIC);
         history.iter().map(|broadcast| broadcast.payload().as_json().unwrap_or_default().to_owned()).collect()
     };

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use wingbeat_base::random_bytes;
 
 use super::expectation::{answer_with_retries, expect_eq, in_time};
-use super::{Adapter, LOG_LIMITS, Node};
+use super::{Adapter, LOG_LIMITS, SuiteNode};
 use crate::callback::poll_once;
 use crate::cluster::SharedLog;
 
@@ -23,10 +23,10 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
     let start = async |name| {
         let adapter = connect("retries", name).await;
         let log = adapter.log(LOG_LIMITS).expect("expected a shared log from `Adapter::log`, got `None`");
-        (log, Node::start(adapter, name, 1))
+        (log, SuiteNode::start(adapter, name, 1))
     };
     let ((a, _node_a), (b, _node_b)) = (start("a").await, start("b").await);
-    let mut reader = Reader { log: &*a, after: answer_with_retries("bounds", || a.bounds()).await.last };
+    let mut reader = SuiteLogReader { log: &*a, after: answer_with_retries("bounds", || a.bounds()).await.last };
 
     let first = new_id();
     append(&*a, first, "first").await;
@@ -59,13 +59,13 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
     reader.expect("a node has appended equal entries with ids that differ in one bit", &["equal"; 3]).await;
 }
 
-struct Reader<'a> {
+struct SuiteLogReader<'a> {
     log: &'a dyn SharedLog,
     /// The offset of the last entry that was read.
     after: u64,
 }
 
-impl Reader<'_> {
+impl SuiteLogReader<'_> {
     /// Asserts that the entries that were appended since the last call are `expected`.
     async fn expect(&mut self, case: &str, expected: &[&str]) {
         append(self.log, new_id(), END).await;

@@ -10,10 +10,10 @@ use super::*;
 use crate::cluster::{BoxFuture, Claim, Leases, LogBounds, LogEntry, SharedLog};
 use crate::pubsub::{Hub, HubNode, Inbound};
 
-type Answer<'a, T> = BoxFuture<'a, Result<T, AdapterError>>;
+type BrokerAnswer<'a, T> = BoxFuture<'a, Result<T, AdapterError>>;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Fault {
+enum AdapterFault {
     /// No fault. The adapter only appends extra entries to the shared log, which is allowed.
     None,
     SendsTwice,
@@ -32,15 +32,15 @@ enum Fault {
 
 /// A broker that keeps the records of its leases when its epoch changes.
 #[derive(Default)]
-struct Broker {
+struct SuiteBroker {
     hub: Hub,
     ids: Mutex<Vec<u64>>,
     epoch: Mutex<u64>,
 }
 
 struct Faulty {
-    fault: Fault,
-    broker: Arc<Broker>,
+    fault: AdapterFault,
+    broker: Arc<SuiteBroker>,
     node: HubNode,
 }
 
@@ -54,7 +54,7 @@ impl Adapter for Faulty {
     }
 
     fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        if self.fault == Fault::SendsTwice {
+        if self.fault == AdapterFault::SendsTwice {
             self.node.broadcast(topic, envelope.clone())?;
         }
         self.node.broadcast(topic, envelope)
@@ -80,31 +80,31 @@ impl Adapter for Faulty {
 }
 
 struct FaultyLog {
-    fault: Fault,
-    broker: Arc<Broker>,
+    fault: AdapterFault,
+    broker: Arc<SuiteBroker>,
     log: Arc<dyn SharedLog>,
     own_ids: Mutex<HashSet<u64>>,
 }
 
 impl SharedLog for FaultyLog {
-    fn append(&self, id: u64, entry: Bytes) -> Answer<'_, ()> {
+    fn append(&self, id: u64, entry: Bytes) -> BrokerAnswer<'_, ()> {
         Box::pin(async move {
             let ids = &self.broker.ids;
             let is_known = match self.fault {
-                Fault::IgnoresIds => false,
-                Fault::KnowsOnlyTheLastId => ids.lock().last() == Some(&id),
-                Fault::KnowsOnlyOwnIds => !self.own_ids.lock().insert(id),
-                Fault::CutsIds => ids.lock().iter().any(|known| known << 1 == id << 1),
+                AdapterFault::IgnoresIds => false,
+                AdapterFault::KnowsOnlyTheLastId => ids.lock().last() == Some(&id),
+                AdapterFault::KnowsOnlyOwnIds => !self.own_ids.lock().insert(id),
+                AdapterFault::CutsIds => ids.lock().iter().any(|known| known << 1 == id << 1),
                 _ => ids.lock().contains(&id),
             };
             if is_known {
                 return Ok(());
             }
-            if self.fault == Fault::NotesIdsTooLate {
+            if self.fault == AdapterFault::NotesIdsTooLate {
                 yield_now().await;
             }
             ids.lock().push(id);
-            if self.fault == Fault::NotesIdsTooEarly {
+            if self.fault == AdapterFault::NotesIdsTooEarly {
                 yield_now().await;
             }
             let append = |entry| self.log.append(u64::from_be_bytes(random_bytes()), entry);
@@ -117,18 +117,18 @@ impl SharedLog for FaultyLog {
         })
     }
 
-    fn bounds(&self) -> Answer<'_, LogBounds> {
+    fn bounds(&self) -> BrokerAnswer<'_, LogBounds> {
         self.log.bounds()
     }
 
-    fn read(&self, after: u64) -> Answer<'_, Vec<LogEntry>> {
+    fn read(&self, after: u64) -> BrokerAnswer<'_, Vec<LogEntry>> {
         self.log.read(after)
     }
 }
 
 struct FaultyLeases {
-    fault: Fault,
-    broker: Arc<Broker>,
+    fault: AdapterFault,
+    broker: Arc<SuiteBroker>,
     leases: Arc<dyn Leases>,
     /// The epoch of each lease of this node.
     epochs: Mutex<HashMap<u64, u64>>,
@@ -141,7 +141,8 @@ impl FaultyLeases {
 
     fn is_current(&self, lease: u64) -> bool {
         let epochs = self.epochs.lock();
-        let epoch = if self.fault == Fault::KnowsOneEpochPerNode { epochs.values().max() } else { epochs.get(&lease) };
+        let epoch =
+            if self.fault == AdapterFault::KnowsOneEpochPerNode { epochs.values().max() } else { epochs.get(&lease) };
         epoch == Some(&self.epoch())
     }
 
@@ -153,40 +154,40 @@ impl FaultyLeases {
 }
 
 impl Leases for FaultyLeases {
-    fn begin(&self, lease: u64) -> Answer<'_, u64> {
+    fn begin(&self, lease: u64) -> BrokerAnswer<'_, u64> {
         self.epochs.lock().insert(lease, self.epoch());
-        let epoch = if self.fault == Fault::KeepsTheEpoch { 0 } else { self.epoch() };
+        let epoch = if self.fault == AdapterFault::KeepsTheEpoch { 0 } else { self.epoch() };
         Box::pin(async move { self.leases.begin(lease).await.map(|_| epoch) })
     }
 
-    fn renew(&self, lease: u64) -> Answer<'_, bool> {
-        let is_allowed = self.is_current(lease) || self.fault == Fault::RenewIgnoresTheEpoch;
+    fn renew(&self, lease: u64) -> BrokerAnswer<'_, bool> {
+        let is_allowed = self.is_current(lease) || self.fault == AdapterFault::RenewIgnoresTheEpoch;
         Box::pin(async move { Ok(is_allowed && self.leases.renew(lease).await?) })
     }
 
-    fn end(&self, lease: u64) -> Answer<'_, ()> {
+    fn end(&self, lease: u64) -> BrokerAnswer<'_, ()> {
         self.leases.end(lease)
     }
 
-    fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> Answer<'a, Claim> {
+    fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BrokerAnswer<'a, Claim> {
         Box::pin(async move {
-            if !self.is_current(lease) && self.fault != Fault::ClaimIgnoresTheEpoch {
+            if !self.is_current(lease) && self.fault != AdapterFault::ClaimIgnoresTheEpoch {
                 return Ok(Claim::NoLease);
             }
-            if self.fault == Fault::RestartsGenerations {
+            if self.fault == AdapterFault::RestartsGenerations {
                 return Ok(Claim::Granted { generation: 1 });
             }
             self.leases.claim(lease, &self.key(topic)).await
         })
     }
 
-    fn release<'a>(&'a self, topic: &'a str, generation: u64) -> Answer<'a, ()> {
+    fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BrokerAnswer<'a, ()> {
         Box::pin(async move { self.leases.release(&self.key(topic), generation).await })
     }
 }
 
-async fn run_suites(fault: Fault) {
-    let brokers = Mutex::new(HashMap::<String, Arc<Broker>>::new());
+async fn run_suites(fault: AdapterFault) {
+    let brokers = Mutex::new(HashMap::<String, Arc<SuiteBroker>>::new());
     let connect = async |cluster: String, node: String| {
         let broker = brokers.lock().entry(cluster).or_default().clone();
         Faulty { fault, node: broker.hub.node(&node), broker }
@@ -203,77 +204,77 @@ async fn the_hub_passes_the_suite_for_epochs() {
 
 #[tokio::test]
 async fn an_adapter_that_appends_entries_of_its_own_passes() {
-    run_suites(Fault::None).await;
+    run_suites(AdapterFault::None).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "once and in order: expected number 1, got 0")]
 async fn a_repeated_broadcast_fails() {
-    run_suites(Fault::SendsTwice).await;
+    run_suites(AdapterFault::SendsTwice).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = r#"same id: expected the new entries ["first"] in the shared log, got ["first", "first"]"#)]
 async fn a_log_that_ignores_ids_fails() {
-    run_suites(Fault::IgnoresIds).await;
+    run_suites(AdapterFault::IgnoresIds).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = r#"an older entry: expected the new entries [] in the shared log, got ["first"]"#)]
 async fn a_log_that_knows_only_the_last_id_fails() {
-    run_suites(Fault::KnowsOnlyTheLastId).await;
+    run_suites(AdapterFault::KnowsOnlyTheLastId).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "another node has repeated `append` with the same id: expected the new entries []")]
 async fn a_log_that_knows_only_the_ids_of_one_node_fails() {
-    run_suites(Fault::KnowsOnlyOwnIds).await;
+    run_suites(AdapterFault::KnowsOnlyOwnIds).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = r#"at once: expected the new entries ["raced"] in the shared log, got ["raced", "raced""#)]
 async fn a_race_between_appends_fails() {
-    run_suites(Fault::NotesIdsTooLate).await;
+    run_suites(AdapterFault::NotesIdsTooLate).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = r#"repeated it: expected the new entries ["dropped"] in the shared log, got []"#)]
 async fn a_log_that_ignores_the_retry_of_a_dropped_append_fails() {
-    run_suites(Fault::NotesIdsTooEarly).await;
+    run_suites(AdapterFault::NotesIdsTooEarly).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = r#"differ in one bit: expected the new entries ["equal", "equal", "equal"]"#)]
 async fn a_log_that_keeps_63_bits_of_an_id_fails() {
-    run_suites(Fault::CutsIds).await;
+    run_suites(AdapterFault::CutsIds).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "`begin` after a loss of data: expected a new epoch, got 0 again")]
 async fn an_epoch_that_never_changes_fails() {
-    run_suites(Fault::KeepsTheEpoch).await;
+    run_suites(AdapterFault::KeepsTheEpoch).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "`renew` of a lease of an earlier epoch: expected false, got true")]
 async fn a_renewal_that_ignores_the_epoch_fails() {
-    run_suites(Fault::RenewIgnoresTheEpoch).await;
+    run_suites(AdapterFault::RenewIgnoresTheEpoch).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "`claim` with a lease of an earlier epoch: expected NoLease, got Granted")]
 async fn a_claim_that_ignores_the_epoch_fails() {
-    run_suites(Fault::ClaimIgnoresTheEpoch).await;
+    run_suites(AdapterFault::ClaimIgnoresTheEpoch).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "after its node has begun another lease: expected false, got true")]
 async fn a_new_lease_that_revives_an_old_one_fails() {
-    run_suites(Fault::KnowsOneEpochPerNode).await;
+    run_suites(AdapterFault::KnowsOneEpochPerNode).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "expected a generation above 1 after a loss of data, got 1")]
 async fn a_generation_that_is_used_again_fails() {
-    run_suites(Fault::RestartsGenerations).await;
+    run_suites(AdapterFault::RestartsGenerations).await;
 }

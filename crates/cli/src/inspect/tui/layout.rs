@@ -30,21 +30,21 @@ pub(super) struct Layout {
 
 /// Which details are open. They take space from the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Open {
+pub(super) enum OpenDetails {
     Nothing,
     Connection,
     Frame,
 }
 
 impl Layout {
-    pub(super) fn new(area: Rect, open: Open) -> Self {
+    pub(super) fn new(area: Rect, open: OpenDetails) -> Self {
         let (keys, above) = split_last(area);
         let rows = |top: u16, height: u16| {
             let top = top.min(above.height);
             Rect { y: above.y + top, height: height.min(above.height - top), ..above }
         };
         let (title, filter) = (rows(0, 1), rows(1, 1));
-        if open == Open::Nothing {
+        if open == OpenDetails::Nothing {
             let list = rows(2, u16::MAX);
             let is_cut = area.width <= MAX_NARROW && area.height >= 16;
             let (rest, list) = if is_cut { split_last(list) } else { (Rect::default(), list) };
@@ -55,7 +55,7 @@ impl Layout {
             false => (Rect::default(), Rect::default(), Rect::default(), 0),
         };
         let (heading, pane) = (rows(top, 2), rows(top + 2, u16::MAX));
-        let is_wide = open == Open::Frame && area.width >= MIN_WIDE;
+        let is_wide = open == OpenDetails::Frame && area.width >= MIN_WIDE;
         let header = is_wide.then_some(Rect { width: HEADER_WIDTH - 2, ..pane });
         let beside = if is_wide { HEADER_WIDTH } else { 0 };
         let pane = Rect { x: pane.x + beside, width: pane.width - beside, ..pane };
@@ -78,7 +78,7 @@ mod tests {
     fn everything_lies_within_the_screen() {
         for (width, height) in [(0, 0), (1, 1), (3, 2), (80, 3), (80, 24), (140, 24), (80, 40), (140, 40), (500, 200)] {
             let area = Rect::new(0, 0, width, height);
-            for open in [Open::Nothing, Open::Connection, Open::Frame] {
+            for open in [OpenDetails::Nothing, OpenDetails::Connection, OpenDetails::Frame] {
                 let Layout { title, filter, list, rest, heading, header, pane, keys } = Layout::new(area, open);
                 for part in [title, filter, list, rest, heading, header.unwrap_or_default(), pane, keys] {
                     assert_eq!(part.intersection(area).area(), part.area(), "{part:?} in {area:?}, {open:?}");
@@ -89,9 +89,9 @@ mod tests {
 
     #[test]
     fn large_screens_show_more() {
-        let list = Layout::new(Rect::new(0, 0, 80, 24), Open::Nothing);
+        let list = Layout::new(Rect::new(0, 0, 80, 24), OpenDetails::Nothing);
         assert_eq!((list.list, list.rest), (Rect::new(0, 2, 80, 20), Rect::new(0, 22, 80, 1)));
-        let at = |width, height| Layout::new(Rect::new(0, 0, width, height), Open::Frame);
+        let at = |width, height| Layout::new(Rect::new(0, 0, width, height), OpenDetails::Frame);
         assert_eq!((at(80, 24).pane, at(80, 24).list), (Rect::new(0, 2, 80, 21), Rect::default()));
         assert_eq!(at(140, 40).list, Rect::new(0, 2, 140, 14));
         assert_eq!(at(140, 40).header, Some(Rect::new(0, 18, 65, 21)));

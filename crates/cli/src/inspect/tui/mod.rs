@@ -1,7 +1,7 @@
 //! `wingbeat inspect --tui`: the inspector in the terminal.
 //!
 //! ```text
-//! keys ────► App ──AppRequest──► Session ──► Recorder
+//! keys ────► App ──AppRequest──► TuiSession ──► Recorder
 //!             ▲                     │
 //!             └── rows, frames, connections
 //!             │
@@ -33,7 +33,7 @@ use wingbeat::inspector::Recorder;
 use wingbeat::transport::{Signal, Signals};
 
 use self::screen::Screen;
-use self::session::{Session, TerminalCommand};
+use self::session::{TerminalCommand, TuiSession};
 use self::theme::Theme;
 use crate::exit::Failure;
 
@@ -49,7 +49,7 @@ pub(crate) async fn run(recorder: Recorder, title: &str) -> Result<(), Failure> 
     let mut terminated = Signals::new([Signal::Terminate]).map_err(failed)?;
     let mut screen = Screen::open().map_err(failed)?;
     let mut events = EventStream::new();
-    let mut session = Session::new(recorder, title, Theme::of_terminal());
+    let mut session = TuiSession::new(recorder, title, Theme::of_terminal());
     let (mut is_stale, mut shown_at) = (true, Instant::now());
     loop {
         tokio::select! {

@@ -10,7 +10,7 @@ use wingbeat::inspector::record::Frame;
 use wingbeat::inspector::view::{Row, Watcher};
 
 use super::REDRAW_INTERVAL;
-use super::app::{App, AppRequest, Subject};
+use super::app::{App, AppRequest, DetailsSubject};
 use super::frame_details::FrameDetails;
 use super::numbers::counted;
 use super::theme::Theme;
@@ -26,7 +26,7 @@ const MAX_READ_TIME: Duration = Duration::from_millis(20);
 const CONNECTIONS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The app and its recorder.
-pub(super) struct Session {
+pub(super) struct TuiSession {
     pub(super) app: App,
     recorder: Recorder,
     watcher: Watcher,
@@ -49,7 +49,7 @@ pub(super) enum TerminalCommand {
     Leave,
 }
 
-impl Session {
+impl TuiSession {
     pub(super) fn new(recorder: Recorder, title: &str, theme: Theme) -> Self {
         let app = App::new(title, theme);
         let watcher = Watcher::new(&recorder, app.filter.query().clone(), None);
@@ -80,7 +80,7 @@ impl Session {
             }
             AppRequest::Open(row) if row.number.is_some() => {
                 let details = FrameDetails::find(&self.recorder, &row);
-                self.app.open(details.map(|details| Subject::Frame(Box::new(details))));
+                self.app.open(details.map(|details| DetailsSubject::Frame(Box::new(details))));
             }
             AppRequest::Open(row) => self.open_connection(row.connection),
             AppRequest::OpenConnection(id) => self.open_connection(id),
@@ -90,7 +90,7 @@ impl Session {
 
     fn open_connection(&mut self, id: u64) {
         let connection = self.recorder.connection(id);
-        self.app.open(connection.map(|connection| Subject::Connection(Box::new(connection))));
+        self.app.open(connection.map(|connection| DetailsSubject::Connection(Box::new(connection))));
     }
 
     /// Copies the payload: text unchanged, bytes as `hex:..`, which `wingbeat connect` accepts.
@@ -193,7 +193,7 @@ mod tests {
     use super::super::script::{CLIENT, open, record_frame};
     use super::*;
 
-    fn press(session: &mut Session, key: char) -> Option<TerminalCommand> {
+    fn press(session: &mut TuiSession, key: char) -> Option<TerminalCommand> {
         let command = session.handle_key(KeyCode::Char(key).into());
         while session.read() {}
         command
@@ -203,7 +203,7 @@ mod tests {
     fn frames_during_a_pause_appear_after_it() {
         let recorder = Recorder::new(RecorderOptions::default());
         let tape = open(&recorder, 0, "ws://a/b", 101, 1);
-        let mut session = Session::new(recorder, "", Theme::new(false));
+        let mut session = TuiSession::new(recorder, "", Theme::new(false));
         while session.read() {}
         press(&mut session, ' ');
         record_frame(&tape, 1, CLIENT, 0x81, b"hello");
@@ -224,7 +224,7 @@ mod tests {
         record_frame(&tape, 1, CLIENT, 0x81, "schön".as_bytes());
         record_frame(&tape, 2, CLIENT, 0x82, b"\x01\xFF");
         record_frame(&tape, 3, CLIENT, 0x82, &[b' '; MAX_COPIED_BYTES + 1]);
-        let mut session = Session::new(recorder, "", Theme::new(false));
+        let mut session = TuiSession::new(recorder, "", Theme::new(false));
         while session.read() {}
         for (key, copied) in [('g', None), ('j', Some("schön")), ('j', Some("hex:01ff")), ('j', None)] {
             press(&mut session, key);
@@ -239,7 +239,7 @@ mod tests {
         let tape = open(&recorder, 0, "ws://a/b", 101, 1);
         let speak = |count: u64| (1..=count).for_each(|at| record_frame(&tape, at, CLIENT, 0x81, b"hello"));
         speak(30);
-        let mut session = Session::new(recorder, "", Theme::new(false));
+        let mut session = TuiSession::new(recorder, "", Theme::new(false));
         while session.read() {}
         // The 11 lines are the last 10 frames and the line for the opening of the connection.
         assert_eq!((session.app.rows.len(), session.app.missed), (11, 20));

@@ -6,7 +6,7 @@ use crate::console::Palette;
 
 /// The role of a piece of text, which decides its style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum TextRole {
     Plain,
     /// Important.
     Strong,
@@ -42,14 +42,14 @@ impl Theme {
     }
 
     /// The style for a role. The colours come from the terminal's own palette, so that they fit its background.
-    pub(super) fn style(self, role: Role) -> Style {
+    pub(super) fn style(self, role: TextRole) -> Style {
         let (colour, modifier) = match role {
-            Role::Plain => (None, Modifier::empty()),
-            Role::Strong => (None, Modifier::BOLD),
-            Role::Faint => (None, Modifier::DIM),
-            Role::Client | Role::Name => (Some(Color::Cyan), Modifier::empty()),
-            Role::Server | Role::Value => (Some(Color::Green), Modifier::empty()),
-            Role::Bad => (Some(Color::Red), Modifier::BOLD),
+            TextRole::Plain => (None, Modifier::empty()),
+            TextRole::Strong => (None, Modifier::BOLD),
+            TextRole::Faint => (None, Modifier::DIM),
+            TextRole::Client | TextRole::Name => (Some(Color::Cyan), Modifier::empty()),
+            TextRole::Server | TextRole::Value => (Some(Color::Green), Modifier::empty()),
+            TextRole::Bad => (Some(Color::Red), Modifier::BOLD),
         };
         let style = Style::new().add_modifier(modifier);
         colour.filter(|_| self.is_colourful).map_or(style, |colour| style.fg(colour))

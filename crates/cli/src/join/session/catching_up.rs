@@ -8,12 +8,12 @@ use tokio::time::Instant;
 use wingbeat::channels_client::{Events, Presence, Socket};
 use wingbeat_base::grace::Grace;
 
-use super::Session;
-use crate::console::Input;
+use super::JoinSession;
+use crate::console::ConsoleInput;
 use crate::exit::Failure;
-use crate::join::transcript::Entry;
+use crate::join::transcript::TranscriptEntry;
 
-impl Session {
+impl JoinSession {
     /// Prints missed messages that are still on their way. A server sends them in parts if the client reads slowly, so
     /// the client pings until all have arrived or no more come.
     pub(super) async fn catch_up(
@@ -39,7 +39,7 @@ impl Session {
                         Ok(_) => break,
                         Err(_) => return Ok(()),
                     },
-                    input = self.console.next(false) => if input? == Input::Interrupted {
+                    input = self.console.next(false) => if input? == ConsoleInput::Interrupted {
                         return Err(Failure::interrupted());
                     },
                     () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),
@@ -57,7 +57,7 @@ impl Session {
     /// Prints the position in the history, which the next run of the command can pass to `--since`.
     pub(super) fn show_position(&mut self, events: &Events) -> Result<(), Failure> {
         match events.position() {
-            Some(at) => self.show(Entry::Position(&at))?,
+            Some(at) => self.show(TranscriptEntry::Position(&at))?,
             None => self.remark("the server keeps no history of this topic"),
         }
         self.console.flush()

@@ -8,12 +8,12 @@ use tokio::time::Instant;
 use wingbeat::channels_client::{Channel, Events, Presence};
 use wingbeat_base::grace::{Grace, deadline_after};
 
-use super::Session;
-use crate::console::Input;
+use super::JoinSession;
+use crate::console::ConsoleInput;
 use crate::exit::Failure;
 use crate::join::status::StatusChange;
 
-impl Session {
+impl JoinSession {
     /// Starts or stops the wait for a rejoin, and returns the time at which to give up on the server. Without
     /// `--rejoin-timeout`, a session with no waiting input waits through any outage. In a pipe, it still gives up if
     /// the server refuses it.
@@ -83,7 +83,7 @@ impl Session {
                     heard = Instant::now();
                 }
                 _ = &mut leaving, if !has_left => has_left = true,
-                input = self.console.next(false) => if input? == Input::Interrupted {
+                input = self.console.next(false) => if input? == ConsoleInput::Interrupted {
                     return Err(Failure::interrupted());
                 },
                 () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),

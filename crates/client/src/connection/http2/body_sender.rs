@@ -10,18 +10,18 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use wingbeat_base::grace::{deadline_after, idle_timeout};
 
-use super::byte_stream::Chunk;
+use super::byte_stream::OutputChunk;
 use super::stream::{failed, poll_capacity};
 use crate::connection::error::RequestError;
 use crate::connection::job::cut;
-use crate::connection::link::Link;
+use crate::connection::link::HttpLink;
 use crate::connection::options::ConnectionOptions;
 use crate::connection::socket::Receipts;
-use crate::connection::upload::{Piece, Pieces, Upload};
+use crate::connection::upload::{Upload, UploadPiece, UploadPieces};
 
 pub(super) struct BodySender<'a> {
-    pub(super) output: &'a mut SendStream<Chunk>,
-    pub(super) link: &'a Link,
+    pub(super) output: &'a mut SendStream<OutputChunk>,
+    pub(super) link: &'a HttpLink,
     pub(super) receipts: &'a Receipts,
     pub(super) options: &'a ConnectionOptions,
 }
@@ -40,7 +40,7 @@ impl BodySender<'_> {
         }
     }
 
-    async fn send_pieces(&mut self, pieces: &mut Pieces) -> Result<(), RequestError> {
+    async fn send_pieces(&mut self, pieces: &mut UploadPieces) -> Result<(), RequestError> {
         let mut latest = None;
         let trailers = loop {
             let piece = poll_fn(|cx| match poll_reset(self.output, cx) {
@@ -48,8 +48,8 @@ impl BodySender<'_> {
                 Poll::Pending => pieces.poll_next(cx).map(|piece| piece.ok_or(RequestError::Over(None))),
             });
             match piece.await? {
-                Piece::Data(data) => latest = self.send_data(data, false).await?.or(latest),
-                Piece::End(trailers) => break trailers,
+                UploadPiece::Data(data) => latest = self.send_data(data, false).await?.or(latest),
+                UploadPiece::End(trailers) => break trailers,
             }
         };
         // h2 does not report when it has written trailers. So first wait until all data is written; the next flush of
@@ -70,7 +70,7 @@ impl BodySender<'_> {
         let mut receipt = None;
         while !data.is_empty() {
             let capacity = self.wait(is_whole, |output, cx| poll_capacity(output, cx, data.len())).await?;
-            let (chunk, written) = Chunk::with_receipt(data.split_to(capacity), self.receipts);
+            let (chunk, written) = OutputChunk::with_receipt(data.split_to(capacity), self.receipts);
             self.link.lock().uploaded_at = Some(Instant::now());
             self.output.send_data(chunk, is_whole && data.is_empty()).map_err(|error| failed(&error))?;
             receipt = Some(written);
@@ -95,7 +95,7 @@ impl BodySender<'_> {
     async fn wait<T>(
         &mut self,
         is_whole: bool,
-        mut poll: impl FnMut(&mut SendStream<Chunk>, &mut Context<'_>) -> Poll<Result<T, RequestError>>,
+        mut poll: impl FnMut(&mut SendStream<OutputChunk>, &mut Context<'_>) -> Poll<Result<T, RequestError>>,
     ) -> Result<T, RequestError> {
         let (begin, limit, link) = (Instant::now(), self.options.write_timeout, self.link);
         let end = deadline_after(begin, self.options.response_timeout);
@@ -106,6 +106,6 @@ impl BodySender<'_> {
 }
 
 /// Ready when the server has reset the stream, or the connection has failed.
-fn poll_reset(output: &mut SendStream<Chunk>, cx: &mut Context<'_>) -> Poll<RequestError> {
+fn poll_reset(output: &mut SendStream<OutputChunk>, cx: &mut Context<'_>) -> Poll<RequestError> {
     output.poll_reset(cx).map(|reset| reset.map_or_else(|error| failed(&error), RequestError::Reset))
 }

@@ -25,7 +25,7 @@ pub(super) struct Http2Bytes {
     input: Option<RecvStream>,
     /// Received bytes that were not read yet.
     rest: Bytes,
-    output: SendStream<Chunk>,
+    output: SendStream<OutputChunk>,
     receipts: Receipts,
     /// Resolves when the operating system has the latest chunk of output.
     written: Option<oneshot::Receiver<()>>,
@@ -35,13 +35,13 @@ pub(super) struct Http2Bytes {
 }
 
 impl Http2Bytes {
-    pub(super) fn new(input: RecvStream, output: SendStream<Chunk>, receipts: Receipts) -> Self {
+    pub(super) fn new(input: RecvStream, output: SendStream<OutputChunk>, receipts: Receipts) -> Self {
         let (input, rest, runtime) = (Some(input), Bytes::new(), Handle::current());
         Self { input, rest, output, receipts, written: None, has_lost_output: false, runtime }
     }
 
     fn send(&mut self, bytes: Bytes, is_last: bool) -> Result<(), h2::Error> {
-        let (chunk, written) = Chunk::with_receipt(bytes, &self.receipts);
+        let (chunk, written) = OutputChunk::with_receipt(bytes, &self.receipts);
         self.output.send_data(chunk, is_last)?;
         self.written = Some(written);
         Ok(())
@@ -120,12 +120,12 @@ impl Drop for Http2Bytes {
 
 /// Output for h2 that can report when it is written. h2 itself does not report this, but it flushes the socket only
 /// when its buffer is empty. So a chunk counts as written at the first flush after h2 has taken its last byte.
-pub(super) struct Chunk {
+pub(super) struct OutputChunk {
     bytes: Bytes,
     receipt: Option<(oneshot::Sender<()>, Receipts)>,
 }
 
-impl Chunk {
+impl OutputChunk {
     /// The receiver gets an answer when `bytes` are written, and an error if they never will be.
     pub(super) fn with_receipt(bytes: Bytes, receipts: &Receipts) -> (Self, oneshot::Receiver<()>) {
         let (receipt, written) = oneshot::channel();
@@ -139,13 +139,13 @@ impl Chunk {
     }
 }
 
-impl From<Bytes> for Chunk {
+impl From<Bytes> for OutputChunk {
     fn from(bytes: Bytes) -> Self {
         Self { bytes, receipt: None }
     }
 }
 
-impl Buf for Chunk {
+impl Buf for OutputChunk {
     fn remaining(&self) -> usize {
         self.bytes.len()
     }
@@ -162,7 +162,7 @@ impl Buf for Chunk {
 
 /// Hands the receipt of an empty END_STREAM chunk to the socket. h2 never calls `advance` on an empty chunk, but drops
 /// the chunk once the frame is in h2's buffer.
-impl Drop for Chunk {
+impl Drop for OutputChunk {
     fn drop(&mut self) {
         self.hand_in_receipt();
     }

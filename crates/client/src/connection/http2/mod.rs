@@ -22,16 +22,16 @@ use h2::Reason;
 use h2::client::{Connection, SendRequest};
 use tokio::sync::oneshot;
 
-use self::byte_stream::Chunk;
+use self::byte_stream::OutputChunk;
 pub(super) use self::stream::Http2Body;
 use self::stream::Http2Stream;
 use super::error::{Lost, RequestError};
 use super::event::Protocol;
-use super::head::Kind;
+use super::head::RequestKind;
 use super::inner::ConnectionInner;
-use super::job::{Job, Reply};
-use super::link::{Link, PingRequests};
-use super::socket::{Receipts, Socket, is_hang_up};
+use super::job::{JobReply, RequestJob};
+use super::link::{HttpLink, PingRequests};
+use super::socket::{Receipts, SharedStream, is_hang_up};
 
 /// The largest flow-control window (RFC 9113 §6.9.1).
 const MAX_WINDOW_BYTES: u32 = (1 << 31) - 1;
@@ -45,13 +45,13 @@ const MAX_OUTPUT_BYTES: usize = 64 << 10;
 
 pub(super) struct Http2Session {
     inner: Arc<ConnectionInner>,
-    link: Arc<Link>,
-    socket: Socket,
+    link: Arc<HttpLink>,
+    socket: SharedStream,
     receipts: Receipts,
-    connection: Connection<Socket, Chunk>,
+    connection: Connection<SharedStream, OutputChunk>,
     /// h2's handle for opening streams. `None` once the session opens no more streams; h2 then closes the connection
     /// after the last open stream.
-    requests: Option<SendRequest<Chunk>>,
+    requests: Option<SendRequest<OutputChunk>>,
     /// The requests that wait for their response, or still send their body.
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Sends the Pings of this connection. The future ends if the server sends nothing after a Ping.
@@ -61,9 +61,9 @@ pub(super) struct Http2Session {
 impl Http2Session {
     pub(super) async fn open(
         inner: Arc<ConnectionInner>,
-        link: Arc<Link>,
+        link: Arc<HttpLink>,
         ping_requests: PingRequests,
-        socket: Socket,
+        socket: SharedStream,
         receipts: Receipts,
     ) -> io::Result<Self> {
         let (options, mut builder) = (&inner.options, h2::client::Builder::new());
@@ -147,7 +147,8 @@ impl Http2Session {
             state.takes_websockets = state.rtt.map(|_| requests.is_extended_connect_protocol_enabled());
             let (takes_websockets, is_free) = (state.takes_websockets, is_ready && state.streams.len() < max_streams);
             drop(state);
-            let can_start = |job: &Job| takes_websockets.is_some() || !matches!(job.head.kind, Kind::WebSocket(_));
+            let can_start =
+                |job: &RequestJob| takes_websockets.is_some() || !matches!(job.head.kind, RequestKind::WebSocket(_));
             match std::task::ready!(self.inner.queue.poll_next(cx, |job| is_free && can_start(job))) {
                 Some(job) => self.start(job, takes_websockets == Some(true)),
                 None => self.requests = None,
@@ -156,13 +157,13 @@ impl Http2Session {
         Poll::Pending
     }
 
-    fn start(&mut self, mut job: Job, takes_websockets: bool) {
-        if matches!(&job.head.kind, Kind::WebSocket(connect) if connect.is_none() || !takes_websockets) {
-            let _ = job.replies.try_send(Reply::NoWebSockets);
+    fn start(&mut self, mut job: RequestJob, takes_websockets: bool) {
+        if matches!(&job.head.kind, RequestKind::WebSocket(connect) if connect.is_none() || !takes_websockets) {
+            let _ = job.replies.try_send(JobReply::NoWebSockets);
             return;
         }
         let Some(requests) = &mut self.requests else { return };
-        let (id, is_request) = (job.id, matches!(job.head.kind, Kind::Request));
+        let (id, is_request) = (job.id, matches!(job.head.kind, RequestKind::Request));
         let started = job.start(&self.inner, Protocol::Http2, |request, upload| {
             let sent = requests.send_request(request, is_request && upload.is_empty());
             Ok((sent.map_err(|error| RequestError::Invalid(error.to_string()))?, self.link.open_stream(id)))

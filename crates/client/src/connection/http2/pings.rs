@@ -7,17 +7,17 @@ use h2::{Ping, PingPong};
 use tokio::time::{Instant, sleep};
 use wingbeat_base::grace::idle_timeout;
 
-use crate::connection::link::{Link, PingRequests};
-use crate::connection::socket::Socket;
+use crate::connection::link::{HttpLink, PingRequests};
+use crate::connection::socket::SharedStream;
 use crate::websocket::options::PingOptions;
 
 /// Sends Pings, and records their round-trip time in `link`. Returns only if the server sends nothing within the
 /// timeout after a Ping.
 pub(super) async fn run(
     mut pings: PingPong,
-    link: Arc<Link>,
+    link: Arc<HttpLink>,
     mut requests: PingRequests,
-    socket: Socket,
+    socket: SharedStream,
     keep_alive: Option<PingOptions>,
 ) {
     let PingOptions { interval, timeout, .. } = keep_alive.unwrap_or(PingOptions::DEFAULT);

@@ -13,25 +13,25 @@ use tokio::time::sleep;
 use wingbeat_base::random_fraction;
 
 use super::body_sender::BodySender;
-use super::byte_stream::{Chunk, Http2Bytes};
+use super::byte_stream::{Http2Bytes, OutputChunk};
 use crate::connection::error::RequestError;
 use crate::connection::exchange::Part;
-use crate::connection::head::Kind;
+use crate::connection::head::RequestKind;
 use crate::connection::inner::ConnectionInner;
-use crate::connection::job::{Job, Reply, Upgraded, send_interim};
-use crate::connection::link::{Link, OpenStream};
+use crate::connection::job::{JobReply, RequestJob, UpgradedStream, send_interim};
+use crate::connection::link::{HttpLink, ListedStream};
 use crate::connection::socket::Receipts;
 
 pub(super) struct Http2Stream {
     pub(super) inner: Arc<ConnectionInner>,
-    pub(super) link: Arc<Link>,
+    pub(super) link: Arc<HttpLink>,
     pub(super) receipts: Receipts,
-    pub(super) output: SendStream<Chunk>,
-    pub(super) open_stream: Arc<OpenStream>,
+    pub(super) output: SendStream<OutputChunk>,
+    pub(super) open_stream: Arc<ListedStream>,
 }
 
 /// The outcomes of a request, other than an ordinary response, that `Http2Stream::run` must still handle.
-enum Rest {
+enum StreamExit {
     /// The server has accepted a WebSocket or tunnel.
     Upgraded(Response<RecvStream>),
     /// The server has said that it did not process the request.
@@ -42,7 +42,7 @@ enum Rest {
 impl Http2Stream {
     /// Runs the request of `job`. If the caller cancels the request, this method returns and drops the stream, which
     /// makes h2 reset it.
-    pub(super) async fn run(mut self, mut job: Job, response: ResponseFuture) {
+    pub(super) async fn run(mut self, mut job: RequestJob, response: ResponseFuture) {
         let replies = job.replies.clone();
         let outcome = tokio::select! {
             biased;
@@ -51,16 +51,16 @@ impl Http2Stream {
         };
         match outcome {
             Ok(()) => {}
-            Err(Rest::Upgraded(response)) => {
+            Err(StreamExit::Upgraded(response)) => {
                 let (head, input) = response.into_parts();
                 let stream = Box::new(Http2Bytes::new(input, self.output, self.receipts));
-                let upgraded = Upgraded { stream, early: Bytes::new(), open_stream: self.open_stream, end: None };
+                let upgraded = UpgradedStream { stream, early: Bytes::new(), open_stream: self.open_stream, end: None };
                 job.is_answered = true;
-                let _ = replies.try_send(Reply::Upgraded(Response::from_parts(head, ()), upgraded));
+                let _ = replies.try_send(JobReply::Upgraded(Response::from_parts(head, ()), upgraded));
             }
-            Err(Rest::Unprocessed(error)) if !job.rewind() => job.fail(failed(&error)),
-            Err(Rest::Unprocessed(error)) if error.is_go_away() => self.inner.queue.put_back(job),
-            Err(Rest::Unprocessed(_)) => {
+            Err(StreamExit::Unprocessed(error)) if !job.rewind() => job.fail(failed(&error)),
+            Err(StreamExit::Unprocessed(error)) if error.is_go_away() => self.inner.queue.put_back(job),
+            Err(StreamExit::Unprocessed(_)) => {
                 // The server has sent `REFUSED_STREAM`. Retry at once the first time, because the usual cause is a
                 // stream limit that the client did not know yet. After further refusals, wait with a backoff.
                 let inner = self.inner;
@@ -72,7 +72,7 @@ impl Http2Stream {
                     inner.queue.put_back(job);
                 });
             }
-            Err(Rest::Failed(error)) => {
+            Err(StreamExit::Failed(error)) => {
                 if matches!(error, RequestError::Lost(_)) {
                     self.open_stream.handle_lost();
                 }
@@ -83,10 +83,10 @@ impl Http2Stream {
     }
 
     /// Sends the body, and passes the head of the response to the caller.
-    async fn exchange(&mut self, job: &mut Job, mut response: ResponseFuture) -> Result<(), Rest> {
+    async fn exchange(&mut self, job: &mut RequestJob, mut response: ResponseFuture) -> Result<(), StreamExit> {
         // `report` tells the caller that the body of the request is written, and is `None` afterwards.
         let mut report = Some(job.upload_reporter());
-        let Job { head, upload, replies, is_answered, .. } = job;
+        let RequestJob { head, upload, replies, is_answered, .. } = job;
         let Self { inner, link, receipts, output, .. } = self;
         let mut sending = pin!(BodySender { output, link, receipts, options: &inner.options }.send(upload));
         let mut has_interim = false;
@@ -98,14 +98,14 @@ impl Http2Stream {
             if let Poll::Ready(response) = Pin::new(&mut response).poll(cx) {
                 return Poll::Ready(response.map_err(|error| {
                     if is_unprocessed(&error) && !has_interim {
-                        Rest::Unprocessed(error)
+                        StreamExit::Unprocessed(error)
                     } else {
-                        Rest::Failed(failed(&error))
+                        StreamExit::Failed(failed(&error))
                     }
                 }));
             }
             if report.is_some() {
-                ready!(sending.as_mut().poll(cx)).map_err(Rest::Failed)?;
+                ready!(sending.as_mut().poll(cx)).map_err(StreamExit::Failed)?;
             }
             if let Some(report) = report.take() {
                 report(true);
@@ -114,15 +114,15 @@ impl Http2Stream {
         });
         let response = response.await?;
         link.answered.cancel();
-        if !matches!(head.kind, Kind::Request) && response.status().is_success() {
-            return Err(Rest::Upgraded(response));
+        if !matches!(head.kind, RequestKind::Request) && response.status().is_success() {
+            return Err(StreamExit::Upgraded(response));
         }
         let (head, input) = response.into_parts();
         let open_stream = (!input.is_end_stream()).then(|| self.open_stream.clone());
         *is_answered = true;
-        let _ = replies.try_send(Reply::Http2(Response::from_parts(head, ()), Http2Body { input, open_stream }));
+        let _ = replies.try_send(JobReply::Http2(Response::from_parts(head, ()), Http2Body { input, open_stream }));
         let Some(report) = report else { return Ok(()) };
-        sending.await.map_err(Rest::Failed)?;
+        sending.await.map_err(StreamExit::Failed)?;
         // The response arrived before the body was written, so it does not prove that the server has the body. Wait for
         // the answer to a Ping, which does. If the program exited earlier, the server's next frame would cause a TCP
         // reset, and the bytes that the server has not read would be lost.
@@ -140,7 +140,7 @@ fn is_unprocessed(error: &h2::Error) -> bool {
 
 /// Waits until flow control allows sending, and returns how many of the `wanted` bytes may be sent.
 pub(super) fn poll_capacity(
-    output: &mut SendStream<Chunk>,
+    output: &mut SendStream<OutputChunk>,
     cx: &mut Context<'_>,
     wanted: usize,
 ) -> Poll<Result<usize, RequestError>> {
@@ -170,7 +170,7 @@ pub(in crate::connection) struct Http2Body {
     input: RecvStream,
     /// Keeps the stream in its connection's list of open streams. `None` if the response was already complete when its
     /// head was passed to the caller.
-    open_stream: Option<Arc<OpenStream>>,
+    open_stream: Option<Arc<ListedStream>>,
 }
 
 impl Http2Body {

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::tree::{float, key};
 use super::{MAX_DEPTH, opaque};
-use crate::decode::cursor::Cursor;
+use crate::decode::cursor::ByteCursor;
 
 /// Ends an item of indefinite length (§3.2.1).
 const BREAK: u8 = 0xff;
@@ -14,12 +14,12 @@ const BREAK: u8 = 0xff;
 const SELF_DESCRIBED: u64 = 55_799;
 
 pub(super) fn read(bytes: &[u8]) -> Option<Value> {
-    let mut input = Cursor(bytes);
+    let mut input = ByteCursor(bytes);
     let value = item(&mut input, 0)?;
     input.is_empty().then_some(value)
 }
 
-fn item(input: &mut Cursor<'_>, depth: usize) -> Option<Value> {
+fn item(input: &mut ByteCursor<'_>, depth: usize) -> Option<Value> {
     if depth > MAX_DEPTH {
         return None;
     }
@@ -50,7 +50,7 @@ fn item(input: &mut Cursor<'_>, depth: usize) -> Option<Value> {
 }
 
 /// Whether another item follows, in a container with a given number of items or of indefinite length.
-fn has_next_item(input: &mut Cursor<'_>, left: &mut Option<u64>) -> Option<bool> {
+fn has_next_item(input: &mut ByteCursor<'_>, left: &mut Option<u64>) -> Option<bool> {
     match left {
         Some(0) => Some(false),
         Some(left) => {
@@ -63,7 +63,7 @@ fn has_next_item(input: &mut Cursor<'_>, left: &mut Option<u64>) -> Option<bool>
 }
 
 /// Reads bytes or text. With an indefinite length they consist of chunks of the same type (§3.2.3).
-fn string(input: &mut Cursor<'_>, major: u8, length: Option<u64>) -> Option<Vec<u8>> {
+fn string(input: &mut ByteCursor<'_>, major: u8, length: Option<u64>) -> Option<Vec<u8>> {
     if let Some(length) = length {
         return input.take(usize::try_from(length).ok()?).map(<[u8]>::to_vec);
     }
@@ -80,7 +80,7 @@ fn string(input: &mut Cursor<'_>, major: u8, length: Option<u64>) -> Option<Vec<
     Some(joined)
 }
 
-fn list(input: &mut Cursor<'_>, mut left: Option<u64>, depth: usize) -> Option<Value> {
+fn list(input: &mut ByteCursor<'_>, mut left: Option<u64>, depth: usize) -> Option<Value> {
     let mut items = Vec::new();
     while has_next_item(input, &mut left)? {
         items.push(item(input, depth + 1)?);
@@ -88,7 +88,7 @@ fn list(input: &mut Cursor<'_>, mut left: Option<u64>, depth: usize) -> Option<V
     Some(items.into())
 }
 
-fn map(input: &mut Cursor<'_>, mut left: Option<u64>, depth: usize) -> Option<Value> {
+fn map(input: &mut ByteCursor<'_>, mut left: Option<u64>, depth: usize) -> Option<Value> {
     let mut members = Map::new();
     while has_next_item(input, &mut left)? {
         members.insert(key(item(input, depth + 1)?), item(input, depth + 1)?);

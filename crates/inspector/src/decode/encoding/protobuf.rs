@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::tree::float;
 use super::{MAX_DEPTH, opaque, printable_text};
-use crate::decode::cursor::Cursor;
+use crate::decode::cursor::ByteCursor;
 
 pub(super) fn read(bytes: &[u8]) -> Option<Value> {
     fields(bytes, 0)
@@ -13,7 +13,7 @@ pub(super) fn read(bytes: &[u8]) -> Option<Value> {
 
 /// Reads a message. Empty bytes are a valid message without fields.
 fn fields(bytes: &[u8], depth: usize) -> Option<Value> {
-    let mut input = Cursor(bytes);
+    let mut input = ByteCursor(bytes);
     let mut fields = Vec::new();
     while !input.is_empty() {
         let key = input.varint(5)?;

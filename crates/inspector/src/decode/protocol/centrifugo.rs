@@ -1,7 +1,7 @@
 //! Decodes Centrifugo's client protocol 2 in JSON: commands and replies with ids, and pushes. A message can contain
 //! several, one per line. An empty object is a ping of the server or the pong of a client.
 
-use crate::decode::raw_message::{Object, RawMessage, name};
+use crate::decode::raw_message::{JsonObject, RawMessage, name};
 use crate::decode::{Decoded, MAX_TOGETHER};
 use crate::record::Side;
 
@@ -13,7 +13,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     Decoded::together(raw.collect::<Option<_>>()?)
 }
 
-fn decode_one(from: Side, mut object: Object) -> Option<Decoded> {
+fn decode_one(from: Side, mut object: JsonObject) -> Option<Decoded> {
     if object.is_empty() {
         let ping = Some("ping".to_owned());
         let (event, request, reply_to) = match from {

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::decode::raw_message::{Object, RawMessage, name};
+use crate::decode::raw_message::{JsonObject, RawMessage, name};
 use crate::decode::{Decoded, MAX_TOGETHER};
 
 pub(super) fn decode(protocol: &'static str, raw: RawMessage<'_>) -> Option<Decoded> {
@@ -23,7 +23,7 @@ pub(super) fn decode(protocol: &'static str, raw: RawMessage<'_>) -> Option<Deco
     Decoded::together(decoded.collect::<Option<_>>()?)
 }
 
-fn decode_one(protocol: &'static str, mut call: Object) -> Option<Decoded> {
+fn decode_one(protocol: &'static str, mut call: JsonObject) -> Option<Decoded> {
     let id = name(call.get("id"));
     let session = name(call.get("sessionId"));
     let decoded = if let Some(method) = name(call.get("method")) {

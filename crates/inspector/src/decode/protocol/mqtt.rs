@@ -2,7 +2,7 @@
 //! WebSocket messages carry a stream of packets, so a packet may span several. The user name and password of a CONNECT
 //! are never shown.
 
-use crate::decode::cursor::Cursor;
+use crate::decode::cursor::ByteCursor;
 use crate::decode::raw_message::RawMessage;
 use crate::decode::{Decoded, MAX_TOGETHER, encoding};
 
@@ -35,7 +35,7 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     if raw.text().is_some() {
         return None;
     }
-    let mut input = Cursor(raw.bytes);
+    let mut input = ByteCursor(raw.bytes);
     let mut packets = Vec::new();
     while packets.len() < MAX_TOGETHER - 1 && !input.is_empty() {
         let mut ahead = input;
@@ -57,15 +57,15 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
 
 /// Whether the message begins with a CONNECT, which is the first packet of a client.
 pub(super) fn is_connect(raw: RawMessage<'_>) -> bool {
-    let mut input = Cursor(raw.bytes);
+    let mut input = ByteCursor(raw.bytes);
     input.byte() == Some(0x10) && input.varint(4).is_some() && matches!(long_text(&mut input), Some("MQTT" | "MQIsdp"))
 }
 
-fn packet(input: &mut Cursor<'_>) -> Option<Decoded> {
+fn packet(input: &mut ByteCursor<'_>) -> Option<Decoded> {
     let first = input.byte()?;
     let (kind, flags) = (first >> 4, first & 0xf);
     let length = input.varint(4)?;
-    let mut body = Cursor(input.take(usize::try_from(length).ok()?)?);
+    let mut body = ByteCursor(input.take(usize::try_from(length).ok()?)?);
     // Every type except PUBLISH has fixed flags (§2.1.3). Checking them rejects bytes from the middle of a packet that
     // began in an earlier WebSocket message.
     let expected = if matches!(kind, 6 | 8 | 10) { 2 } else { 0 };
@@ -107,10 +107,10 @@ fn answer(decoded: Decoded, request: &str, reason: u8) -> Decoded {
 
 /// The reason codes of a SUBACK or UNSUBACK, one for each topic filter. In version 5, properties precede the codes: a
 /// reason text and user properties (§3.9.2.1). They are skipped if the body parses as such properties.
-fn codes(body: Cursor<'_>) -> &[u8] {
-    fn behind_properties(mut body: Cursor<'_>) -> Option<&[u8]> {
+fn codes(body: ByteCursor<'_>) -> &[u8] {
+    fn behind_properties(mut body: ByteCursor<'_>) -> Option<&[u8]> {
         let length = body.varint(4)?;
-        let mut properties = Cursor(body.take(usize::try_from(length).ok()?)?);
+        let mut properties = ByteCursor(body.take(usize::try_from(length).ok()?)?);
         while !properties.is_empty() {
             let texts = match properties.byte()? {
                 31 => 1,
@@ -125,13 +125,13 @@ fn codes(body: Cursor<'_>) -> &[u8] {
 }
 
 /// Sets the packet identifier as the name of the request.
-fn with_request_id(decoded: Decoded, body: &mut Cursor<'_>) -> Option<Decoded> {
+fn with_request_id(decoded: Decoded, body: &mut ByteCursor<'_>) -> Option<Decoded> {
     let id = Some(body.number(2)?.to_string());
     Some(Decoded { request: id.clone(), ..decoded }.part("packet_id", id))
 }
 
 /// Decodes CONNECT. Everything after the client identifier (§3.1) may be secret and is left out.
-fn connect(decoded: Decoded, body: &mut Cursor<'_>) -> Option<Decoded> {
+fn connect(decoded: Decoded, body: &mut ByteCursor<'_>) -> Option<Decoded> {
     let (name, level, flags) = (long_text(body)?, body.byte()?, body.byte()?);
     let keep_alive = body.number(2)?;
     if level == 5 {
@@ -150,7 +150,7 @@ fn connect(decoded: Decoded, body: &mut Cursor<'_>) -> Option<Decoded> {
     Some(decoded.part("clean_start", Some((flags & 2 != 0).to_string())))
 }
 
-fn publish(decoded: Decoded, flags: u8, mut body: Cursor<'_>) -> Option<Decoded> {
+fn publish(decoded: Decoded, flags: u8, mut body: ByteCursor<'_>) -> Option<Decoded> {
     let qos = flags >> 1 & 3;
     let topic = long_text(&mut body).filter(|_| qos < 3)?;
     let id = if qos > 0 { Some(body.number(2)?.to_string()) } else { None };
@@ -170,9 +170,9 @@ fn publish(decoded: Decoded, flags: u8, mut body: Cursor<'_>) -> Option<Decoded>
 }
 
 /// Reads the properties of a PUBLISH in version 5 (§3.3.2.3), if there are any.
-fn properties(input: &mut Cursor<'_>, parts: &mut Vec<(&'static str, String)>) -> Option<()> {
+fn properties(input: &mut ByteCursor<'_>, parts: &mut Vec<(&'static str, String)>) -> Option<()> {
     let length = input.varint(4)?;
-    let mut body = Cursor(input.take(usize::try_from(length).ok()?)?);
+    let mut body = ByteCursor(input.take(usize::try_from(length).ok()?)?);
     while !body.is_empty() {
         let (name, value) = match body.byte()? {
             1 => ("payload_format_indicator", body.byte()?.to_string()),
@@ -195,8 +195,8 @@ fn properties(input: &mut Cursor<'_>, parts: &mut Vec<(&'static str, String)>) -
 
 /// Reads the topic filters of a SUBSCRIBE or an UNSUBSCRIBE. In a SUBSCRIBE, a byte of options follows each filter. The
 /// first filter becomes the topic of the result.
-fn filters(decoded: Decoded, with_options: bool, body: Cursor<'_>) -> Option<Decoded> {
-    let read = |mut body: Cursor<'_>| {
+fn filters(decoded: Decoded, with_options: bool, body: ByteCursor<'_>) -> Option<Decoded> {
+    let read = |mut body: ByteCursor<'_>| {
         let mut filters = Vec::new();
         while !body.is_empty() {
             // A filter cannot be empty (§4.7.3). With this check, a version 5 body, which begins with properties, fails
@@ -208,7 +208,7 @@ fn filters(decoded: Decoded, with_options: bool, body: Cursor<'_>) -> Option<Dec
         }
         Some(filters)
     };
-    let behind_properties = |mut body: Cursor<'_>| {
+    let behind_properties = |mut body: ByteCursor<'_>| {
         let length = body.varint(4)?;
         body.take(usize::try_from(length).ok()?)?;
         read(body)
@@ -219,7 +219,7 @@ fn filters(decoded: Decoded, with_options: bool, body: Cursor<'_>) -> Option<Dec
 }
 
 /// Reads text with a length of two bytes (§1.5.4).
-fn long_text<'a>(input: &mut Cursor<'a>) -> Option<&'a str> {
+fn long_text<'a>(input: &mut ByteCursor<'a>) -> Option<&'a str> {
     let length = input.number(2)?;
     input.text(usize::try_from(length).ok()?)
 }

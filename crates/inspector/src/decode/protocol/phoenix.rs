@@ -18,7 +18,7 @@ use serde_json::Value;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Message, PayloadRef, Ref, Serializer, V1Json, V2Json, events};
 
 use super::phoenix_history;
-use crate::decode::cursor::Cursor;
+use crate::decode::cursor::ByteCursor;
 use crate::decode::raw_message::{RawMessage, name};
 use crate::decode::{Decoded, Encoding, encoding};
 use crate::record::Side;
@@ -55,7 +55,7 @@ pub(super) fn is_likely_binary(raw: RawMessage<'_>) -> bool {
 
 /// The fields that a Phoenix message has in all versions of the protocol.
 #[derive(Default)]
-struct Parts {
+struct PhoenixFields {
     join_ref: Option<String>,
     message_ref: Option<String>,
     topic: String,
@@ -64,7 +64,7 @@ struct Parts {
     body: Option<Value>,
 }
 
-impl Parts {
+impl PhoenixFields {
     fn decoded(self, from: Side) -> Decoded {
         let is_reply = self.event == events::REPLY;
         let is_heartbeat = self.topic == events::PHOENIX && (is_reply || self.event == events::HEARTBEAT);
@@ -93,13 +93,13 @@ fn read(wire: &(impl Serializer + ClientSerializer), raw: RawMessage<'_>) -> Opt
     parts.map(|parts| parts.decoded(raw.from))
 }
 
-fn of_client(message: Message<'_>) -> Option<Parts> {
+fn of_client(message: Message<'_>) -> Option<PhoenixFields> {
     let reference = |reference: &Ref<'_>| (!reference.is_null()).then(|| reference.to_text().into_owned());
     let body = match message.payload {
         PayloadRef::Json(_) => message.payload.parse().ok()?,
         PayloadRef::Binary(bytes) => encoding::content(bytes),
     };
-    Some(Parts {
+    Some(PhoenixFields {
         join_ref: reference(&message.join_ref),
         message_ref: reference(&message.message_ref),
         topic: message.topic.as_str()?.to_owned(),
@@ -109,12 +109,12 @@ fn of_client(message: Message<'_>) -> Option<Parts> {
     })
 }
 
-fn of_server(incoming: Incoming<'_>) -> Option<Parts> {
+fn of_server(incoming: Incoming<'_>) -> Option<PhoenixFields> {
     let body = match incoming.payload.as_binary() {
         Some(bytes) => encoding::content(bytes),
         None => incoming.payload.parse().ok()?,
     };
-    Some(Parts {
+    Some(PhoenixFields {
         join_ref: incoming.join_ref.map(Into::into),
         message_ref: incoming.message_ref.map(Into::into),
         topic: incoming.topic.into_owned(),
@@ -125,7 +125,7 @@ fn of_server(incoming: Incoming<'_>) -> Option<Parts> {
 }
 
 fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
-    let mut input = Cursor(raw.bytes);
+    let mut input = ByteCursor(raw.bytes);
     let of_client = input.byte()? == 3;
     let lengths = input.take(if of_client { 5 } else { 3 })?;
     let is_json = input.byte()? != 0;
@@ -135,7 +135,7 @@ fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
     let (topic, event, metadata) = (names.next()?, names.next()?, names.next()?);
     let body = if is_json { serde_json::from_slice(input.0).ok()? } else { encoding::content(input.0) };
     let (topic, body) = (topic.to_owned(), Some(body));
-    let parts = Parts { join_ref, message_ref, topic, event: "broadcast".to_owned(), status: None, body };
+    let parts = PhoenixFields { join_ref, message_ref, topic, event: "broadcast".to_owned(), status: None, body };
     let metadata = Some(metadata.to_owned()).filter(|metadata| !metadata.is_empty());
     Some(parts.decoded(raw.from).part("user_event", Some(event.to_owned())).part("metadata", metadata))
 }
@@ -162,7 +162,7 @@ fn decode_items(from: Side, message: Value) -> Option<Decoded> {
     }
     let (join_ref, message_ref) = (name(Some(join_ref)), name(Some(message_ref)));
     let (topic, event) = (topic.clone(), event.clone());
-    Some(Parts { join_ref, message_ref, topic, event, status, body }.decoded(from))
+    Some(PhoenixFields { join_ref, message_ref, topic, event, status, body }.decoded(from))
 }
 
 /// Collects the first four items of a list, and ignores the rest, even if it is not valid.

@@ -3,8 +3,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::decode::cursor::Cursor;
-use crate::decode::raw_message::{Object, RawMessage, name};
+use crate::decode::cursor::ByteCursor;
+use crate::decode::raw_message::{JsonObject, RawMessage, name};
 use crate::decode::{Decoded, Encoding, MAX_TOGETHER};
 use crate::record::Side;
 
@@ -26,13 +26,13 @@ pub(super) fn is_json(raw: RawMessage<'_>) -> bool {
     raw.bytes.last() == Some(&END) && decode(raw).is_some()
 }
 
-fn of_json(bytes: &[u8]) -> Option<Vec<Object>> {
+fn of_json(bytes: &[u8]) -> Option<Vec<JsonObject>> {
     let records = bytes.split(|byte| *byte == END).filter(|record| !record.is_empty()).take(MAX_TOGETHER);
     records.map(|record| serde_json::from_slice(record).ok()).collect()
 }
 
-fn of_message_pack(bytes: &[u8]) -> Option<Vec<Object>> {
-    let mut input = Cursor(bytes);
+fn of_message_pack(bytes: &[u8]) -> Option<Vec<JsonObject>> {
+    let mut input = ByteCursor(bytes);
     let mut records = Vec::new();
     while !input.is_empty() && records.len() < MAX_TOGETHER {
         let length = usize::try_from(input.varint(5)?).ok()?;
@@ -42,7 +42,7 @@ fn of_message_pack(bytes: &[u8]) -> Option<Vec<Object>> {
 }
 
 /// Converts a MessagePack list to an object with the names of the JSON format.
-fn named(record: Value) -> Option<Object> {
+fn named(record: Value) -> Option<JsonObject> {
     let Value::Array(items) = record else { return None };
     let names: &[&str] = match items.first()?.as_u64()? {
         1 | 4 => &["type", "headers", "invocationId", "target", "arguments", "streamIds"],
@@ -59,7 +59,7 @@ fn named(record: Value) -> Option<Object> {
     Some(Map::from_iter(names.iter().map(|name| (*name).to_owned()).zip(items)))
 }
 
-fn message(from: Side, mut record: Object) -> Option<Decoded> {
+fn message(from: Side, mut record: JsonObject) -> Option<Decoded> {
     let Some(kind) = record.get("type") else { return handshake(from, record) };
     let id = name(record.get("invocationId"));
     let is_failed = record.get("error").is_some_and(|error| !error.is_null());
@@ -91,7 +91,7 @@ fn message(from: Side, mut record: Object) -> Option<Decoded> {
 }
 
 /// Decodes the handshake, which selects the protocol, and its answer.
-fn handshake(from: Side, record: Object) -> Option<Decoded> {
+fn handshake(from: Side, record: JsonObject) -> Option<Decoded> {
     let handshake = Some("handshake".to_owned());
     let decoded = Decoded::of(PROTOCOL, "handshake");
     let decoded = match from {
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(decode(RawMessage::by_server(failed).binary()).unwrap().summary, "Completion error Error");
         assert_eq!(decode(RawMessage::by_client(&invocation[..9]).binary()), None);
         // This record has 123 bytes, so its length prefix is the character `{`, with which JSON begins too.
-        let record = rmp_serde::to_vec(&(1, Object::new(), "xyz", "method", ["a".repeat(105)], [0; 0])).unwrap();
+        let record = rmp_serde::to_vec(&(1, JsonObject::new(), "xyz", "method", ["a".repeat(105)], [0; 0])).unwrap();
         assert_eq!(record.len(), usize::from(b'{'));
         let decoded = decode(RawMessage::by_client(&[b"{", &record[..]].concat()).binary()).unwrap();
         assert_eq!((decoded.event.as_deref(), decoded.request.as_deref()), (Some("method"), Some("xyz")));

@@ -9,7 +9,7 @@ use super::{Protocol, graphql, mqtt, phoenix, signalr, socket_io, stomp, wamp};
 use crate::decode::raw_message::RawMessage;
 
 /// The fields of a JSON object, with their values unparsed.
-type Members<'a> = BTreeMap<&'a str, &'a RawValue>;
+type UnparsedFields<'a> = BTreeMap<&'a str, &'a RawValue>;
 
 pub(super) fn sniff(raw: RawMessage<'_>) -> Option<Protocol> {
     match raw.bytes.first()? {
@@ -33,11 +33,12 @@ fn of_list(raw: RawMessage<'_>) -> Option<Protocol> {
     if wamp::is_opening(raw) {
         return Some(Protocol::Wamp);
     }
-    let first: Members<'_> = serde_json::from_slice::<Vec<Members<'_>>>(raw.bytes).ok()?.into_iter().next()?;
+    let first: UnparsedFields<'_> =
+        serde_json::from_slice::<Vec<UnparsedFields<'_>>>(raw.bytes).ok()?.into_iter().next()?;
     first.contains_key("jsonrpc").then_some(Protocol::JsonRpc)
 }
 
-fn of_object(members: &Members<'_>) -> Option<Protocol> {
+fn of_object(members: &UnparsedFields<'_>) -> Option<Protocol> {
     let has = |name: &str| members.contains_key(name);
     let text = |name: &str| text(members, name);
     let (event, kind) = (text("event"), text("type"));
@@ -63,13 +64,13 @@ fn of_object(members: &Members<'_>) -> Option<Protocol> {
 }
 
 /// The JSON text of a field's value, without the quotes if it is a string. Empty if the field is missing.
-fn text<'a>(members: &Members<'a>, name: &str) -> &'a str {
+fn text<'a>(members: &UnparsedFields<'a>, name: &str) -> &'a str {
     members.get(name).map_or("", |value| value.get()).trim_matches('"')
 }
 
 /// Whether the object looks like Action Cable: a subscription's message with an `identifier`, a bare `welcome`, or a
 /// `ping` with a time.
-fn is_of_action_cable(members: &Members<'_>) -> bool {
+fn is_of_action_cable(members: &UnparsedFields<'_>) -> bool {
     let has = |name: &str| members.contains_key(name);
     let is_of_subscription = has("identifier") && (has("command") || has("message") || has("type"));
     let is_of_connection = match text(members, "type") {

@@ -1,7 +1,7 @@
 //! Decodes STOMP 1.0 to 1.2: a command, headers, an empty line, a body and a zero byte. Single newlines are heartbeats.
 //! Only the headers in [`SHOWN_HEADERS`] are shown, because others can be secrets, such as `passcode`.
 
-use crate::decode::cursor::Cursor;
+use crate::decode::cursor::ByteCursor;
 use crate::decode::raw_message::RawMessage;
 use crate::decode::{Decoded, MAX_TOGETHER, encoding};
 
@@ -44,7 +44,7 @@ const SHOWN_HEADERS: [&str; 13] = [
 ];
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
-    let mut input = Cursor(raw.bytes);
+    let mut input = ByteCursor(raw.bytes);
     let mut frames = Vec::new();
     while frames.len() < MAX_TOGETHER {
         input.0 = skip_newlines(input.0);
@@ -64,7 +64,7 @@ pub(super) fn is_likely(raw: RawMessage<'_>) -> bool {
     raw.bytes.contains(&b'\n') && decode(raw).is_some()
 }
 
-impl<'a> Cursor<'a> {
+impl<'a> ByteCursor<'a> {
     /// The next line, without the carriage return that version 1.2 allows.
     fn line(&mut self) -> Option<&'a str> {
         let line = std::str::from_utf8(self.until(b'\n')).ok()?;
@@ -77,7 +77,7 @@ fn skip_newlines(bytes: &[u8]) -> &[u8] {
     &bytes[newlines..]
 }
 
-fn frame(input: &mut Cursor<'_>) -> Option<Decoded> {
+fn frame(input: &mut ByteCursor<'_>) -> Option<Decoded> {
     let command = input.line().filter(|line| COMMANDS.contains(line))?;
     let mut headers = Vec::new();
     while !input.is_empty()

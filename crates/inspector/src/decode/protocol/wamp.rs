@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::decode::cursor::Cursor;
+use crate::decode::cursor::ByteCursor;
 use crate::decode::raw_message::{RawMessage, name};
 use crate::decode::{Decoded, Encoding, MAX_TOGETHER};
 
@@ -24,33 +24,33 @@ enum Pairing {
 use Pairing::{Answers, Asks, Opened, Opens};
 
 /// A message type: its number and name, how it is matched, the index of its URI, and that of its payload.
-struct Kind(u64, &'static str, Pairing, Option<usize>, usize);
+struct WampMessageType(u64, &'static str, Pairing, Option<usize>, usize);
 
-const KINDS: [Kind; 24] = [
-    Kind(1, "HELLO", Opens, Some(1), 2),
-    Kind(2, "WELCOME", Opened, None, 2),
-    Kind(3, "ABORT", Opened, Some(2), 1),
-    Kind(4, "CHALLENGE", Opened, None, 1),
-    Kind(5, "AUTHENTICATE", Pairing::None, None, 2),
-    Kind(6, "GOODBYE", Pairing::None, Some(2), 1),
-    Kind(8, "ERROR", Answers(2), Some(4), 5),
-    Kind(16, "PUBLISH", Asks, Some(3), 4),
-    Kind(17, "PUBLISHED", Answers(1), None, 2),
-    Kind(32, "SUBSCRIBE", Asks, Some(3), 4),
-    Kind(33, "SUBSCRIBED", Answers(1), None, 2),
-    Kind(34, "UNSUBSCRIBE", Asks, None, 2),
-    Kind(35, "UNSUBSCRIBED", Answers(1), None, 2),
-    Kind(36, "EVENT", Pairing::None, None, 4),
-    Kind(48, "CALL", Asks, Some(3), 4),
-    Kind(49, "CANCEL", Pairing::None, None, 2),
-    Kind(50, "RESULT", Answers(1), None, 3),
-    Kind(64, "REGISTER", Asks, Some(3), 4),
-    Kind(65, "REGISTERED", Answers(1), None, 2),
-    Kind(66, "UNREGISTER", Asks, None, 2),
-    Kind(67, "UNREGISTERED", Answers(1), None, 2),
-    Kind(68, "INVOCATION", Asks, None, 4),
-    Kind(69, "INTERRUPT", Pairing::None, None, 2),
-    Kind(70, "YIELD", Answers(1), None, 3),
+const KINDS: [WampMessageType; 24] = [
+    WampMessageType(1, "HELLO", Opens, Some(1), 2),
+    WampMessageType(2, "WELCOME", Opened, None, 2),
+    WampMessageType(3, "ABORT", Opened, Some(2), 1),
+    WampMessageType(4, "CHALLENGE", Opened, None, 1),
+    WampMessageType(5, "AUTHENTICATE", Pairing::None, None, 2),
+    WampMessageType(6, "GOODBYE", Pairing::None, Some(2), 1),
+    WampMessageType(8, "ERROR", Answers(2), Some(4), 5),
+    WampMessageType(16, "PUBLISH", Asks, Some(3), 4),
+    WampMessageType(17, "PUBLISHED", Answers(1), None, 2),
+    WampMessageType(32, "SUBSCRIBE", Asks, Some(3), 4),
+    WampMessageType(33, "SUBSCRIBED", Answers(1), None, 2),
+    WampMessageType(34, "UNSUBSCRIBE", Asks, None, 2),
+    WampMessageType(35, "UNSUBSCRIBED", Answers(1), None, 2),
+    WampMessageType(36, "EVENT", Pairing::None, None, 4),
+    WampMessageType(48, "CALL", Asks, Some(3), 4),
+    WampMessageType(49, "CANCEL", Pairing::None, None, 2),
+    WampMessageType(50, "RESULT", Answers(1), None, 3),
+    WampMessageType(64, "REGISTER", Asks, Some(3), 4),
+    WampMessageType(65, "REGISTERED", Answers(1), None, 2),
+    WampMessageType(66, "UNREGISTER", Asks, None, 2),
+    WampMessageType(67, "UNREGISTERED", Answers(1), None, 2),
+    WampMessageType(68, "INVOCATION", Asks, None, 4),
+    WampMessageType(69, "INTERRUPT", Pairing::None, None, 2),
+    WampMessageType(70, "YIELD", Answers(1), None, 3),
 ];
 
 pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
@@ -77,7 +77,7 @@ fn messages(raw: RawMessage<'_>) -> Option<Vec<Value>> {
     if raw.bytes.first() != Some(&0) {
         return Some(vec![read(raw.bytes)?]);
     }
-    let mut input = Cursor(raw.bytes);
+    let mut input = ByteCursor(raw.bytes);
     let mut messages = Vec::new();
     while !input.is_empty() && messages.len() < MAX_TOGETHER {
         let length = input.number(4)?;
@@ -89,7 +89,7 @@ fn messages(raw: RawMessage<'_>) -> Option<Vec<Value>> {
 fn decode_one(message: Value) -> Option<Decoded> {
     let Value::Array(mut items) = message else { return None };
     let number = items.first()?.as_u64()?;
-    let Kind(_, event, pairing, uri, rest) = KINDS.into_iter().find(|kind| kind.0 == number)?;
+    let WampMessageType(_, event, pairing, uri, rest) = KINDS.into_iter().find(|kind| kind.0 == number)?;
     let uri = uri.and_then(|at| name(items.get(at)));
     // A PUBLISH gets an answer only if it has the option `acknowledge`.
     let is_asking = event != "PUBLISH" || items.get(2)?.get("acknowledge") == Some(&Value::Bool(true));

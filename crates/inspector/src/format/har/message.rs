@@ -12,7 +12,7 @@ use wingbeat_websocket::{MessageKind, Opcode};
 use crate::{
     format::{
         date,
-        frame::{Details, Outline, decoded},
+        frame::{FrameJsonDetails, FrameOutline, decoded},
     },
     record::{self, Entry, Frame, Side, Timestamp},
 };
@@ -20,7 +20,7 @@ use crate::{
 /// An item of `_webSocketMessages`: a message, or a control frame or error that another program has stored there.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::format) struct Message<'m> {
+pub(in crate::format) struct HarMessage<'m> {
     /// `send`, `receive` or `error`.
     #[serde(rename = "type")]
     direction: Cow<'m, str>,
@@ -39,14 +39,14 @@ pub(in crate::format) struct Message<'m> {
     #[serde(rename = "_wireLength", skip_deserializing)]
     wire_length: u64,
     #[serde(rename = "_frame")]
-    details: Option<Details<'m>>,
+    details: Option<FrameJsonDetails<'m>>,
 }
 
-impl<'m> Message<'m> {
+impl<'m> HarMessage<'m> {
     /// The item for `message`, which ends with `frame`.
     pub(super) fn new(frame: &'m Frame, message: &'m record::Message, compressed: bool) -> Self {
         let opcode = Opcode::from(message.kind) as u8;
-        let mut details = Details::new(frame, opcode, frame.fin.then_some(message.kind));
+        let mut details = FrameJsonDetails::new(frame, opcode, frame.fin.then_some(message.kind));
         let data = match (message.kind, String::from_utf8_lossy(&message.payload)) {
             (MessageKind::Binary, _) => STANDARD.encode(&message.payload).into(),
             (MessageKind::Text, text) => {
@@ -117,7 +117,7 @@ impl<'m> Message<'m> {
         let text = || Bytes::from(data.clone().into_owned());
         // Some programs write binary data as text instead of base64.
         let content = if bits == Opcode::Text as u8 { text() } else { decoded(&data).unwrap_or_else(|_| text()) };
-        let frame = details.frame(number, Outline { connection, at, from, opcode: bits, message, content })?;
+        let frame = details.frame(number, FrameOutline { connection, at, from, opcode: bits, message, content })?;
         Ok(Entry::Frame(Box::new(frame)))
     }
 }

@@ -25,7 +25,7 @@ mod message;
 mod reading;
 mod writing;
 
-pub(super) use message::Message;
+pub(super) use message::HarMessage;
 pub use reading::read;
 pub(super) use reading::{HarEntry, entries, read_incomplete};
 pub use writing::write;

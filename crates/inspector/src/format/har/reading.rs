@@ -6,24 +6,24 @@ use std::collections::HashSet;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::message::{Message, number};
+use super::message::{HarMessage, number};
 use crate::{
     format::{
         ReadError, Recording,
-        connection::{Ending, Numbered},
+        connection::{EndJson, NumberedConnection},
         date, ndjson,
-        objects::{Broken, Object, Objects, leniently},
+        objects::{JsonScanError, LocatedJson, Objects, leniently},
     },
     record::{Entry, Handshake, Timestamp},
 };
 
 #[derive(Deserialize)]
 struct Har {
-    log: Log,
+    log: HarLog,
 }
 
 #[derive(Deserialize)]
-struct Log {
+struct HarLog {
     entries: Vec<HarEntry>,
 }
 
@@ -33,23 +33,23 @@ struct Log {
 pub(in crate::format) struct HarEntry {
     #[serde(rename = "startedDateTime")]
     pub(in crate::format) started: Option<String>,
-    pub(in crate::format) request: Request,
-    pub(in crate::format) response: Response,
+    pub(in crate::format) request: HarRequest,
+    pub(in crate::format) response: HarResponse,
     #[serde(rename = "_resourceType")]
     pub(in crate::format) resource_type: Option<String>,
     #[serde(rename = "_webSocketMessages")]
-    pub(in crate::format) messages: Option<Vec<Message<'static>>>,
+    pub(in crate::format) messages: Option<Vec<HarMessage<'static>>>,
     #[serde(rename = "_webSocketFrames")]
     frames: Option<Vec<Box<RawValue>>>,
     #[serde(rename = "_webSocketClose")]
-    pub(in crate::format) close: Option<Ending>,
+    pub(in crate::format) close: Option<EndJson>,
     #[serde(rename = "_webSocketConnection")]
-    connection: Option<Numbered>,
+    connection: Option<NumberedConnection>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(in crate::format) struct Request {
+pub(in crate::format) struct HarRequest {
     method: Option<String>,
     pub(in crate::format) url: Option<String>,
     http_version: Option<String>,
@@ -59,28 +59,28 @@ pub(in crate::format) struct Request {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(in crate::format) struct Response {
+pub(in crate::format) struct HarResponse {
     #[serde(deserialize_with = "number")]
     pub(in crate::format) status: Option<f64>,
     #[serde(deserialize_with = "fields")]
     pub(in crate::format) headers: Vec<(String, String)>,
-    content: Option<Content>,
+    content: Option<HarContent>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Content {
+struct HarContent {
     text: Option<String>,
 }
 
 /// The headers. Those without a name are ignored.
 fn fields<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, String)>, D::Error> {
     #[derive(Deserialize)]
-    struct Field {
+    struct HarHeader {
         name: Option<String>,
         value: Option<String>,
     }
-    let fields = Option::<Vec<Field>>::deserialize(deserializer)?.unwrap_or_default();
+    let fields = Option::<Vec<HarHeader>>::deserialize(deserializer)?.unwrap_or_default();
     Ok(fields.into_iter().filter_map(|field| Some((field.name?, field.value.unwrap_or_default()))).collect())
 }
 
@@ -103,8 +103,8 @@ pub(in crate::format) fn read_incomplete(text: &str) -> Option<Recording> {
     let (mut websockets, mut cut_in_line) = (Vec::new(), None);
     for object in Objects::new(rest) {
         match object {
-            Ok(Object { json, .. }) => websockets.push(leniently(json, |json| serde_json::from_str(json)).ok()?),
-            Err(Broken::Cut { line } | Broken::Wrong { line, .. }) => {
+            Ok(LocatedJson { json, .. }) => websockets.push(leniently(json, |json| serde_json::from_str(json)).ok()?),
+            Err(JsonScanError::Cut { line } | JsonScanError::Wrong { line, .. }) => {
                 cut_in_line = Some(line + log.bytes().filter(|byte| *byte == b'\n').count());
             }
         }
@@ -172,7 +172,7 @@ impl HarEntry {
     }
 }
 
-fn handshake(request: Request, response: Response) -> Handshake {
+fn handshake(request: HarRequest, response: HarResponse) -> Handshake {
     let url = request.url.unwrap_or_default();
     let version = request.http_version.unwrap_or_default().to_ascii_uppercase();
     Handshake {
@@ -197,9 +197,9 @@ fn last_number(entries: &[Entry]) -> u64 {
 }
 
 /// The entries for `messages`. Frames without a number get the next free one, ordered by time.
-fn numbered(id: u64, opened_at: Timestamp, messages: Vec<Message<'_>>, last: u64) -> Result<Vec<Entry>, String> {
-    let at = |message: &Message<'_>| message.time.map_or(opened_at, Timestamp::of_number);
-    let mut last = messages.iter().filter_map(Message::number).fold(last, u64::max);
+fn numbered(id: u64, opened_at: Timestamp, messages: Vec<HarMessage<'_>>, last: u64) -> Result<Vec<Entry>, String> {
+    let at = |message: &HarMessage<'_>| message.time.map_or(opened_at, Timestamp::of_number);
+    let mut last = messages.iter().filter_map(HarMessage::number).fold(last, u64::max);
     let mut messages: Vec<_> = messages.into_iter().enumerate().collect();
     messages.sort_by_key(|(_, message)| at(message));
     let entries = messages.into_iter().map(|(index, message)| {

@@ -6,10 +6,10 @@ use std::{borrow::Cow, collections::BTreeMap, io, net::IpAddr};
 use http::{StatusCode, Uri};
 use serde_json::{Value, json, value::RawValue};
 
-use super::Message;
+use super::HarMessage;
 use crate::{
     format::{
-        connection::{Ending, Numbered, State},
+        connection::{ConnectionJson, EndJson, NumberedConnection},
         date, ndjson,
     },
     record::{Connection, Entry, Handshake, Side},
@@ -52,7 +52,7 @@ fn entry(id: u64, entries: &[&Entry]) -> Value {
     let milliseconds = last.unwrap_or_default().since(connection.opened_at).as_secs_f64() * 1e3;
     let (messages, frames) = split_entries(entries);
     let handshake = &connection.handshake;
-    let state = State::new(&Connection { end: None, ..connection.clone().into_owned() });
+    let state = ConnectionJson::new(&Connection { end: None, ..connection.clone().into_owned() });
     let mut entry = json!({
         "startedDateTime": date::format(connection.opened_at),
         "time": milliseconds,
@@ -64,10 +64,10 @@ fn entry(id: u64, entries: &[&Entry]) -> Value {
         "_resourceType": "websocket",
         "_webSocketMessages": messages,
         "_webSocketFrames": frames,
-        "_webSocketConnection": Numbered { id, state },
+        "_webSocketConnection": NumberedConnection { id, state },
     });
     if let Some(end) = end {
-        entry["_webSocketClose"] = json!(Ending::new(end));
+        entry["_webSocketClose"] = json!(EndJson::new(end));
     }
     if let Ok(uri) = handshake.url.parse::<Uri>() {
         let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("wss") { 443 } else { 80 });
@@ -80,7 +80,7 @@ fn entry(id: u64, entries: &[&Entry]) -> Value {
 }
 
 /// The messages, and all other frames and violations.
-fn split_entries<'e>(entries: &[&'e Entry]) -> (Vec<Message<'e>>, Vec<Box<RawValue>>) {
+fn split_entries<'e>(entries: &[&'e Entry]) -> (Vec<HarMessage<'e>>, Vec<Box<RawValue>>) {
     let (mut messages, mut frames) = (Vec::new(), Vec::new());
     // RSV1 is set only on the first frame of a message (RFC 7692 §6).
     let mut is_compressed = [false; 2];
@@ -92,7 +92,7 @@ fn split_entries<'e>(entries: &[&'e Entry]) -> (Vec<Message<'e>>, Vec<Box<RawVal
                     *is_compressed = frame.reserved & 4 != 0;
                 }
                 if let Some(message) = &frame.message {
-                    messages.push(Message::new(frame, message, *is_compressed));
+                    messages.push(HarMessage::new(frame, message, *is_compressed));
                     continue;
                 }
             }

@@ -76,7 +76,8 @@ fn incoming(message: Message<'_>) -> Result<Incoming<'_>, DecodeError> {
 /// Splits the payload of a reply into status and response.
 fn split_reply(mut incoming: Incoming<'_>) -> Result<Incoming<'_>, DecodeError> {
     if incoming.event == events::REPLY && incoming.status.is_none() {
-        let reply: Reply<'_> = incoming.payload.parse().map_err(|error| DecodeError::Json(de::Error::custom(error)))?;
+        let reply: ReplyPayload<'_> =
+            incoming.payload.parse().map_err(|error| DecodeError::Json(de::Error::custom(error)))?;
         incoming.status = Some(reply.status);
         incoming.payload = RawPayload::from_text(reply.response.get());
     }
@@ -85,7 +86,7 @@ fn split_reply(mut incoming: Incoming<'_>) -> Result<Incoming<'_>, DecodeError> 
 
 /// The payload of a `phx_reply`.
 #[derive(Deserialize)]
-struct Reply<'a> {
+struct ReplyPayload<'a> {
     #[serde(borrow)]
     status: Cow<'a, str>,
     #[serde(borrow, default = "null")]

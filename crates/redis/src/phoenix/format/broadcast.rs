@@ -5,9 +5,9 @@ use wingbeat_channels::etf::{Limits, Reader, Term};
 use wingbeat_phoenix::{Payload, PayloadRef, events};
 
 use super::from_json::from_json;
-use super::packet::{self, Mode, NAMES, Packet};
-use super::to_json::{Structs, to_json};
-use super::{MAX_DEPTH, Unfit};
+use super::packet::{self, NAMES, PacketMode, PhoenixPacket};
+use super::to_json::{StructFields, to_json};
+use super::{BridgeError, MAX_DEPTH};
 
 const STRUCT: &str = "Elixir.Phoenix.Socket.Broadcast";
 
@@ -17,7 +17,7 @@ const DISPATCHER: &str = "Elixir.Phoenix.Channel.Server";
 
 /// A broadcast from Phoenix whose payload is not decoded yet.
 #[derive(Debug)]
-pub(crate) struct Broadcast<'a> {
+pub(crate) struct PhoenixBroadcast<'a> {
     topic: &'a str,
     pub(crate) event: String,
     payload: &'a [u8],
@@ -25,17 +25,17 @@ pub(crate) struct Broadcast<'a> {
 
 /// The fields of a message that is a map.
 #[derive(Default)]
-struct Fields<'a> {
+struct BroadcastFields<'a> {
     module: Option<Term>,
     topic: Option<Term>,
     event: Option<Term>,
     payload: &'a [u8],
 }
 
-impl<'a> Broadcast<'a> {
+impl<'a> PhoenixBroadcast<'a> {
     /// Returns `None` if the message is for Elixir processes and not for clients.
-    pub(crate) fn read(packet: &'a Packet<'_>) -> Result<Option<Self>, Unfit> {
-        let fields = Fields::read(packet.message).unwrap_or_default();
+    pub(crate) fn read(packet: &'a PhoenixPacket<'_>) -> Result<Option<Self>, BridgeError> {
+        let fields = BroadcastFields::read(packet.message).unwrap_or_default();
         let is_broadcast = fields.module.as_ref().and_then(Term::as_atom) == Some(STRUCT);
         let event = fields.event.as_ref().and_then(Term::as_text).filter(|_| is_broadcast);
         let has_topic = fields.topic.as_ref().and_then(Term::as_text) == Some(&packet.topic);
@@ -46,13 +46,13 @@ impl<'a> Broadcast<'a> {
             Some(events::DISCONNECT) => Ok(event.map(broadcast)),
             _ if packet.dispatcher.as_atom() != Some(DISPATCHER) => Ok(None),
             Some(event) if has_topic => Ok(Some(broadcast(event))),
-            _ => Err(Unfit::NoBroadcast),
+            _ => Err(BridgeError::NoBroadcast),
         }
     }
 
     /// Converts the payload to the JSON or bytes that the clients of Phoenix get. Fails if the result has more than
     /// `max_bytes`.
-    pub(crate) fn payload(&self, structs: &Structs, max_bytes: usize) -> Result<Payload, Unfit> {
+    pub(crate) fn payload(&self, structs: &StructFields, max_bytes: usize) -> Result<Payload, BridgeError> {
         match self.convert(structs, max_bytes) {
             // A logout must take effect even if its payload cannot be converted.
             Err(_) if self.event == events::DISCONNECT => Ok(Payload::empty()),
@@ -60,26 +60,26 @@ impl<'a> Broadcast<'a> {
         }
     }
 
-    fn convert(&self, structs: &Structs, max_bytes: usize) -> Result<Payload, Unfit> {
+    fn convert(&self, structs: &StructFields, max_bytes: usize) -> Result<Payload, BridgeError> {
         let limits = Limits { max_depth: MAX_DEPTH, max_terms: max_bytes, keeps_all: true };
         match Reader::new(self.payload, limits).term()? {
             Term::Tuple(items) => match <[Term; 2]>::try_from(items) {
                 Ok([tag, Term::Binary(bytes)]) if tag.as_atom() == Some("binary") => {
                     check_binary_names(self.topic, &self.event)?;
                     let is_small = bytes.len() <= max_bytes;
-                    is_small.then(|| Payload::Binary(bytes.into())).ok_or(Unfit::PayloadTooLarge(max_bytes))
+                    is_small.then(|| Payload::Binary(bytes.into())).ok_or(BridgeError::PayloadTooLarge(max_bytes))
                 }
-                _ => Err(Unfit::NoObject),
+                _ => Err(BridgeError::NoObject),
             },
             term => {
                 let json = Some(to_json(&term, structs, max_bytes)?).filter(|json| json.starts_with('{'));
-                json.and_then(|json| RawValue::from_string(json).ok()).map(Payload::Json).ok_or(Unfit::NoObject)
+                json.and_then(|json| RawValue::from_string(json).ok()).map(Payload::Json).ok_or(BridgeError::NoObject)
             }
         }
     }
 }
 
-impl<'a> Fields<'a> {
+impl<'a> BroadcastFields<'a> {
     /// Returns `None` if `message` is not a map.
     fn read(message: &'a [u8]) -> Option<Self> {
         let (mut reader, mut fields) = (Reader::new(message, NAMES), Self::default());
@@ -106,7 +106,7 @@ pub(crate) fn encode_broadcast(
     topic: &str,
     event: &str,
     payload: PayloadRef<'_>,
-) -> Result<Vec<u8>, Unfit> {
+) -> Result<Vec<u8>, BridgeError> {
     let payload = match payload {
         PayloadRef::Binary(bytes) => {
             check_binary_names(topic, event)?;
@@ -114,16 +114,16 @@ pub(crate) fn encode_broadcast(
         }
         PayloadRef::Json(json) => match from_json(json)? {
             map @ Term::Map(_) => map,
-            _ => return Err(Unfit::NoObject),
+            _ => return Err(BridgeError::NoObject),
         },
     };
     let fields = [("topic", Term::text(topic)), ("event", Term::text(event)), ("payload", payload)];
-    Ok(packet::encode(Mode::Except, name, topic, Term::structure(STRUCT, fields), DISPATCHER))
+    Ok(packet::encode(PacketMode::Except, name, topic, Term::structure(STRUCT, fields), DISPATCHER))
 }
 
 /// Checks that the topic and the event have at most 255 bytes each: a binary frame of Phoenix has one byte for each of
 /// these lengths.
-fn check_binary_names(topic: &str, event: &str) -> Result<(), Unfit> {
+fn check_binary_names(topic: &str, event: &str) -> Result<(), BridgeError> {
     let bytes = topic.len().max(event.len());
-    u8::try_from(bytes).map(drop).map_err(|_| Unfit::LongName(bytes))
+    u8::try_from(bytes).map(drop).map_err(|_| BridgeError::LongName(bytes))
 }

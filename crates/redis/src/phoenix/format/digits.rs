@@ -2,16 +2,16 @@
 
 use wingbeat_channels::etf::Term;
 
-use super::{MAX_DIGITS, Unfit};
+use super::{BridgeError, MAX_DIGITS};
 
 /// The number of decimal digits that `parse` and `format` handle in one step.
 const STEP_DIGITS: usize = 16;
 const STEP: u64 = 10_u64.pow(STEP_DIGITS as u32);
 
 /// The integer with these ASCII digits.
-pub(super) fn parse(negative: bool, digits: &[u8]) -> Result<Term, Unfit> {
+pub(super) fn parse(negative: bool, digits: &[u8]) -> Result<Term, BridgeError> {
     if digits.len() > MAX_DIGITS {
-        return Err(Unfit::Number);
+        return Err(BridgeError::Number);
     }
     let mut magnitude = Vec::<u8>::new();
     for digits in digits.rchunks(STEP_DIGITS).rev() {
@@ -29,10 +29,10 @@ pub(super) fn parse(negative: bool, digits: &[u8]) -> Result<Term, Unfit> {
 }
 
 /// The digits of a little-endian magnitude.
-pub(super) fn format(magnitude: &[u8]) -> Result<String, Unfit> {
+pub(super) fn format(magnitude: &[u8]) -> Result<String, BridgeError> {
     // Each byte gives more than two decimal digits, so a longer magnitude has too many digits.
     if magnitude.len() > MAX_DIGITS / 2 {
-        return Err(Unfit::Number);
+        return Err(BridgeError::Number);
     }
     let mut steps = vec![0];
     for byte in magnitude.iter().rev() {
@@ -45,7 +45,7 @@ pub(super) fn format(magnitude: &[u8]) -> Result<String, Unfit> {
     }
     let mut digits = steps.pop().unwrap_or_default().to_string();
     digits.extend(steps.iter().rev().map(|step| format!("{step:0STEP_DIGITS$}")));
-    if digits.len() > MAX_DIGITS { Err(Unfit::Number) } else { Ok(digits) }
+    if digits.len() > MAX_DIGITS { Err(BridgeError::Number) } else { Ok(digits) }
 }
 
 /// Formats a float as Erlang does: with the fewest digits that identify it. The text has an exponent if that makes it

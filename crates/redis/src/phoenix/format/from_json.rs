@@ -10,22 +10,22 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 use wingbeat_channels::etf::Term;
 
-use super::{MAX_DEPTH, Unfit, digits};
+use super::{BridgeError, MAX_DEPTH, digits};
 
 /// The error for text that is not JSON, which a [`RawValue`] never is.
-const SYNTAX: Unfit = Unfit::NoJson("invalid syntax");
+const SYNTAX: BridgeError = BridgeError::NoJson("invalid syntax");
 
-pub(crate) fn from_json(json: &RawValue) -> Result<Term, Unfit> {
-    Input(json.get()).value(0)
+pub(crate) fn from_json(json: &RawValue) -> Result<Term, BridgeError> {
+    JsonParser(json.get()).value(0)
 }
 
 /// A parser, with the JSON text that it has not read yet.
-struct Input<'a>(&'a str);
+struct JsonParser<'a>(&'a str);
 
-impl Input<'_> {
-    fn value(&mut self, depth: usize) -> Result<Term, Unfit> {
+impl JsonParser<'_> {
+    fn value(&mut self, depth: usize) -> Result<Term, BridgeError> {
         if depth > MAX_DEPTH {
-            return Err(Unfit::TooDeep);
+            return Err(BridgeError::TooDeep);
         }
         if self.take('"') {
             self.string().map(Term::Binary)
@@ -44,7 +44,7 @@ impl Input<'_> {
         self.0.strip_prefix(expected).map(|rest| self.0 = rest).is_some()
     }
 
-    fn array(&mut self, depth: usize) -> Result<Term, Unfit> {
+    fn array(&mut self, depth: usize) -> Result<Term, BridgeError> {
         let mut items = Vec::new();
         while !self.take(']') {
             items.push(self.value(depth + 1)?);
@@ -53,7 +53,7 @@ impl Input<'_> {
         Ok(Term::List(items))
     }
 
-    fn object(&mut self, depth: usize) -> Result<Term, Unfit> {
+    fn object(&mut self, depth: usize) -> Result<Term, BridgeError> {
         let mut entries = BTreeMap::new();
         while self.take('"') {
             let key = self.string()?;
@@ -66,7 +66,7 @@ impl Input<'_> {
     }
 
     /// Reads a string after its opening quote.
-    fn string(&mut self) -> Result<Vec<u8>, Unfit> {
+    fn string(&mut self) -> Result<Vec<u8>, BridgeError> {
         let mut text = String::new();
         loop {
             let (plain, rest) = self.0.split_at(self.0.find(['"', '\\']).ok_or(SYNTAX)?);
@@ -99,7 +99,7 @@ impl Input<'_> {
         Some(unit)
     }
 
-    fn literal(&mut self) -> Result<Term, Unfit> {
+    fn literal(&mut self) -> Result<Term, BridgeError> {
         let is_end = |char: char| matches!(char, ',' | ']' | '}') || char.is_ascii_whitespace();
         let (literal, rest) = self.0.split_at(self.0.find(is_end).unwrap_or(self.0.len()));
         self.0 = rest;
@@ -112,7 +112,9 @@ impl Input<'_> {
                 Ok(value) => Ok(Term::Integer(i64::into(value))),
                 Err(_) => digits::parse(literal.starts_with('-'), unsigned.as_bytes()),
             },
-            _ => literal.parse().ok().filter(|value: &f64| value.is_finite()).map(Term::Float).ok_or(Unfit::Number),
+            _ => {
+                literal.parse().ok().filter(|value: &f64| value.is_finite()).map(Term::Float).ok_or(BridgeError::Number)
+            }
         }
     }
 }

@@ -8,10 +8,10 @@ mod packet;
 mod structs;
 mod to_json;
 
-pub(crate) use broadcast::{Broadcast, encode_broadcast};
+pub(crate) use broadcast::{PhoenixBroadcast, encode_broadcast};
 pub(crate) use from_json::from_json;
-pub(crate) use packet::{Mode, Packet, encode, open};
-pub(crate) use to_json::{Structs, to_json};
+pub(crate) use packet::{PacketMode, PhoenixPacket, encode, open};
+pub(crate) use to_json::{StructFields, to_json};
 use wingbeat_channels::etf::DecodeError;
 
 /// How deep a payload may nest. The conversions are recursive, so the limit protects the stack.
@@ -24,7 +24,7 @@ const MAX_DIGITS: usize = 1024;
 /// Why a packet or a payload cannot be passed between Phoenix and this node. The error texts contain no values from a
 /// payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unfit {
+pub(crate) enum BridgeError {
     #[error("expected an Erlang term: {0}")]
     NoTerm(#[from] DecodeError),
     #[error("expected a packet of phoenix_pubsub_redis 3, got another term")]
@@ -59,7 +59,7 @@ pub(crate) enum Unfit {
     Field { module: String, field: String },
 }
 
-impl Unfit {
+impl BridgeError {
     /// The struct that this error is about.
     pub(crate) fn module(&self) -> Option<&str> {
         match self {

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use wingbeat_channels::etf::{self, Limits, Reader, Term};
 
-use super::Unfit;
+use super::BridgeError;
 
 const VERSION: i128 = 3;
 
@@ -15,7 +15,7 @@ pub(super) const NAMES: Limits = Limits { max_depth: 0, max_terms: 64, keeps_all
 
 /// Which nodes a packet is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum PacketMode {
     /// All nodes except the one that the packet names, which is its sender.
     Except,
     /// Only the node that the packet names.
@@ -24,8 +24,8 @@ pub(crate) enum Mode {
 
 /// A packet whose message is not decoded yet: most messages are not for this node, and they can be any term.
 #[derive(Debug)]
-pub(crate) struct Packet<'a> {
-    pub(crate) mode: Mode,
+pub(crate) struct PhoenixPacket<'a> {
+    pub(crate) mode: PacketMode,
     /// The name of the node that `mode` refers to: an atom or a binary.
     pub(crate) node: Term,
     pub(crate) topic: String,
@@ -34,38 +34,38 @@ pub(crate) struct Packet<'a> {
 }
 
 /// Returns the term in a message of Redis, inflated if it is compressed.
-pub(crate) fn open(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, Unfit> {
+pub(crate) fn open(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, BridgeError> {
     if bytes.len() > max_bytes {
-        return Err(Unfit::PacketTooLarge { bytes: bytes.len(), max: max_bytes });
+        return Err(BridgeError::PacketTooLarge { bytes: bytes.len(), max: max_bytes });
     }
     Ok(etf::open(bytes, max_bytes)?)
 }
 
-impl<'a> Packet<'a> {
+impl<'a> PhoenixPacket<'a> {
     /// Parses a packet, without decoding its message. `body` is the result of [`open`].
-    pub(crate) fn read(body: &'a [u8]) -> Result<Self, Unfit> {
+    pub(crate) fn read(body: &'a [u8]) -> Result<Self, BridgeError> {
         let mut reader = Reader::new(body, NAMES);
-        let size = reader.enter_tuple().ok_or(Unfit::NoPacket)?;
+        let size = reader.enter_tuple().ok_or(BridgeError::NoPacket)?;
         match reader.term() {
             Ok(Term::Integer(VERSION)) if size == 6 => {}
-            Ok(Term::Integer(version)) if version != VERSION => return Err(Unfit::Version(version)),
-            _ => return Err(Unfit::NoPacket),
+            Ok(Term::Integer(version)) if version != VERSION => return Err(BridgeError::Version(version)),
+            _ => return Err(BridgeError::NoPacket),
         }
         let mode = match reader.term()?.as_atom() {
-            Some("except") => Mode::Except,
-            Some("only") => Mode::Only,
-            _ => return Err(Unfit::NoPacket),
+            Some("except") => PacketMode::Except,
+            Some("only") => PacketMode::Only,
+            _ => return Err(BridgeError::NoPacket),
         };
         let node = reader.term()?;
-        let Term::Binary(topic) = reader.term()? else { return Err(Unfit::NoPacket) };
-        let topic = String::from_utf8(topic).map_err(|_| Unfit::NoPacket)?;
+        let Term::Binary(topic) = reader.term()? else { return Err(BridgeError::NoPacket) };
+        let topic = String::from_utf8(topic).map_err(|_| BridgeError::NoPacket)?;
         Ok(Self { mode, node, topic, message: reader.skip()?, dispatcher: reader.term()? })
     }
 }
 
 /// Encodes a packet. `dispatcher` is the atom of a module.
-pub(crate) fn encode(mode: Mode, node: &Term, topic: &str, message: Term, dispatcher: &str) -> Vec<u8> {
-    let mode = Term::atom(if mode == Mode::Only { "only" } else { "except" });
+pub(crate) fn encode(mode: PacketMode, node: &Term, topic: &str, message: Term, dispatcher: &str) -> Vec<u8> {
+    let mode = Term::atom(if mode == PacketMode::Only { "only" } else { "except" });
     let version = Term::Integer(VERSION);
     etf::encode(&Term::Tuple(vec![version, mode, node.clone(), Term::text(topic), message, Term::atom(dispatcher)]))
 }

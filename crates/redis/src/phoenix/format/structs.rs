@@ -2,33 +2,37 @@
 
 use wingbeat_channels::etf::Term;
 
-use super::{MAX_DIGITS, Unfit, digits};
+use super::{BridgeError, MAX_DIGITS, digits};
 
 pub(super) const DATE: &str = "Elixir.Date";
 pub(super) const TIME: &str = "Elixir.Time";
 pub(super) const ORDERED_OBJECT: &str = "Elixir.Jason.OrderedObject";
 
 /// The string that clients get for a struct of `module`.
-pub(super) fn text(term: &Term, module: &str) -> Result<String, Unfit> {
+pub(super) fn text(term: &Term, module: &str) -> Result<String, BridgeError> {
     match module {
         DATE => date(term),
         TIME => time(term),
         "Elixir.NaiveDateTime" => Ok(format!("{}T{}", date(term)?, time(term)?)),
         "Elixir.DateTime" => Ok(format!("{}T{}{}", date(term)?, time(term)?, offset(term)?)),
         "Elixir.Decimal" => decimal(term),
-        "Elixir.Jason.Fragment" => Err(Unfit::NoJson("a Jason.Fragment, which only Elixir can write")),
-        _ => Err(Unfit::UnknownStruct(module.into())),
+        "Elixir.Jason.Fragment" => Err(BridgeError::NoJson("a Jason.Fragment, which only Elixir can write")),
+        _ => Err(BridgeError::UnknownStruct(module.into())),
     }
 }
 
 /// The keys and values of an ordered object.
-pub(super) fn ordered(term: &Term) -> Result<Vec<(&Term, &Term)>, Unfit> {
+pub(super) fn ordered(term: &Term) -> Result<Vec<(&Term, &Term)>, BridgeError> {
     field(term, "values", |values| if let Term::List(pairs) = values { pairs.iter().map(pair).collect() } else { None })
 }
 
 /// Reads a field of a struct. `read` returns `None` if its value is not valid.
-pub(super) fn field<'a, T>(term: &'a Term, name: &str, read: impl FnOnce(&'a Term) -> Option<T>) -> Result<T, Unfit> {
-    let invalid = || Unfit::Field { module: term.module().unwrap_or_default().into(), field: name.into() };
+pub(super) fn field<'a, T>(
+    term: &'a Term,
+    name: &str,
+    read: impl FnOnce(&'a Term) -> Option<T>,
+) -> Result<T, BridgeError> {
+    let invalid = || BridgeError::Field { module: term.module().unwrap_or_default().into(), field: name.into() };
     term.field(name).and_then(read).ok_or_else(invalid)
 }
 
@@ -41,18 +45,18 @@ fn integer<T: TryFrom<i128>>(term: &Term) -> Option<T> {
     if let Term::Integer(value) = term { T::try_from(*value).ok() } else { None }
 }
 
-fn check_calendar(term: &Term) -> Result<(), Unfit> {
+fn check_calendar(term: &Term) -> Result<(), BridgeError> {
     field(term, "calendar", |calendar| (calendar.as_atom()? == "Elixir.Calendar.ISO").then_some(()))
 }
 
-fn date(term: &Term) -> Result<String, Unfit> {
+fn date(term: &Term) -> Result<String, BridgeError> {
     check_calendar(term)?;
     let year: i64 = field(term, "year", integer)?;
     let (month, day): (u8, u8) = (field(term, "month", integer)?, field(term, "day", integer)?);
     Ok(format!("{}{:04}-{month:02}-{day:02}", if year < 0 { "-" } else { "" }, year.unsigned_abs()))
 }
 
-fn time(term: &Term) -> Result<String, Unfit> {
+fn time(term: &Term) -> Result<String, BridgeError> {
     check_calendar(term)?;
     let part = |name| field(term, name, integer::<u8>);
     let fraction = field(term, "microsecond", |microsecond| {
@@ -64,7 +68,7 @@ fn time(term: &Term) -> Result<String, Unfit> {
     Ok(format!("{:02}:{:02}:{:02}{point}{fraction}", part("hour")?, part("minute")?, part("second")?))
 }
 
-fn offset(term: &Term) -> Result<String, Unfit> {
+fn offset(term: &Term) -> Result<String, BridgeError> {
     let part = |name| field(term, name, integer::<i32>).map(i64::from);
     let seconds = part("utc_offset")? + part("std_offset")?;
     if seconds == 0 && field(term, "time_zone", Term::as_text)? == "Etc/UTC" {
@@ -75,7 +79,7 @@ fn offset(term: &Term) -> Result<String, Unfit> {
 }
 
 /// A decimal is `sign * coef * 10^exp`. Its text has no exponent.
-fn decimal(term: &Term) -> Result<String, Unfit> {
+fn decimal(term: &Term) -> Result<String, BridgeError> {
     let sign = if field(term, "sign", integer::<i8>)? < 0 { "-" } else { "" };
     let coefficient = field(term, "coef", |coefficient| match coefficient {
         Term::Atom(name) if name == "NaN" => Some("NaN".to_owned()),
@@ -90,7 +94,7 @@ fn decimal(term: &Term) -> Result<String, Unfit> {
     let exponent: isize = field(term, "exp", integer)?;
     let places = exponent.unsigned_abs();
     if places > MAX_DIGITS {
-        return Err(Unfit::Number);
+        return Err(BridgeError::Number);
     }
     if exponent >= 0 {
         return Ok(format!("{sign}{coefficient}{}", "0".repeat(places)));

@@ -10,22 +10,22 @@ use super::*;
 
 const MAX_BYTES: usize = 1 << 20;
 
-fn term(json: &str) -> Result<Term, Unfit> {
+fn term(json: &str) -> Result<Term, BridgeError> {
     from_json(&RawValue::from_string(json.into()).unwrap())
 }
 
-fn json(term: &Term) -> Result<String, Unfit> {
-    let structs = Structs::from([("Elixir.User".into(), vec!["id".into(), "friend".into()])]);
+fn json(term: &Term) -> Result<String, BridgeError> {
+    let structs = StructFields::from([("Elixir.User".into(), vec!["id".into(), "friend".into()])]);
     to_json(term, &structs, MAX_BYTES)
 }
 
-fn receive(bytes: &[u8]) -> Result<Option<Payload>, Unfit> {
+fn receive(bytes: &[u8]) -> Result<Option<Payload>, BridgeError> {
     let body = open(bytes, MAX_BYTES)?;
-    let packet = Packet::read(&body)?;
-    Broadcast::read(&packet)?.map(|broadcast| broadcast.payload(&Structs::new(), MAX_BYTES)).transpose()
+    let packet = PhoenixPacket::read(&body)?;
+    PhoenixBroadcast::read(&packet)?.map(|broadcast| broadcast.payload(&StructFields::new(), MAX_BYTES)).transpose()
 }
 
-fn send(json: &str) -> Result<Vec<u8>, Unfit> {
+fn send(json: &str) -> Result<Vec<u8>, BridgeError> {
     encode_broadcast(&Term::text("n"), "t", "e", PayloadRef::Json(&RawValue::from_string(json.into()).unwrap()))
 }
 
@@ -50,18 +50,18 @@ fn the_limits_are_the_same_in_both_directions() {
     for sent in [nested(MAX_DEPTH), integer(MAX_DIGITS)] {
         assert_eq!(receive(&send(&sent).unwrap()).unwrap().unwrap().as_json(), Some(&*sent));
     }
-    assert_eq!(send(&nested(MAX_DEPTH + 1)), Err(Unfit::TooDeep));
-    assert_eq!(send(&nested(100_000)), Err(Unfit::TooDeep));
-    assert_eq!(send(&integer(MAX_DIGITS + 1)), Err(Unfit::Number));
-    assert_eq!(send(r#"{"a":1e309}"#), Err(Unfit::Number));
-    assert_eq!(send("[1]"), Err(Unfit::NoObject));
+    assert_eq!(send(&nested(MAX_DEPTH + 1)), Err(BridgeError::TooDeep));
+    assert_eq!(send(&nested(100_000)), Err(BridgeError::TooDeep));
+    assert_eq!(send(&integer(MAX_DIGITS + 1)), Err(BridgeError::Number));
+    assert_eq!(send(r#"{"a":1e309}"#), Err(BridgeError::Number));
+    assert_eq!(send("[1]"), Err(BridgeError::NoObject));
     for bytes in [426, MAX_BYTES] {
-        assert_eq!(json(&Term::integer(false, &vec![255; bytes])), Err(Unfit::Number));
+        assert_eq!(json(&Term::integer(false, &vec![255; bytes])), Err(BridgeError::Number));
     }
     let binary = |topic: &str, event: &str| encode_broadcast(&Term::text("n"), topic, event, PayloadRef::Binary(&[]));
     let (long, too_long) = ("x".repeat(255), "x".repeat(256));
     assert!(receive(&binary(&long, &long).unwrap()).unwrap().unwrap().is_binary());
-    assert_eq!([binary(&too_long, "e"), binary("t", &too_long)], [const { Err(Unfit::LongName(256)) }; 2]);
+    assert_eq!([binary(&too_long, "e"), binary("t", &too_long)], [const { Err(BridgeError::LongName(256)) }; 2]);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn only_the_listed_fields_of_a_struct_are_converted() {
     let error = json(&Term::structure("Elixir.User", [("id", Term::Integer(1))])).unwrap_err();
     assert_eq!(error.to_string(), r#"expected a valid field "friend" in the struct User"#);
     let disguised = [Term::Integer(0), Term::atom("Elixir.Key")].map(|module| (Term::atom("__struct__"), module));
-    assert_eq!(json(&Term::Map(disguised.into())), Err(Unfit::NoJson("a map with a key twice")));
+    assert_eq!(json(&Term::Map(disguised.into())), Err(BridgeError::NoJson("a map with a key twice")));
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn times_have_their_offset_and_decimals_no_exponent() {
         |coef, exp| json(&Term::structure("Elixir.Decimal", [("sign", int(-1)), ("coef", coef), ("exp", int(exp))]));
     assert_eq!(decimal(int(123), -3).unwrap(), r#""-0.123""#);
     assert_eq!(decimal(Term::atom("inf"), 0).unwrap(), r#""-Infinity""#);
-    assert_eq!(decimal(int(1), 1 << 30), Err(Unfit::Number));
+    assert_eq!(decimal(int(1), 1 << 30), Err(BridgeError::Number));
 }
 
 /// Generates JSON with escapes and white space. It has no half surrogate pairs, which `from_json` would replace.

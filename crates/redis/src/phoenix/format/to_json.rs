@@ -10,30 +10,30 @@ use std::io::Write as _;
 
 use wingbeat_channels::etf::Term;
 
-use super::{Unfit, digits, structs};
+use super::{BridgeError, digits, structs};
 
 /// For each struct that the application has listed, the fields that clients get. The key is the atom of the struct's
 /// module.
-pub(crate) type Structs = HashMap<String, Vec<String>>;
+pub(crate) type StructFields = HashMap<String, Vec<String>>;
 
 /// Converts `term` to JSON of at most `max_bytes`. It does not check the depth, because the `Reader` that decoded
 /// `term` has limited it.
-pub(crate) fn to_json(term: &Term, structs: &Structs, max_bytes: usize) -> Result<String, Unfit> {
-    let mut output = Output { json: Vec::new(), structs, max_bytes };
+pub(crate) fn to_json(term: &Term, structs: &StructFields, max_bytes: usize) -> Result<String, BridgeError> {
+    let mut output = JsonWriter { json: Vec::new(), structs, max_bytes };
     output.value(term)?;
     String::from_utf8(output.json).map_err(|_| NO_TEXT)
 }
 
-const NO_TEXT: Unfit = Unfit::NoJson("a binary that is not UTF-8");
+const NO_TEXT: BridgeError = BridgeError::NoJson("a binary that is not UTF-8");
 
-struct Output<'a> {
+struct JsonWriter<'a> {
     json: Vec<u8>,
-    structs: &'a Structs,
+    structs: &'a StructFields,
     max_bytes: usize,
 }
 
-impl Output<'_> {
-    fn value(&mut self, term: &Term) -> Result<(), Unfit> {
+impl JsonWriter<'_> {
+    fn value(&mut self, term: &Term) -> Result<(), BridgeError> {
         match term {
             Term::Atom(name) if name == "nil" => self.put("null"),
             Term::Atom(name) if name == "true" || name == "false" => self.put(name),
@@ -43,13 +43,15 @@ impl Output<'_> {
             Term::BigInteger { .. } | Term::Float(_) => self.put(text(term)?),
             Term::List(items) => self.array(items)?,
             Term::Map(entries) => self.map(term, entries)?,
-            Term::Tuple(_) => return Err(Unfit::NoJson("a tuple")),
-            Term::Opaque(_) => return Err(Unfit::NoJson("a pid, reference, function, bit string or improper list")),
+            Term::Tuple(_) => return Err(BridgeError::NoJson("a tuple")),
+            Term::Opaque(_) => {
+                return Err(BridgeError::NoJson("a pid, reference, function, bit string or improper list"));
+            }
         }
-        if self.json.len() > self.max_bytes { Err(Unfit::PayloadTooLarge(self.max_bytes)) } else { Ok(()) }
+        if self.json.len() > self.max_bytes { Err(BridgeError::PayloadTooLarge(self.max_bytes)) } else { Ok(()) }
     }
 
-    fn array(&mut self, items: &[Term]) -> Result<(), Unfit> {
+    fn array(&mut self, items: &[Term]) -> Result<(), BridgeError> {
         self.json.push(b'[');
         for (index, item) in items.iter().enumerate() {
             self.json.extend((index > 0).then_some(b','));
@@ -59,7 +61,7 @@ impl Output<'_> {
         Ok(())
     }
 
-    fn map(&mut self, map: &Term, entries: &[(Term, Term)]) -> Result<(), Unfit> {
+    fn map(&mut self, map: &Term, entries: &[(Term, Term)]) -> Result<(), BridgeError> {
         check_keys(entries)?;
         let Some(module) = map.module() else {
             return self.object(entries.iter().map(|(key, value)| Ok((text(key)?, value))));
@@ -76,8 +78,8 @@ impl Output<'_> {
 
     fn object<'t>(
         &mut self,
-        entries: impl Iterator<Item = Result<(Cow<'t, str>, &'t Term), Unfit>>,
-    ) -> Result<(), Unfit> {
+        entries: impl Iterator<Item = Result<(Cow<'t, str>, &'t Term), BridgeError>>,
+    ) -> Result<(), BridgeError> {
         self.json.push(b'{');
         for (index, entry) in entries.enumerate() {
             let (key, value) = entry?;
@@ -100,7 +102,7 @@ impl Output<'_> {
 }
 
 /// The text of a key or a number.
-fn text(term: &Term) -> Result<Cow<'_, str>, Unfit> {
+fn text(term: &Term) -> Result<Cow<'_, str>, BridgeError> {
     Ok(match (term, term.module()) {
         (Term::Atom(name), _) => name.into(),
         (Term::Binary(_), _) => term.as_text().ok_or(NO_TEXT)?.into(),
@@ -112,13 +114,13 @@ fn text(term: &Term) -> Result<Cow<'_, str>, Unfit> {
         // Of all structs, only `Date` and `Time` can be keys here, because only they have the same text as a key and as
         // a value.
         (_, Some(module @ (structs::DATE | structs::TIME))) => structs::text(term, module)?.into(),
-        _ => return Err(Unfit::NoJson("a key that is not an atom, a string, a number, a Date or a Time")),
+        _ => return Err(BridgeError::NoJson("a key that is not an atom, a string, a number, a Date or a Time")),
     })
 }
 
 /// Refuses a map that has the same atom or string twice as a key, as the BEAM does. With a second `__struct__` key, a
 /// struct could otherwise pass for a plain map.
-fn check_keys(entries: &[(Term, Term)]) -> Result<(), Unfit> {
+fn check_keys(entries: &[(Term, Term)]) -> Result<(), BridgeError> {
     let names = entries.iter().filter_map(|(key, _)| match key {
         Term::Atom(name) => Some((true, name.as_bytes())),
         Term::Binary(bytes) => Some((false, &bytes[..])),
@@ -126,5 +128,9 @@ fn check_keys(entries: &[(Term, Term)]) -> Result<(), Unfit> {
     });
     let mut names = Vec::from_iter(names);
     names.sort_unstable();
-    if names.windows(2).any(|pair| pair[0] == pair[1]) { Err(Unfit::NoJson("a map with a key twice")) } else { Ok(()) }
+    if names.windows(2).any(|pair| pair[0] == pair[1]) {
+        Err(BridgeError::NoJson("a map with a key twice"))
+    } else {
+        Ok(())
+    }
 }

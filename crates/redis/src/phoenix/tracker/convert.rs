@@ -5,10 +5,10 @@ use serde_json::value::RawValue;
 use wingbeat_channels::etf::{Limits, Reader, Term};
 use wingbeat_channels::hooks::SharedPresence;
 
-use super::message::Entry;
+use super::message::TrackerEntry;
 use super::{AtomKeys, check_topic};
 use crate::phoenix::drops::shown;
-use crate::phoenix::format::{MAX_DEPTH, Structs, from_json, to_json};
+use crate::phoenix::format::{MAX_DEPTH, StructFields, from_json, to_json};
 
 /// The limit for one meta, as a term and as JSON. The endpoint also applies a lower limit for each topic.
 const MAX_META_BYTES: usize = 1 << 20;
@@ -21,25 +21,25 @@ pub(super) const PHX_REF_PREV: &str = "phx_ref_prev";
 /// Why a presence is not passed between Phoenix and this node. The reason contains no values from the presence's key or
 /// meta.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct LeftOut {
+pub(super) struct SkippedPresence {
     pub(super) topic: String,
     pub(super) reason: String,
 }
 
-impl LeftOut {
+impl SkippedPresence {
     pub(super) fn new(topic: &str, reason: String) -> Self {
         Self { topic: shown(topic).into(), reason }
     }
 }
 
 /// Converts an entry of Phoenix's Tracker to a presence, with the JSON that the clients of Phoenix get.
-pub(super) fn to_presence(entry: &Entry<'_>, structs: &Structs) -> Result<SharedPresence, LeftOut> {
-    let topic = decode(entry.topic).map_err(|reason| LeftOut::new("", reason))?;
-    let topic = topic.as_text().ok_or_else(|| LeftOut::new("", "expected a string as the topic".into()))?;
-    read_presence(topic, entry, structs).map_err(|reason| LeftOut::new(topic, reason))
+pub(super) fn to_presence(entry: &TrackerEntry<'_>, structs: &StructFields) -> Result<SharedPresence, SkippedPresence> {
+    let topic = decode(entry.topic).map_err(|reason| SkippedPresence::new("", reason))?;
+    let topic = topic.as_text().ok_or_else(|| SkippedPresence::new("", "expected a string as the topic".into()))?;
+    read_presence(topic, entry, structs).map_err(|reason| SkippedPresence::new(topic, reason))
 }
 
-fn read_presence(topic: &str, entry: &Entry<'_>, structs: &Structs) -> Result<SharedPresence, String> {
+fn read_presence(topic: &str, entry: &TrackerEntry<'_>, structs: &StructFields) -> Result<SharedPresence, String> {
     // Phoenix shows a presence's key to clients as Elixir's `to_string` returns it, so this node converts it in the
     // same way.
     let key = match decode(entry.key)? {

@@ -8,11 +8,11 @@ use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedChanges;
 
 use super::AtomKeys;
-use super::convert::LeftOut;
-use super::message::{Body, Message, Replica};
-use super::own::Own;
-use super::peer::{Listing, Peer};
-use crate::phoenix::format::Structs;
+use super::convert::SkippedPresence;
+use super::message::{TrackerBody, TrackerMessage, TrackerReplica};
+use super::own::OwnReplica;
+use super::peer::{RemotePresences, RemoteReplica};
+use crate::phoenix::format::StructFields;
 
 /// The shortest time between two deltas of this node, as in Phoenix, and between two answers with its whole state. For
 /// each of these messages, Phoenix reads all its entries.
@@ -37,24 +37,24 @@ const WINGBEAT: &str = "wingbeat:";
 /// The state machine of this node's replica of `Phoenix.Tracker`. All its times are durations since the same starting
 /// point. See the [module](self).
 #[derive(Debug)]
-pub(super) struct Machine {
-    own: Own,
-    peers: Vec<Peer>,
-    pub(super) listing: Listing,
+pub(super) struct TrackerMachine {
+    own: OwnReplica,
+    peers: Vec<RemoteReplica>,
+    pub(super) listing: RemotePresences,
     delta_at: Duration,
     heartbeat_at: Duration,
     last_heartbeat_at: Duration,
     connected_at: Option<Duration>,
     /// The queued answer with this node's whole state: its receivers, and the reference of the latest request.
-    answer: Option<(To, Term)>,
+    answer: Option<(TrackerDestination, Term)>,
     answer_at: Duration,
-    loneliness: Loneliness,
+    loneliness: NoTrackerTimer,
     is_off: bool,
-    output: Output,
+    output: TrackerOutput,
 }
 
 #[derive(Debug, PartialEq)]
-enum Loneliness {
+enum NoTrackerTimer {
     NotConnected,
     WarnAt(Duration),
     Over,
@@ -62,51 +62,52 @@ enum Loneliness {
 
 /// The receivers of a message.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum To {
+pub(super) enum TrackerDestination {
     All,
     Node(Term),
     /// The second shard of all Trackers. Only a Tracker with a `pool_size` above 1 has one.
     SecondShard,
 }
 
-/// What the caller must do after a call of `Machine`: send messages, update the presence lists, and log warnings.
+/// What the caller must do after a call of `TrackerMachine`: send messages, update the presence lists, and log
+/// warnings.
 #[derive(Debug, Default)]
-pub(super) struct Output {
+pub(super) struct TrackerOutput {
     /// The messages to send, in this order. The protocol tolerates their loss.
-    pub(super) messages: Vec<(To, Term)>,
+    pub(super) messages: Vec<(TrackerDestination, Term)>,
     /// Changes of the other replicas' presences.
     pub(super) changes: SharedChanges,
-    pub(super) warnings: Vec<Warning>,
+    pub(super) warnings: Vec<TrackerWarning>,
 }
 
 /// A problem with sharing presences, which the caller logs as a warning.
 #[derive(Debug, PartialEq)]
-pub(super) enum Warning {
+pub(super) enum TrackerWarning {
     /// Sharing presences with Phoenix has stopped, for the reason in the string. The machine does nothing from now on.
     Off(String),
-    NotListed(LeftOut),
-    NotSent(LeftOut),
+    NotListed(SkippedPresence),
+    NotSent(SkippedPresence),
     /// The named node sends heartbeats, but does not answer the requests for its state.
     NoAnswer(String),
     TooManyNodes,
     NoTracker,
 }
 
-impl Machine {
-    pub(super) fn new(replica: Replica, structs: Structs, atom_keys: AtomKeys, random: u32) -> Self {
+impl TrackerMachine {
+    pub(super) fn new(replica: TrackerReplica, structs: StructFields, atom_keys: AtomKeys, random: u32) -> Self {
         Self {
-            own: Own::new(replica, atom_keys, random),
+            own: OwnReplica::new(replica, atom_keys, random),
             peers: Vec::new(),
-            listing: Listing::new(structs),
+            listing: RemotePresences::new(structs),
             delta_at: Duration::ZERO,
             heartbeat_at: Duration::ZERO,
             last_heartbeat_at: Duration::ZERO,
             connected_at: None,
             answer: None,
             answer_at: Duration::ZERO,
-            loneliness: Loneliness::NotConnected,
+            loneliness: NoTrackerTimer::NotConnected,
             is_off: false,
-            output: Output::default(),
+            output: TrackerOutput::default(),
         }
     }
 
@@ -121,38 +122,41 @@ impl Machine {
 
     /// Whether this node has the presences of all replicas that have answered its probe, or has waited long enough.
     pub(super) fn has_greeted(&self, now: Duration) -> bool {
-        let wait = if self.peers.iter().all(Peer::is_up_to_date) { MIN_GREETING } else { MAX_GREETING };
+        let wait = if self.peers.iter().all(RemoteReplica::is_up_to_date) { MIN_GREETING } else { MAX_GREETING };
         self.connected_at.is_some_and(|at| now >= at + wait)
     }
 
     /// Call this for each new connection to Redis.
-    pub(super) fn handle_connected(&mut self, now: Duration) -> Output {
+    pub(super) fn handle_connected(&mut self, now: Duration) -> TrackerOutput {
         self.run(now, |machine| {
-            machine.peers.iter_mut().for_each(Peer::handle_outage);
+            machine.peers.iter_mut().for_each(RemoteReplica::handle_outage);
             (machine.heartbeat_at, machine.connected_at) = (now, Some(now));
-            machine.output.messages.extend([To::All, To::SecondShard].map(|to| (to, machine.own.probe())));
-            if machine.loneliness != Loneliness::Over {
-                machine.loneliness = Loneliness::WarnAt(now + LONELY_AFTER);
+            machine
+                .output
+                .messages
+                .extend([TrackerDestination::All, TrackerDestination::SecondShard].map(|to| (to, machine.own.probe())));
+            if machine.loneliness != NoTrackerTimer::Over {
+                machine.loneliness = NoTrackerTimer::WarnAt(now + LONELY_AFTER);
             }
         })
     }
 
     /// Call this several times a second. It calls `own_changes` if it is time for a delta.
-    pub(super) fn handle_tick(&mut self, now: Duration, own_changes: impl FnOnce() -> SharedChanges) -> Output {
+    pub(super) fn handle_tick(&mut self, now: Duration, own_changes: impl FnOnce() -> SharedChanges) -> TrackerOutput {
         self.run(now, |machine| {
             machine.send_delta(now, own_changes);
             machine.peers.extract_if(.., |peer| peer.is_down(now)).for_each(|peer| peer.forget(&mut machine.listing));
-            if matches!(machine.loneliness, Loneliness::WarnAt(at) if at <= now) {
-                machine.loneliness = Loneliness::Over;
-                machine.output.warnings.push(Warning::NoTracker);
+            if matches!(machine.loneliness, NoTrackerTimer::WarnAt(at) if at <= now) {
+                machine.loneliness = NoTrackerTimer::Over;
+                machine.output.warnings.push(TrackerWarning::NoTracker);
             }
         })
     }
 
     /// Handles a message for a shard of this node's Tracker. The caller filters out the messages from nodes of the same
     /// Wingbeat cluster, whose presences arrive by the cluster's own replication.
-    pub(super) fn handle_message(&mut self, shard: u32, message: &[u8], now: Duration) -> Output {
-        self.run(now, |machine| match Message::read(message, machine.own.replica()) {
+    pub(super) fn handle_message(&mut self, shard: u32, message: &[u8], now: Duration) -> TrackerOutput {
+        self.run(now, |machine| match TrackerMessage::read(message, machine.own.replica()) {
             Err(error) => machine.switch_off(format!("a message of its Tracker has an unknown format: {error}")),
             Ok(message) if shard == 0 => machine.handle(message, now),
             // A node of another Wingbeat cluster is probing for a second shard. That does not mean that a Tracker has
@@ -166,7 +170,7 @@ impl Machine {
     }
 
     /// Runs `step`, and then sends what is due.
-    fn run(&mut self, now: Duration, step: impl FnOnce(&mut Self)) -> Output {
+    fn run(&mut self, now: Duration, step: impl FnOnce(&mut Self)) -> TrackerOutput {
         if !self.is_off {
             step(self);
         }
@@ -174,26 +178,26 @@ impl Machine {
             self.send_due(now);
         }
         self.output.changes = take(&mut self.listing.changes);
-        self.output.warnings.extend(take(&mut self.listing.left_out).into_iter().map(Warning::NotListed));
+        self.output.warnings.extend(take(&mut self.listing.left_out).into_iter().map(TrackerWarning::NotListed));
         take(&mut self.output)
     }
 
     fn switch_off(&mut self, reason: String) {
         self.is_off = true;
         self.peers.drain(..).for_each(|peer| peer.forget(&mut self.listing));
-        self.output.warnings.push(Warning::Off(reason));
+        self.output.warnings.push(TrackerWarning::Off(reason));
     }
 
-    fn handle(&mut self, Message { from, body }: Message<'_>, now: Duration) {
-        self.loneliness = Loneliness::Over;
-        if body == Body::Goodbye {
+    fn handle(&mut self, TrackerMessage { from, body }: TrackerMessage<'_>, now: Duration) {
+        self.loneliness = NoTrackerTimer::Over;
+        if body == TrackerBody::Goodbye {
             let ended = self.peers.extract_if(.., |peer| peer.replica == from);
             return ended.for_each(|peer| peer.forget(&mut self.listing));
         }
         let Some(index) = self.note_sender(&from, now) else { return };
         let peer = &mut self.peers[index];
         match body {
-            Body::Heartbeat { counter, changes } => {
+            TrackerBody::Heartbeat { counter, changes } => {
                 if let Some(changes) = changes {
                     peer.apply(changes, &mut self.listing);
                 }
@@ -205,21 +209,21 @@ impl Machine {
                     self.heartbeat_at = self.heartbeat_at.min(self.last_heartbeat_at + peer.handle_heartbeat(now));
                 }
             }
-            Body::Answer(changes) => {
+            TrackerBody::Answer(changes) => {
                 if changes.is_some_and(|changes| peer.apply(changes, &mut self.listing)) {
                     peer.handle_repaired();
                 }
             }
-            Body::Request { reference, names_receiver: true } => self.queue_answer(from.name, reference),
-            Body::Request { reference, .. } => {
-                self.output.messages.push((To::Node(from.name), self.own.empty_answer(reference)));
+            TrackerBody::Request { reference, names_receiver: true } => self.queue_answer(from.name, reference),
+            TrackerBody::Request { reference, .. } => {
+                self.output.messages.push((TrackerDestination::Node(from.name), self.own.empty_answer(reference)));
             }
-            Body::Goodbye => {}
+            TrackerBody::Goodbye => {}
         }
     }
 
     /// Records that the sender of a message is alive, and returns its index. `None` if the message is to be ignored.
-    fn note_sender(&mut self, from: &Replica, now: Duration) -> Option<usize> {
+    fn note_sender(&mut self, from: &TrackerReplica, now: Duration) -> Option<usize> {
         if let Some(index) = self.peers.iter().position(|peer| peer.replica.name == from.name) {
             let known = &mut self.peers[index];
             if known.replica == *from {
@@ -234,10 +238,10 @@ impl Machine {
             self.peers.swap_remove(index).forget(&mut self.listing);
         }
         if self.peers.len() >= MAX_PEERS {
-            self.output.warnings.push(Warning::TooManyNodes);
+            self.output.warnings.push(TrackerWarning::TooManyNodes);
             return None;
         }
-        self.peers.push(Peer::new(from.clone(), now));
+        self.peers.push(RemoteReplica::new(from.clone(), now));
         // The new replica gets a heartbeat at once, and then this node's state. A Tracker ignores the entries of a
         // replica until it has got a heartbeat from that replica, and would ask for them only three seconds later.
         self.heartbeat_at = now;
@@ -250,9 +254,9 @@ impl Machine {
     /// Queues an answer with this node's state for `node`. If another node is waiting too, one answer goes to all
     /// nodes, which receive every packet of the Redis channel anyway.
     fn queue_answer(&mut self, node: Term, reference: Term) {
-        let to = To::Node(node);
+        let to = TrackerDestination::Node(node);
         let is_shared = self.answer.as_ref().is_some_and(|(queued, _)| *queued != to);
-        self.answer = Some((if is_shared { To::All } else { to }, reference));
+        self.answer = Some((if is_shared { TrackerDestination::All } else { to }, reference));
     }
 
     fn send_delta(&mut self, now: Duration, own_changes: impl FnOnce() -> SharedChanges) {
@@ -261,19 +265,19 @@ impl Machine {
         }
         let mut left_out = Vec::new();
         if let Some(heartbeat) = self.own.change(own_changes(), &mut left_out) {
-            self.output.messages.push((To::All, heartbeat));
+            self.output.messages.push((TrackerDestination::All, heartbeat));
             // The next heartbeat follows after one `PERIOD`, so that the other replicas soon notice if this delta is
             // lost.
             (self.delta_at, self.heartbeat_at) = (now + PERIOD, now + PERIOD);
             self.last_heartbeat_at = now;
         }
-        self.output.warnings.extend(left_out.into_iter().map(Warning::NotSent));
+        self.output.warnings.extend(left_out.into_iter().map(TrackerWarning::NotSent));
     }
 
     fn send_due(&mut self, now: Duration) {
-        let Output { messages, warnings, .. } = &mut self.output;
+        let TrackerOutput { messages, warnings, .. } = &mut self.output;
         if now >= self.heartbeat_at {
-            messages.push((To::All, self.own.heartbeat()));
+            messages.push((TrackerDestination::All, self.own.heartbeat()));
             (self.last_heartbeat_at, self.heartbeat_at) = (now, now + IDLE_PERIOD);
         }
         if let Some((to, reference)) = self.answer.take_if(|_| now >= self.answer_at) {
@@ -282,12 +286,12 @@ impl Machine {
         }
         for peer in &mut self.peers {
             if peer.poll_probe(now) {
-                messages.push((To::Node(peer.replica.name.clone()), self.own.probe()));
+                messages.push((TrackerDestination::Node(peer.replica.name.clone()), self.own.probe()));
             }
             if let Some(unanswered) = peer.poll_request(now) {
-                messages.push((To::Node(peer.replica.name.clone()), self.own.request(&peer.replica)));
+                messages.push((TrackerDestination::Node(peer.replica.name.clone()), self.own.request(&peer.replica)));
                 if unanswered >= MAX_UNANSWERED && !peer.is_overdue(now) {
-                    warnings.push(Warning::NoAnswer(peer.replica.node().into()));
+                    warnings.push(TrackerWarning::NoAnswer(peer.replica.node().into()));
                 }
             }
         }

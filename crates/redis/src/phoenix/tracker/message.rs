@@ -19,7 +19,7 @@ const SCALAR: Limits = Limits { max_depth: 0, max_terms: 1, keeps_all: false };
 
 /// The identity of a replica: one node's Tracker, from its start to its end.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Replica {
+pub(super) struct TrackerReplica {
     /// The name of the node: an atom or a binary.
     pub(super) name: Term,
     /// Distinguishes the runs of one node. A later run has a higher number, unless the node's clock was set back.
@@ -28,20 +28,20 @@ pub(super) struct Replica {
 
 /// A message of another replica.
 #[derive(Debug, PartialEq)]
-pub(super) struct Message<'a> {
-    pub(super) from: Replica,
-    pub(super) body: Body<'a>,
+pub(super) struct TrackerMessage<'a> {
+    pub(super) from: TrackerReplica,
+    pub(super) body: TrackerBody<'a>,
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Body<'a> {
+pub(super) enum TrackerBody<'a> {
     /// The sender's counter, which grows with each of its changes, and the changes since its last heartbeat.
-    Heartbeat { counter: u64, changes: Option<Changes<'a>> },
+    Heartbeat { counter: u64, changes: Option<ReplicaChanges<'a>> },
     /// The sender asks for the entries of some replicas. `names_receiver` says whether this node is one of them.
     Request { reference: Term, names_receiver: bool },
     /// The answer to a request. It has no changes if the request did not ask for the entries of the replica that
     /// answers.
-    Answer(Option<Changes<'a>>),
+    Answer(Option<ReplicaChanges<'a>>),
     /// The sender has ended.
     Goodbye,
 }
@@ -49,19 +49,19 @@ pub(super) enum Body<'a> {
 /// The changes of the sender's own entries, while its counter went from `from` to `to`. With `from` 0, `entries` has
 /// all entries that exist.
 #[derive(Debug, PartialEq)]
-pub(super) struct Changes<'a> {
+pub(super) struct ReplicaChanges<'a> {
     pub(super) from: u64,
     pub(super) to: u64,
     /// The counter values of removed entries, and those that never had an entry.
     pub(super) removed: Vec<u64>,
     /// The added entries, in ascending order of their counters.
-    pub(super) entries: Vec<Entry<'a>>,
+    pub(super) entries: Vec<TrackerEntry<'a>>,
 }
 
 /// A presence, with its terms still encoded. The Phoenix application can track any term, and one that this node cannot
 /// decode must not make the whole message invalid.
 #[derive(Debug, PartialEq)]
-pub(super) struct Entry<'a> {
+pub(super) struct TrackerEntry<'a> {
     /// The value of the sender's counter when this presence was tracked.
     pub(super) counter: u64,
     pub(super) topic: &'a [u8],
@@ -79,13 +79,13 @@ pub(super) struct UnknownMessage {
 
 type Result<T> = std::result::Result<T, UnknownMessage>;
 
-impl Replica {
+impl TrackerReplica {
     /// The name of the node as text.
     pub(super) fn node(&self) -> &str {
         self.name.as_text().or(self.name.as_atom()).unwrap_or_default()
     }
 
-    fn read(term: Encoded<'_>) -> Result<Self> {
+    fn read(term: EncodedTerm<'_>) -> Result<Self> {
         let [name, incarnation] = term.tuple("a replica as {name, incarnation}")?;
         let is_name = |name: &Term| name.as_text().or(name.as_atom()).is_some_and(|name| name.len() <= MAX_NAME_BYTES);
         let name = name.scalar().filter(is_name).ok_or_else(|| name.unknown("an atom or a short string as a name"))?;
@@ -96,43 +96,43 @@ impl Replica {
     }
 }
 
-impl<'a> Message<'a> {
+impl<'a> TrackerMessage<'a> {
     /// Parses a message of a Tracker. `bytes` are one term without a version byte, and `receiver` is this node's
     /// replica.
-    pub(super) fn read(bytes: &'a [u8], receiver: &Replica) -> Result<Self> {
+    pub(super) fn read(bytes: &'a [u8], receiver: &TrackerReplica) -> Result<Self> {
         const EXPECTED: &str = "a heartbeat, transfer_req, transfer_ack or graceful_permdown";
-        let (term, mut reader) = (Encoded(bytes), Reader::new(bytes, SCALAR));
+        let (term, mut reader) = (EncodedTerm(bytes), Reader::new(bytes, SCALAR));
         let kind = match (reader.enter_tuple(), reader.skip(), reader.skip()) {
-            (Some(2..), Ok(first), Ok(kind)) if Encoded(first).is_atom("pub") => Encoded(kind),
+            (Some(2..), Ok(first), Ok(kind)) if EncodedTerm(first).is_atom("pub") => EncodedTerm(kind),
             _ => return Err(term.unknown(EXPECTED)),
         };
         match kind.scalar().as_ref().and_then(Term::as_atom) {
             Some("heartbeat") => {
                 let [_, _, from, delta, clocks] = term.tuple("a heartbeat of 5 elements")?;
-                let from = Replica::read(from)?;
+                let from = TrackerReplica::read(from)?;
                 let counter = counter_of(&from, context_of(clocks)?)?;
                 let counter = counter.ok_or_else(|| missing("the sender's counter in its clocks"))?;
                 let changes = if delta.is_atom("empty") { None } else { read_delta(&from, delta)? };
-                Ok(Self { from, body: Body::Heartbeat { counter, changes } })
+                Ok(Self { from, body: TrackerBody::Heartbeat { counter, changes } })
             }
             Some("transfer_req") => {
                 let [_, _, reference, from, clocks] = term.tuple("a transfer_req of 5 elements")?;
                 let reference = reference.scalar().ok_or_else(|| reference.unknown("a reference"))?;
                 let names_receiver = counter_of(receiver, context_of(clocks)?)?.is_some();
-                Ok(Self { from: Replica::read(from)?, body: Body::Request { reference, names_receiver } })
+                Ok(Self { from: TrackerReplica::read(from)?, body: TrackerBody::Request { reference, names_receiver } })
             }
             Some("transfer_ack") => {
                 let [_, _, _, from, state] = term.tuple("a transfer_ack of 5 elements")?;
-                let from = Replica::read(from)?;
+                let from = TrackerReplica::read(from)?;
                 let changes = match state.tuple("a state") {
                     Ok([state, values]) => read_state(&from, state, values)?,
                     Err(_) => read_delta(&from, state)?,
                 };
-                Ok(Self { from, body: Body::Answer(changes) })
+                Ok(Self { from, body: TrackerBody::Answer(changes) })
             }
             Some("graceful_permdown") => {
                 let [_, _, from] = term.tuple("a graceful_permdown of 3 elements")?;
-                Ok(Self { from: Replica::read(from)?, body: Body::Goodbye })
+                Ok(Self { from: TrackerReplica::read(from)?, body: TrackerBody::Goodbye })
             }
             _ => Err(kind.unknown(EXPECTED)),
         }
@@ -141,7 +141,7 @@ impl<'a> Message<'a> {
 
 /// Reads the changes of the sender's own entries from a delta. Returns `None` if the delta is only about other
 /// replicas.
-fn read_delta<'a>(sender: &Replica, delta: Encoded<'a>) -> Result<Option<Changes<'a>>> {
+fn read_delta<'a>(sender: &TrackerReplica, delta: EncodedTerm<'a>) -> Result<Option<ReplicaChanges<'a>>> {
     let [module, mode, range, values, clouds] = delta.fields(["__struct__", "mode", "range", "values", "clouds"])?;
     module.expect_atom(STATE)?;
     mode.expect_atom("delta")?;
@@ -150,7 +150,7 @@ fn read_delta<'a>(sender: &Replica, delta: Encoded<'a>) -> Result<Option<Changes
     clouds.each_pair("a map of clouds", |replica, cloud| {
         let [module, tags] = cloud.fields(["__struct__", "map"])?;
         module.expect_atom(MAP_SET)?;
-        if Replica::read(replica)? != *sender {
+        if TrackerReplica::read(replica)? != *sender {
             return Ok(());
         }
         tags.each_pair("a map of tags", |tag, _| read_tag(sender, tag).map(|counter| removed.extend(counter)))
@@ -158,26 +158,30 @@ fn read_delta<'a>(sender: &Replica, delta: Encoded<'a>) -> Result<Option<Changes
     removed.retain(|counter| entries.binary_search_by_key(counter, |entry| entry.counter).is_err());
     let [from, to] = range.tuple("a range as {from, to}")?;
     match (counter_of(sender, from)?, counter_of(sender, to)?) {
-        (Some(from), Some(to)) if from <= to => Ok(Some(Changes { from, to, removed, entries })),
+        (Some(from), Some(to)) if from <= to => Ok(Some(ReplicaChanges { from, to, removed, entries })),
         (None, None) if entries.is_empty() => Ok(None),
         _ => Err(missing("the sender's counters in the range of its delta, in ascending order")),
     }
 }
 
 /// Reads the sender's own entries from a whole state. Returns `None` if the state is only about other replicas.
-fn read_state<'a>(sender: &Replica, state: Encoded<'a>, values: Encoded<'a>) -> Result<Option<Changes<'a>>> {
+fn read_state<'a>(
+    sender: &TrackerReplica,
+    state: EncodedTerm<'a>,
+    values: EncodedTerm<'a>,
+) -> Result<Option<ReplicaChanges<'a>>> {
     let [module, mode, context] = state.fields(["__struct__", "mode", "context"])?;
     module.expect_atom(STATE)?;
     mode.expect_atom("normal")?;
     let entries = read_entries(sender, values)?;
-    Ok(counter_of(sender, context)?.map(|to| Changes { from: 0, to, removed: Vec::new(), entries }))
+    Ok(counter_of(sender, context)?.map(|to| ReplicaChanges { from: 0, to, removed: Vec::new(), entries }))
 }
 
-fn read_entries<'a>(sender: &Replica, values: Encoded<'a>) -> Result<Vec<Entry<'a>>> {
+fn read_entries<'a>(sender: &TrackerReplica, values: EncodedTerm<'a>) -> Result<Vec<TrackerEntry<'a>>> {
     let mut entries = Vec::new();
     values.each_pair("a map of values", |tag, value| {
         let [_pid, topic, key, meta] = value.tuple("a value as {pid, topic, key, meta}")?.map(|term| term.0);
-        entries.extend(read_tag(sender, tag)?.map(|counter| Entry { counter, topic, key, meta }));
+        entries.extend(read_tag(sender, tag)?.map(|counter| TrackerEntry { counter, topic, key, meta }));
         Ok(())
     })?;
     entries.sort_by_key(|entry| entry.counter);
@@ -187,19 +191,19 @@ fn read_entries<'a>(sender: &Replica, values: Encoded<'a>) -> Result<Vec<Entry<'
 
 /// Reads a tag, the `{replica, counter}` that identifies an entry. Returns the counter, or `None` if the replica is not
 /// `sender`.
-fn read_tag(sender: &Replica, tag: Encoded<'_>) -> Result<Option<u64>> {
+fn read_tag(sender: &TrackerReplica, tag: EncodedTerm<'_>) -> Result<Option<u64>> {
     let [replica, counter] = tag.tuple("a tag as {replica, counter}")?;
-    Ok((Replica::read(replica)? == *sender).then_some(counter.counter()?))
+    Ok((TrackerReplica::read(replica)? == *sender).then_some(counter.counter()?))
 }
 
-fn context_of(clocks: Encoded<'_>) -> Result<Encoded<'_>> {
+fn context_of(clocks: EncodedTerm<'_>) -> Result<EncodedTerm<'_>> {
     clocks.tuple("clocks as {replica, counters}").map(|[_, context]| context)
 }
 
-fn counter_of(wanted: &Replica, context: Encoded<'_>) -> Result<Option<u64>> {
+fn counter_of(wanted: &TrackerReplica, context: EncodedTerm<'_>) -> Result<Option<u64>> {
     let mut found = None;
     context.each_pair("a map of counters", |replica, counter| {
-        found = found.or((Replica::read(replica)? == *wanted).then_some(counter.counter()?));
+        found = found.or((TrackerReplica::read(replica)? == *wanted).then_some(counter.counter()?));
         Ok(())
     })?;
     Ok(found)
@@ -212,9 +216,9 @@ fn missing(expected: &'static str) -> UnknownMessage {
 /// One term that is still encoded. The parser decodes only the parts that it needs, because a decoded state would take
 /// many times the memory of its bytes.
 #[derive(Clone, Copy)]
-struct Encoded<'a>(&'a [u8]);
+struct EncodedTerm<'a>(&'a [u8]);
 
-impl Encoded<'_> {
+impl EncodedTerm<'_> {
     /// Decodes the term. Returns `None` if it contains other terms, as a tuple or a map does.
     fn scalar(self) -> Option<Term> {
         Reader::new(self.0, SCALAR).term().ok()

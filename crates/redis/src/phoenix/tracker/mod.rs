@@ -25,7 +25,7 @@ use wingbeat_channels::hooks::SharedPresences;
 use wingbeat_engine::{Engine, Link};
 
 pub(super) use self::atom_keys::AtomKeys;
-use super::format::{Packet, Structs, Unfit};
+use super::format::{BridgeError, PhoenixPacket, StructFields};
 
 /// The topics of all Trackers begin with this.
 const TOPIC_PREFIX: &str = "phx_presence:";
@@ -44,15 +44,15 @@ const MAX_WAITING_BYTES: usize = 2 * MAX_PACKET_BYTES;
 /// The handle of the Tracker's thread. The connection to Redis passes the messages of one `Phoenix.Presence` module to
 /// it.
 #[derive(Debug)]
-pub(super) struct Tracker {
-    shared: Arc<Shared>,
-    inbox: SyncSender<Received>,
+pub(super) struct TrackerHandle {
+    shared: Arc<TrackerShared>,
+    inbox: SyncSender<QueuedTrackerMessage>,
     /// The receiving end of `inbox`, until `start` gives it to the Tracker's thread.
-    receiver: Mutex<Option<Receiver<Received>>>,
+    receiver: Mutex<Option<Receiver<QueuedTrackerMessage>>>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct TrackerShared {
     /// The name of this node.
     name: Term,
     /// The prefix of the Tracker's topics. The topic of a shard is this prefix, followed by the shard's number.
@@ -66,17 +66,18 @@ struct Shared {
 
 /// A message from Redis for one shard of the Tracker, still encoded.
 #[derive(Debug)]
-struct Received {
+struct QueuedTrackerMessage {
     shard: u32,
     message: Vec<u8>,
 }
 
-impl Tracker {
+impl TrackerHandle {
     /// `module` is the atom of the module, `name` the name of this node.
     pub(super) fn new(module: &str, name: Term, atom_keys: AtomKeys) -> Self {
         let (inbox, receiver) = mpsc::sync_channel(MAX_WAITING);
         let topic = format!("{TOPIC_PREFIX}{module}_shard");
-        let shared = Shared { name, topic, atom_keys, waiting_bytes: 0.into(), is_newly_connected: false.into() };
+        let shared =
+            TrackerShared { name, topic, atom_keys, waiting_bytes: 0.into(), is_newly_connected: false.into() };
         Self { shared: Arc::new(shared), inbox, receiver: Mutex::new(Some(receiver)) }
     }
 
@@ -85,7 +86,7 @@ impl Tracker {
         &self,
         presences: Box<dyn SharedPresences>,
         link: Weak<Link<E>>,
-        structs: Structs,
+        structs: StructFields,
     ) -> Option<Box<dyn Send>> {
         let receiver = self.receiver.lock().take()?;
         Some(Box::new(runner::start(self.shared.clone(), link, structs, receiver, presences)))
@@ -98,20 +99,20 @@ impl Tracker {
 
     /// Queues the message of `packet` for the Tracker's thread, without blocking. Returns `None` if the packet is not
     /// from the Tracker of the configured presence module.
-    pub(super) fn receive(&self, packet: &Packet<'_>) -> Option<Result<(), Unfit>> {
+    pub(super) fn receive(&self, packet: &PhoenixPacket<'_>) -> Option<Result<(), BridgeError>> {
         let shard = packet.topic.strip_prefix(&self.shared.topic)?.parse().ok()?;
         packet.dispatcher.as_atom().filter(|dispatcher| *dispatcher == DISPATCHER)?;
         let (waiting, bytes) = (&self.shared.waiting_bytes, packet.message.len());
         if waiting.load(Ordering::Relaxed) + bytes > MAX_WAITING_BYTES {
-            return Some(Err(Unfit::TrackerBusy));
+            return Some(Err(BridgeError::TrackerBusy));
         }
         waiting.fetch_add(bytes, Ordering::Relaxed);
-        let Err(error) = self.inbox.try_send(Received { shard, message: packet.message.into() }) else {
+        let Err(error) = self.inbox.try_send(QueuedTrackerMessage { shard, message: packet.message.into() }) else {
             return Some(Ok(()));
         };
         waiting.fetch_sub(bytes, Ordering::Relaxed);
         Some(match error {
-            TrySendError::Full(_) => Err(Unfit::TrackerBusy),
+            TrySendError::Full(_) => Err(BridgeError::TrackerBusy),
             // The thread has stopped sharing presences, and has already logged why.
             TrySendError::Disconnected(_) => Ok(()),
         })
@@ -119,8 +120,8 @@ impl Tracker {
 }
 
 /// Refuses the topic of a Tracker. A broadcast or a diff there would reach the Tracker's process, and crash it.
-pub(super) fn check_topic(topic: &str) -> Result<(), Unfit> {
-    if topic.starts_with(TOPIC_PREFIX) { Err(Unfit::TrackerTopic) } else { Ok(()) }
+pub(super) fn check_topic(topic: &str) -> Result<(), BridgeError> {
+    if topic.starts_with(TOPIC_PREFIX) { Err(BridgeError::TrackerTopic) } else { Ok(()) }
 }
 
 #[cfg(test)]

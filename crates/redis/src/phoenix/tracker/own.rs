@@ -10,8 +10,8 @@ use wingbeat_channels::etf::{Term, encode};
 use wingbeat_channels::hooks::{SharedChanges, SharedPresence};
 
 use super::AtomKeys;
-use super::convert::{self, LeftOut};
-use super::message::{MAP_SET, Replica, STATE};
+use super::convert::{self, SkippedPresence};
+use super::message::{MAP_SET, STATE, TrackerReplica};
 
 /// The limit for all entries of this node together, as encoded. They travel in one packet, and by default Redis
 /// disconnects a subscriber that is 32 MiB behind.
@@ -28,8 +28,8 @@ const HIGHEST_COUNTER: u64 = 1 << 62;
 
 /// This node's replica of the Tracker: its entries, from which it builds its messages. See the [module](self).
 #[derive(Debug)]
-pub(super) struct Own {
-    replica: Replica,
+pub(super) struct OwnReplica {
+    replica: TrackerReplica,
     atom_keys: AtomKeys,
     /// Distinguishes the pids of this replica from those of other Wingbeat nodes.
     creation: u32,
@@ -42,15 +42,15 @@ pub(super) struct Own {
     bytes: usize,
 }
 
-impl Own {
-    pub(super) fn new(replica: Replica, atom_keys: AtomKeys, random: u32) -> Self {
+impl OwnReplica {
+    pub(super) fn new(replica: TrackerReplica, atom_keys: AtomKeys, random: u32) -> Self {
         let tag_bytes = encode(&tag(&replica, HIGHEST_COUNTER)).len();
         let (values, counters) = (BTreeMap::new(), HashMap::new());
         // Erlang reserves the value 0 for the field `creation` of a pid.
         Self { replica, atom_keys, creation: random.max(1), counter: 0, values, counters, tag_bytes, bytes: 0 }
     }
 
-    pub(super) fn replica(&self) -> &Replica {
+    pub(super) fn replica(&self) -> &TrackerReplica {
         &self.replica
     }
 
@@ -60,7 +60,7 @@ impl Own {
     }
 
     /// Applies changes, and returns the heartbeat with their delta. `None` if nothing has changed for Phoenix.
-    pub(super) fn change(&mut self, changes: SharedChanges, left_out: &mut Vec<LeftOut>) -> Option<Term> {
+    pub(super) fn change(&mut self, changes: SharedChanges, left_out: &mut Vec<SkippedPresence>) -> Option<Term> {
         let from = self.counter;
         let removed: Vec<u64> = changes.leaves.iter().filter_map(|id| self.counters.remove(id)).collect();
         for counter in &removed {
@@ -71,7 +71,7 @@ impl Own {
         self.counter += u64::from(!removed.is_empty());
         for (id, presence) in changes.joins {
             if let Err(reason) = self.join(id, &presence) {
-                left_out.push(LeftOut::new(&presence.topic, reason));
+                left_out.push(SkippedPresence::new(&presence.topic, reason));
             }
         }
         if self.counter == from {
@@ -131,7 +131,7 @@ impl Own {
     }
 
     /// Asks for all entries of `peer`.
-    pub(super) fn request(&self, peer: &Replica) -> Term {
+    pub(super) fn request(&self, peer: &TrackerReplica) -> Term {
         self.request_with(context(peer, HIGHEST_COUNTER))
     }
 
@@ -189,14 +189,14 @@ fn message<const N: usize>(kind: &str, elements: [Term; N]) -> Term {
     Term::Tuple([Term::atom("pub"), Term::atom(kind)].into_iter().chain(elements).collect())
 }
 
-fn replica(replica: &Replica) -> Term {
+fn replica(replica: &TrackerReplica) -> Term {
     Term::Tuple(vec![replica.name.clone(), Term::Integer(replica.incarnation)])
 }
 
-fn tag(of: &Replica, counter: u64) -> Term {
+fn tag(of: &TrackerReplica, counter: u64) -> Term {
     Term::Tuple(vec![replica(of), Term::Integer(counter.into())])
 }
 
-fn context(of: &Replica, counter: u64) -> Term {
+fn context(of: &TrackerReplica, counter: u64) -> Term {
     Term::Map(vec![(replica(of), Term::Integer(counter.into()))])
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use wingbeat_channels::hooks::SharedChanges;
 
-use super::convert::{self, LeftOut};
-use super::message::{Changes, Entry, Replica};
-use crate::phoenix::format::Structs;
+use super::convert::{self, SkippedPresence};
+use super::message::{ReplicaChanges, TrackerEntry, TrackerReplica};
+use crate::phoenix::format::StructFields;
 
 /// After this long without a message from a replica, this node sends it probes, which a Tracker answers at once. An
 /// idle Tracker sends a heartbeat every 16.5 s, so by then one is missing.
@@ -32,51 +32,51 @@ const ENTRY_BYTES: usize = 300;
 /// Another replica of the Tracker: its entries that this node lists, and the timers for requests and probes to it. See
 /// the [module](self).
 #[derive(Debug)]
-pub(super) struct Peer {
-    pub(super) replica: Replica,
+pub(super) struct RemoteReplica {
+    pub(super) replica: TrackerReplica,
     /// This node has all changes up to this value of the replica's counter.
     seen: u64,
-    entries: BTreeMap<u64, Listed>,
+    entries: BTreeMap<u64, ListedEntry>,
     /// `Some` while this node needs the replica's state.
-    repair: Option<Attempts>,
+    repair: Option<RetryTimer>,
     heard_at: Duration,
     last_heartbeat_at: Duration,
-    probes: Attempts,
+    probes: RetryTimer,
 }
 
 #[derive(Debug)]
-struct Listed {
+struct ListedEntry {
     id: u64,
     bytes: usize,
 }
 
 #[derive(Debug, Default)]
-struct Attempts {
+struct RetryTimer {
     count: u32,
     next_at: Duration,
 }
 
 /// The presences of all other replicas, as far as they are listed on this node.
 #[derive(Debug)]
-pub(super) struct Listing {
-    structs: Structs,
+pub(super) struct RemotePresences {
+    structs: StructFields,
     last_id: u64,
     bytes: usize,
     pub(super) max_bytes: usize,
     /// The joins and leaves that have not been passed to the endpoint yet.
     pub(super) changes: SharedChanges,
-    pub(super) left_out: Vec<LeftOut>,
+    pub(super) left_out: Vec<SkippedPresence>,
 }
 
-impl Peer {
-    pub(super) fn new(replica: Replica, now: Duration) -> Self {
-        let (repair, probes) = (Some(Attempts::default()), Attempts::default());
+impl RemoteReplica {
+    pub(super) fn new(replica: TrackerReplica, now: Duration) -> Self {
+        let (repair, probes) = (Some(RetryTimer::default()), RetryTimer::default());
         Self { replica, seen: 0, entries: BTreeMap::new(), repair, heard_at: now, last_heartbeat_at: now, probes }
     }
 
     /// Records that the replica is alive.
     pub(super) fn handle_heard(&mut self, now: Duration) {
-        (self.heard_at, self.probes) = (now, Attempts::default());
+        (self.heard_at, self.probes) = (now, RetryTimer::default());
     }
 
     /// Records a heartbeat, and returns the time since the one before.
@@ -97,12 +97,12 @@ impl Peer {
     /// Makes a request for the replica's state due at once, because messages may have been lost while Redis was
     /// unreachable.
     pub(super) fn handle_outage(&mut self) {
-        self.repair = Some(Attempts::default());
+        self.repair = Some(RetryTimer::default());
     }
 
     /// Applies changes, unless earlier ones are missing or later ones were applied. Returns whether it did.
-    pub(super) fn apply(&mut self, changes: Changes<'_>, listing: &mut Listing) -> bool {
-        let Changes { from, to, mut removed, entries } = changes;
+    pub(super) fn apply(&mut self, changes: ReplicaChanges<'_>, listing: &mut RemotePresences) -> bool {
+        let ReplicaChanges { from, to, mut removed, entries } = changes;
         if !(from..=to).contains(&self.seen) {
             return false;
         }
@@ -144,12 +144,12 @@ impl Peer {
     }
 
     /// Removes all entries of the replica from the lists.
-    pub(super) fn forget(self, listing: &mut Listing) {
+    pub(super) fn forget(self, listing: &mut RemotePresences) {
         self.entries.values().for_each(|listed| listing.remove(listed));
     }
 }
 
-impl Attempts {
+impl RetryTimer {
     /// If an attempt is due, schedules the next attempt after `pause`, and returns the number of earlier attempts.
     fn poll(&mut self, now: Duration, pause: Duration) -> Option<u32> {
         let earlier = (now >= self.next_at).then_some(self.count)?;
@@ -158,27 +158,27 @@ impl Attempts {
     }
 }
 
-impl Listing {
-    pub(super) fn new(structs: Structs) -> Self {
+impl RemotePresences {
+    pub(super) fn new(structs: StructFields) -> Self {
         let (changes, left_out) = (SharedChanges::default(), Vec::new());
         Self { structs, last_id: 0, bytes: 0, max_bytes: MAX_LISTED_BYTES, changes, left_out }
     }
 
-    fn add(&mut self, entry: &Entry<'_>) -> Option<Listed> {
+    fn add(&mut self, entry: &TrackerEntry<'_>) -> Option<ListedEntry> {
         let presence = convert::to_presence(entry, &self.structs).map_err(|error| self.left_out.push(error)).ok()?;
         let bytes = ENTRY_BYTES + entry.topic.len() + presence.key.len() + presence.json.len();
         if self.bytes + bytes > self.max_bytes {
             let reason = format!("the presences of Phoenix take more than {} bytes", self.max_bytes);
-            self.left_out.push(LeftOut::new(&presence.topic, reason));
+            self.left_out.push(SkippedPresence::new(&presence.topic, reason));
             return None;
         }
         self.bytes += bytes;
         self.last_id += 1;
         self.changes.joins.push((self.last_id, presence));
-        Some(Listed { id: self.last_id, bytes })
+        Some(ListedEntry { id: self.last_id, bytes })
     }
 
-    fn remove(&mut self, listed: &Listed) {
+    fn remove(&mut self, listed: &ListedEntry) {
         self.bytes -= listed.bytes;
         self.changes.leaves.push(listed.id);
     }

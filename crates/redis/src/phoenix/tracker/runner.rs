@@ -13,12 +13,12 @@ use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedPresences;
 use wingbeat_engine::{Engine, Link};
 
-use super::convert::LeftOut;
-use super::machine::{Machine, Output, To, Warning};
-use super::message::Replica;
-use super::warnings::Warnings;
-use super::{DISPATCHER, Received, Shared};
-use crate::phoenix::format::{Mode, Structs, encode};
+use super::convert::SkippedPresence;
+use super::machine::{TrackerDestination, TrackerMachine, TrackerOutput, TrackerWarning};
+use super::message::TrackerReplica;
+use super::warnings::WarningThrottle;
+use super::{DISPATCHER, QueuedTrackerMessage, TrackerShared};
+use crate::phoenix::format::{PacketMode, StructFields, encode};
 
 /// How often the thread polls the endpoint for changes of this node's presences. The endpoint does not notify the
 /// thread, so sharing presences with Phoenix does not make tracking slower.
@@ -26,45 +26,55 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Sends `graceful_permdown` to Phoenix when it is dropped, which ends this replica. The endpoint and the Tracker's
 /// thread each hold one of these guards, and the first to be dropped sends the message.
-pub(super) struct Goodbye<E: Engine>(Arc<Sender<E>>);
+pub(super) struct GoodbyeGuard<E: Engine>(Arc<TrackerSender<E>>);
 
-struct Sender<E: Engine> {
-    shared: Arc<Shared>,
+struct TrackerSender<E: Engine> {
+    shared: Arc<TrackerShared>,
     link: Weak<Link<E>>,
     /// The last message of this replica, `graceful_permdown`, or `None` once it is sent. A heartbeat after it would
     /// bring this replica back in Phoenix, so every send holds this lock.
     goodbye: Mutex<Option<Term>>,
 }
 
-struct Runner<E: Engine> {
-    machine: Machine,
-    inbox: Receiver<Received>,
+struct TrackerThread<E: Engine> {
+    machine: TrackerMachine,
+    inbox: Receiver<QueuedTrackerMessage>,
     presences: Box<dyn SharedPresences>,
-    warnings: Warnings,
-    goodbye: Goodbye<E>,
+    warnings: WarningThrottle,
+    goodbye: GoodbyeGuard<E>,
 }
 
 /// Starts the thread. It ends when the result is dropped.
 pub(super) fn start<E: Engine>(
-    shared: Arc<Shared>,
+    shared: Arc<TrackerShared>,
     link: Weak<Link<E>>,
-    structs: Structs,
-    inbox: Receiver<Received>,
+    structs: StructFields,
+    inbox: Receiver<QueuedTrackerMessage>,
     presences: Box<dyn SharedPresences>,
-) -> Goodbye<E> {
+) -> GoodbyeGuard<E> {
     let incarnation = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i128;
     let random = random_u64() as u32;
-    let machine =
-        Machine::new(Replica { name: shared.name.clone(), incarnation }, structs, shared.atom_keys.clone(), random);
-    let sender = Arc::new(Sender { shared, link, goodbye: Mutex::new(Some(machine.goodbye())) });
-    let runner = Runner { machine, inbox, presences, warnings: Warnings::default(), goodbye: Goodbye(sender.clone()) };
+    let machine = TrackerMachine::new(
+        TrackerReplica { name: shared.name.clone(), incarnation },
+        structs,
+        shared.atom_keys.clone(),
+        random,
+    );
+    let sender = Arc::new(TrackerSender { shared, link, goodbye: Mutex::new(Some(machine.goodbye())) });
+    let runner = TrackerThread {
+        machine,
+        inbox,
+        presences,
+        warnings: WarningThrottle::default(),
+        goodbye: GoodbyeGuard(sender.clone()),
+    };
     if let Err(error) = thread::Builder::new().name("wingbeat-tracker".into()).spawn(move || runner.run()) {
         tracing::error!(%error, "presence is not shared with Phoenix: its thread cannot be created");
     }
-    Goodbye(sender)
+    GoodbyeGuard(sender)
 }
 
-impl<E: Engine> Runner<E> {
+impl<E: Engine> TrackerThread<E> {
     fn run(mut self) {
         let (sender, begun) = (self.goodbye.0.clone(), Instant::now());
         let mut tick_at = Duration::ZERO;
@@ -83,7 +93,7 @@ impl<E: Engine> Runner<E> {
                 }
             }
             match self.inbox.recv_timeout(tick_at - now) {
-                Ok(Received { shard, message }) => {
+                Ok(QueuedTrackerMessage { shard, message }) => {
                     sender.shared.waiting_bytes.fetch_sub(message.len(), Ordering::Relaxed);
                     let now = begun.elapsed();
                     let output = self.machine.handle_message(shard, &message, now);
@@ -95,15 +105,15 @@ impl<E: Engine> Runner<E> {
         }
     }
 
-    fn carry_out(&mut self, Output { messages, changes, mut warnings }: Output, now: Duration) {
+    fn carry_out(&mut self, TrackerOutput { messages, changes, mut warnings }: TrackerOutput, now: Duration) {
         messages.into_iter().for_each(|(to, message)| self.goodbye.0.send(&to, message));
         let refused = self.presences.apply_foreign(changes).into_iter();
-        warnings.extend(refused.map(|(topic, error)| Warning::NotListed(LeftOut::new(&topic, error))));
+        warnings.extend(refused.map(|(topic, error)| TrackerWarning::NotListed(SkippedPresence::new(&topic, error))));
         warnings.into_iter().for_each(|warning| self.warnings.log(&warning, now));
     }
 }
 
-impl<E: Engine> Sender<E> {
+impl<E: Engine> TrackerSender<E> {
     fn has_said_goodbye(&self) -> bool {
         self.goodbye.lock().is_none()
     }
@@ -115,7 +125,7 @@ impl<E: Engine> Sender<E> {
             && self.shared.is_newly_connected.swap(false, Ordering::Relaxed)
     }
 
-    fn send(&self, to: &To, message: Term) {
+    fn send(&self, to: &TrackerDestination, message: Term) {
         let packet = self.packet(to, message);
         let goodbye = self.goodbye.lock();
         if goodbye.is_some() {
@@ -123,11 +133,11 @@ impl<E: Engine> Sender<E> {
         }
     }
 
-    fn packet(&self, to: &To, message: Term) -> Vec<u8> {
+    fn packet(&self, to: &TrackerDestination, message: Term) -> Vec<u8> {
         let (mode, node, shard) = match to {
-            To::All => (Mode::Except, &self.shared.name, 0),
-            To::Node(node) => (Mode::Only, node, 0),
-            To::SecondShard => (Mode::Except, &self.shared.name, 1),
+            TrackerDestination::All => (PacketMode::Except, &self.shared.name, 0),
+            TrackerDestination::Node(node) => (PacketMode::Only, node, 0),
+            TrackerDestination::SecondShard => (PacketMode::Except, &self.shared.name, 1),
         };
         encode(mode, node, &format!("{}{shard}", self.shared.topic), message, DISPATCHER)
     }
@@ -141,11 +151,11 @@ impl<E: Engine> Sender<E> {
     }
 }
 
-impl<E: Engine> Drop for Goodbye<E> {
+impl<E: Engine> Drop for GoodbyeGuard<E> {
     fn drop(&mut self) {
         let mut goodbye = self.0.goodbye.lock();
         if let Some(message) = goodbye.take() {
-            self.0.publish(self.0.packet(&To::All, message));
+            self.0.publish(self.0.packet(&TrackerDestination::All, message));
         }
     }
 }

@@ -6,8 +6,8 @@ use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use super::MAX_PACKET_BYTES;
-use super::convert::LeftOut;
-use super::machine::{MAX_PEERS, Warning};
+use super::convert::SkippedPresence;
+use super::machine::{MAX_PEERS, TrackerWarning};
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
@@ -16,49 +16,53 @@ const MAX_REASONS: usize = 64;
 
 /// The reasons that were logged in the current period of `WARN_EVERY`.
 #[derive(Debug, Default)]
-pub(super) struct Warnings {
-    logged: HashSet<(Discriminant<Warning>, String)>,
+pub(super) struct WarningThrottle {
+    logged: HashSet<(Discriminant<TrackerWarning>, String)>,
     until: Duration,
 }
 
-impl Warnings {
-    pub(super) fn log(&mut self, warning: &Warning, now: Duration) {
+impl WarningThrottle {
+    pub(super) fn log(&mut self, warning: &TrackerWarning, now: Duration) {
         if !self.admit(warning, now) {
             return;
         }
         match warning {
-            Warning::Off(reason) => tracing::warn!(
+            TrackerWarning::Off(reason) => tracing::warn!(
                 reason,
                 "presence is not shared with Phoenix until this node restarts; broadcasts continue"
             ),
-            Warning::NotListed(LeftOut { topic, reason }) => {
+            TrackerWarning::NotListed(SkippedPresence { topic, reason }) => {
                 tracing::warn!(topic, reason, "a presence of Phoenix is left out");
             }
-            Warning::NotSent(LeftOut { topic, reason }) => {
+            TrackerWarning::NotSent(SkippedPresence { topic, reason }) => {
                 tracing::warn!(topic, reason, "a presence is not sent to Phoenix");
             }
-            Warning::NoAnswer(node) => tracing::warn!(
+            TrackerWarning::NoAnswer(node) => tracing::warn!(
                 node,
                 "the presences of a Phoenix node do not arrive: expected them in a packet of at most \
                  {MAX_PACKET_BYTES} bytes that fits the client-output-buffer-limit of Redis"
             ),
-            Warning::TooManyNodes => tracing::warn!("ignoring the presences of Phoenix nodes beyond {MAX_PEERS}"),
-            Warning::NoTracker => tracing::warn!(
+            TrackerWarning::TooManyNodes => {
+                tracing::warn!("ignoring the presences of Phoenix nodes beyond {MAX_PEERS}");
+            }
+            TrackerWarning::NoTracker => tracing::warn!(
                 "no Phoenix node has answered for presence: check that one runs, and the module in with_presence"
             ),
         }
     }
 
-    pub(super) fn admit(&mut self, warning: &Warning, now: Duration) -> bool {
+    pub(super) fn admit(&mut self, warning: &TrackerWarning, now: Duration) -> bool {
         if now >= self.until {
             *self = Self { logged: HashSet::new(), until: now + WARN_EVERY };
         }
         let reason = match warning {
-            Warning::Off(_) => return true,
+            TrackerWarning::Off(_) => return true,
             // The digits are removed, so that one reason with many different sizes cannot use up `MAX_REASONS`.
-            Warning::NotListed(left_out) | Warning::NotSent(left_out) => left_out.reason.replace(char::is_numeric, ""),
-            Warning::NoAnswer(node) => node.clone(),
-            Warning::TooManyNodes | Warning::NoTracker => String::new(),
+            TrackerWarning::NotListed(left_out) | TrackerWarning::NotSent(left_out) => {
+                left_out.reason.replace(char::is_numeric, "")
+            }
+            TrackerWarning::NoAnswer(node) => node.clone(),
+            TrackerWarning::TooManyNodes | TrackerWarning::NoTracker => String::new(),
         };
         self.logged.len() < MAX_REASONS && self.logged.insert((discriminant(warning), reason))
     }

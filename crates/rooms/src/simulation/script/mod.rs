@@ -10,17 +10,17 @@ use std::time::Duration;
 use wingbeat_base::SeededRandom;
 use wingbeat_channels::Config;
 
-use super::client::Client;
-use super::node::{Node, Setup};
-use super::truth::{Broken, Reach, TOPICS, Truth};
-use super::world::{Millis, Outage, World, world};
+use super::client::BoardClient;
+use super::node::{BoardNode, Setup};
+use super::truth::{BrokenRule, CaseCounts, ScheduleRecord, TOPICS};
+use super::world::{Millis, OutageKind, World, world};
 use crate::RoomOptions;
 
 const MAX_NODES: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
 enum Mishap {
-    Outage(Outage),
+    Outage(OutageKind),
     Cut { network: bool, broker: bool },
     Forget,
     Pause,
@@ -30,12 +30,12 @@ enum Mishap {
 }
 
 const MISHAPS: [Mishap; 14] = [
-    Mishap::Outage(Outage::Loss),
-    Mishap::Outage(Outage::Delay),
-    Mishap::Outage(Outage::Refusal),
-    Mishap::Outage(Outage::Broker),
-    Mishap::Outage(Outage::Store),
-    Mishap::Outage(Outage::Callbacks),
+    Mishap::Outage(OutageKind::Loss),
+    Mishap::Outage(OutageKind::Delay),
+    Mishap::Outage(OutageKind::Refusal),
+    Mishap::Outage(OutageKind::Broker),
+    Mishap::Outage(OutageKind::Store),
+    Mishap::Outage(OutageKind::Callbacks),
     Mishap::Cut { network: true, broker: false },
     Mishap::Cut { network: false, broker: true },
     Mishap::Cut { network: true, broker: true },
@@ -53,18 +53,18 @@ struct Script {
     setup: Setup,
     /// The number of topics that clients join.
     topics: usize,
-    clients: Vec<Client>,
-    nodes: Vec<Node>,
+    clients: Vec<BoardClient>,
+    nodes: Vec<BoardNode>,
 }
 
 /// Runs the schedule of `seed`.
-pub(super) fn run(seed: u64) -> Result<Reach, Broken> {
+pub(super) fn run(seed: u64) -> Result<CaseCounts, BrokenRule> {
     let truth = play(seed);
     truth.broken.map_or(Ok(truth.reach), Err)
 }
 
 /// As [`run`], but returns the whole record of the schedule.
-pub(super) fn play(seed: u64) -> Truth {
+pub(super) fn play(seed: u64) -> ScheduleRecord {
     let mut script = Script::new(SeededRandom::new(seed));
     script.play();
     script.recover();
@@ -98,7 +98,7 @@ impl Script {
         let interval = if random.chance(4) { 50 } else { 500 };
         let setup = Setup { config: CONFIG.clone(), options, has_adapter: random.chance(93), interval };
         tracing::debug!(?setup.options, setup.has_adapter, interval);
-        let mut truth = Truth::default();
+        let mut truth = ScheduleRecord::default();
         truth.saves_before_reply = saves_before_reply;
         World::begin(SeededRandom::new(random.next_u64()), truth);
         world(|world| {
@@ -106,7 +106,7 @@ impl Script {
             (world.routes_by_topic, world.has_acks) = (random.chance(30), random.chance(85));
         });
         let clients =
-            (0..random.within(2..5)).map(|_| Client::new(random.index(topics), random.within(0..300))).collect();
+            (0..random.within(2..5)).map(|_| BoardClient::new(random.index(topics), random.within(0..300))).collect();
         let mut script = Self { random, setup, topics, clients, nodes: Vec::new() };
         (0..if script.random.chance(30) { 3 } else { 2 }).for_each(|_| script.start_node());
         script
@@ -168,7 +168,7 @@ impl Script {
     fn cause(&mut self, mishap: Mishap) {
         // Starts a slow save first. By chance alone, hardly any node would be killed or paused during a save.
         if matches!(mishap, Mishap::Kill | Mishap::Pause) && self.random.chance(60) {
-            world(|world| world.begin_outage(Outage::Store, world.now + 1_200, 100));
+            world(|world| world.begin_outage(OutageKind::Store, world.now + 1_200, 100));
             self.nodes[0].call(0);
             self.pass(1_200);
         }
@@ -221,14 +221,14 @@ impl Script {
             truth.reach_if(old.is_some(), "a node starts under an old name");
             old.cloned().unwrap_or_else(|| format!("node{}", links.len()))
         });
-        self.nodes.push(Node::start(name, &self.setup));
+        self.nodes.push(BoardNode::start(name, &self.setup));
     }
 
     /// Kills a node, and often starts another.
     fn remove_node(&mut self, index: usize) {
         let node = self.nodes.remove(index);
         tracing::debug!(now = now(), node = node.id, "a node ends");
-        self.clients.iter_mut().filter(|client| client.node() == Some(node.id)).for_each(Client::disconnect);
+        self.clients.iter_mut().filter(|client| client.node() == Some(node.id)).for_each(BoardClient::disconnect);
         drop(node);
         world(|world| world.note_fault(world.now, false));
         if self.nodes.is_empty() || self.random.chance(70) {

@@ -1,8 +1,8 @@
 //! The end of a schedule: nothing fails any more, and clients and rooms must recover.
 
 use super::{Script, now};
-use crate::simulation::node::Node;
-use crate::simulation::truth::{Rule, TOPICS, Truth};
+use crate::simulation::node::BoardNode;
+use crate::simulation::truth::{RoomRule, ScheduleRecord, TOPICS};
 use crate::simulation::world::{Millis, World, world};
 
 /// The time that clients and rooms get to recover after the last fault. It is enough for a lease to expire, for rooms
@@ -13,7 +13,7 @@ impl Script {
     pub(super) fn recover(&mut self) {
         // A fault can cause a later one, such as a slow save.
         while world(|world| world.now < world.faults_until && world.truth.broken.is_none())
-            || self.nodes.iter().any(Node::is_draining)
+            || self.nodes.iter().any(BoardNode::is_draining)
         {
             self.step(Millis::MAX);
         }
@@ -32,7 +32,7 @@ impl Script {
                 let rooms: Vec<_> =
                     truth.rooms.iter().filter(|room| !room.has_ended).map(|room| &room.members).collect();
                 let how = format!("after the last fault, clients have {views:?} and rooms have {rooms:?}");
-                truth.fail(if self.has_member_behind(truth) { Rule::View } else { Rule::Recovery }, how);
+                truth.fail(if self.has_member_behind(truth) { RoomRule::View } else { RoomRule::Recovery }, how);
             });
         }
         self.check_answers();
@@ -43,10 +43,10 @@ impl Script {
         let are_released = self.pass_until_released();
         world(|World { truth, store, .. }| {
             if are_unloaded && !are_released {
-                truth.fail(Rule::Recovery, "the broker keeps the owner of a room that has ended".to_owned());
+                truth.fail(RoomRule::Recovery, "the broker keeps the owner of a room that has ended".to_owned());
             }
             if !are_unloaded {
-                truth.fail(Rule::Recovery, "a room without members stays in memory".to_owned());
+                truth.fail(RoomRule::Recovery, "a room without members stays in memory".to_owned());
             }
             (0..TOPICS.len()).for_each(|topic| truth.check_has_saved_changes(topic, store.changes(topic)));
         });
@@ -58,7 +58,7 @@ impl Script {
         let (first, deadline) = world(|world| (Some(world.truth.calls.len()), world.now + RECOVERY));
         while self.clients.iter().any(|client| client.confirmed < first) {
             if now() > deadline {
-                return world(|world| world.truth.fail(Rule::Recovery, "a client gets no answer".to_owned()));
+                return world(|world| world.truth.fail(RoomRule::Recovery, "a client gets no answer".to_owned()));
             }
             for index in 0..self.clients.len() {
                 if self.clients[index].confirmed < first {
@@ -84,7 +84,7 @@ impl Script {
     }
 
     /// Returns `false` if `is_done` is not true within [`RECOVERY`].
-    fn pass_until(&mut self, is_done: impl Fn(&Self, &Truth) -> bool) -> bool {
+    fn pass_until(&mut self, is_done: impl Fn(&Self, &ScheduleRecord) -> bool) -> bool {
         let end = now() + RECOVERY;
         while !world(|world| world.truth.broken.is_some() || is_done(self, &world.truth)) {
             if now() >= end {
@@ -95,11 +95,11 @@ impl Script {
         true
     }
 
-    fn has_member_behind(&self, truth: &Truth) -> bool {
+    fn has_member_behind(&self, truth: &ScheduleRecord) -> bool {
         self.clients.iter().filter_map(|client| client.view.as_ref()).any(|view| !view.is_current(truth))
     }
 
-    fn has_ghost(&self, truth: &Truth) -> bool {
+    fn has_ghost(&self, truth: &ScheduleRecord) -> bool {
         let views = || self.clients.iter().filter_map(|client| client.view.as_ref());
         let mut members = truth.rooms.iter().filter(|room| !room.has_ended).flat_map(|room| &room.members);
         members.any(|member| views().all(|view| view.member != *member))

@@ -13,8 +13,8 @@ impl Script {
 
     /// Goes to the next moment at which something is due, but not beyond `limit`.
     pub(super) fn step(&mut self, limit: Millis) {
-        let turns = self.nodes.iter().map(|node| node.next_turn.max(node.paused_until));
-        let next = turns.chain(self.clients.iter().filter_map(|client| client.join_at)).fold(limit, Millis::min);
+        let runs = self.nodes.iter().map(|node| node.next_run_at.max(node.paused_until));
+        let next = runs.chain(self.clients.iter().filter_map(|client| client.join_at)).fold(limit, Millis::min);
         world(|world| world.step(next));
         let now = now();
         for index in 0..self.clients.len() {
@@ -24,18 +24,18 @@ impl Script {
         }
         for index in (0..self.nodes.len()).rev() {
             if world(|world| self.nodes[index].is_due(world)) {
-                self.give_turn(index);
+                self.run_node(index);
             }
         }
     }
 
-    fn give_turn(&mut self, index: usize) {
+    fn run_node(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let (id, is_drained) = (node.id, node.take_turn());
+        let (id, is_drained) = (node.id, node.run_once());
         for client in self.clients.iter_mut().filter(|client| client.node() == Some(id)) {
             client.receive();
             if client.node().is_none() {
-                node.next_turn = 0;
+                node.next_run_at = 0;
             }
         }
         if is_drained {
@@ -66,6 +66,6 @@ impl Script {
 
     /// Makes a node run at the next step, because a client has sent it a message.
     pub(super) fn wake(&mut self, id: Option<NodeId>) {
-        self.nodes.iter_mut().filter(|node| Some(node.id) == id).for_each(|node| node.next_turn = 0);
+        self.nodes.iter_mut().filter(|node| Some(node.id) == id).for_each(|node| node.next_run_at = 0);
     }
 }

@@ -8,12 +8,12 @@ use super::*;
 const PROXY: &str = "10.0.0.1:5000";
 const STRANGER: &str = "203.0.113.66:5000";
 
-fn trust(fields: ForwardedFields) -> Trust {
-    Trust { networks: vec!["10.0.0.0/8".parse().expect("a network")], fields }
+fn trust(fields: ForwardedFields) -> TrustedProxies {
+    TrustedProxies { networks: vec!["10.0.0.0/8".parse().expect("a network")], fields }
 }
 
 /// Applies the fields to a request, and returns the resulting address, scheme and host.
-fn apply(trust: &Trust, peer: Option<&str>, fields: &[(&str, &str)]) -> (Option<String>, String, String) {
+fn apply(trust: &TrustedProxies, peer: Option<&str>, fields: &[(&str, &str)]) -> (Option<String>, String, String) {
     let mut builder = http::Request::builder().uri("/").header(HOST, "inner:4000");
     for (name, value) in fields {
         builder = builder.header(*name, *value);
@@ -27,7 +27,7 @@ fn apply(trust: &Trust, peer: Option<&str>, fields: &[(&str, &str)]) -> (Option<
 }
 
 #[track_caller]
-fn check(trust: &Trust, fields: &[(&str, &str)], address: &str, scheme: &str, host: &str) {
+fn check(trust: &TrustedProxies, fields: &[(&str, &str)], address: &str, scheme: &str, host: &str) {
     let expected = (Some(address.to_owned()), scheme.to_owned(), host.to_owned());
     assert_eq!(apply(trust, Some(PROXY), fields), expected, "{fields:?}");
 }
@@ -84,7 +84,7 @@ fn ws_sec_forwarded_strangers_are_not_believed() {
         ];
         let expected = (Some(STRANGER.to_owned()), "http".to_owned(), "inner:4000".to_owned());
         assert_eq!(apply(&trust(fields), Some(STRANGER), &sent), expected);
-        let nobody = Trust { networks: Vec::new(), fields };
+        let nobody = TrustedProxies { networks: Vec::new(), fields };
         assert_eq!(apply(&nobody, Some(PROXY), &sent).0.as_deref(), Some(PROXY));
     }
 }

@@ -12,7 +12,7 @@ use crate::budget::{Budget, Budgets, Claim};
 /// A function that ends the long-poll session. Its argument is the name of the exceeded limit.
 pub(crate) type EndSession = Arc<dyn Fn(&'static str) + Send + Sync>;
 
-pub(super) struct Charges {
+pub(super) struct SessionClaims {
     budgets: Budgets,
     end: EndSession,
     input: Option<Claim>,
@@ -29,7 +29,7 @@ pub(super) struct Charges {
     pub(super) is_polling: bool,
 }
 
-impl Charges {
+impl SessionClaims {
     pub(super) fn new(budgets: Budgets, end: EndSession) -> Self {
         let (is_waiting, is_held, is_polling) = (false, false, false);
         Self {
@@ -105,7 +105,7 @@ fn add_holder(budget: &Arc<Budget>, end: &EndSession, limit: &'static str) -> Cl
     budget.add_holder(move || end(limit))
 }
 
-impl std::fmt::Debug for Charges {
+impl std::fmt::Debug for SessionClaims {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Charges").field("input", &self.input).field("output", &self.output).finish_non_exhaustive()
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use wingbeat_websocket::{CloseCode, CloseFrame, Message, OwnedMessage};
 
-use super::charges::{Charges, EndSession};
-use super::state::{State, Transfer, Woken, change, wait_in};
+use super::charges::{EndSession, SessionClaims};
+use super::state::{MemoryState, PendingWakers, Transfer, change, wait_in};
 use crate::budget::{Budgets, Claim};
 use crate::clock;
 use crate::send_error::SendError;
@@ -20,7 +20,7 @@ use crate::send_error::SendError;
 /// Only one task at a time can wait for messages, and only one for space or a Pong. If another task waits, it replaces
 /// the first.
 #[derive(Debug)]
-pub struct MemoryClient(pub(super) Arc<Mutex<State>>);
+pub struct MemoryClient(pub(super) Arc<Mutex<MemoryState>>);
 
 impl MemoryClient {
     /// Sends a message.
@@ -47,7 +47,7 @@ impl MemoryClient {
     /// # Errors
     /// [`SendError::Closed`] once the connection is closed.
     pub fn poll_ready(&self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let has_space = |state: &State| state.unread_bytes() < state.limits.max_unread_bytes;
+        let has_space = |state: &MemoryState| state.unread_bytes() < state.limits.max_unread_bytes;
         self.poll_until(|state| !state.is_closed() && !state.has_hung_up && has_space(state), cx)
     }
 
@@ -89,11 +89,11 @@ impl MemoryClient {
     /// # Errors
     /// [`SendError::Closed`] if the connection is closed before that.
     pub fn poll_taken(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let is_taken = |state: &State| state.is_blocked() && state.unread_bytes() == 0;
+        let is_taken = |state: &MemoryState| state.is_blocked() && state.unread_bytes() == 0;
         self.poll_until(|state| state.pongs >= ping || is_taken(state), cx)
     }
 
-    fn poll_until(&self, is_so: impl Fn(&State) -> bool, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+    fn poll_until(&self, is_so: impl Fn(&MemoryState) -> bool, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         change(&self.0, |state, woken| {
             if is_so(state) {
                 return Poll::Ready(Ok(()));
@@ -131,7 +131,7 @@ impl MemoryClient {
     /// Returns the next message if one has arrived.
     #[must_use]
     pub fn try_recv(&self) -> Option<OwnedMessage> {
-        change(&self.0, State::take)
+        change(&self.0, MemoryState::take)
     }
 
     /// Whether the connection is closed and no message waits.
@@ -165,7 +165,7 @@ impl MemoryClient {
 #[doc(hidden)]
 impl MemoryClient {
     pub(crate) fn set_budgets(&self, budgets: Budgets, end: EndSession) {
-        self.0.lock().charges = Some(Box::new(Charges::new(budgets, end)));
+        self.0.lock().charges = Some(Box::new(SessionClaims::new(budgets, end)));
     }
 
     /// Sets how many bytes of its received messages the client still keeps. Received messages count in the budget until
@@ -185,8 +185,8 @@ impl MemoryClient {
         change(&self.0, |state, woken| {
             (state.has_hung_up, state.is_over, state.charges) = (true, true, None);
             (state.messages, state.waiting_bytes, state.unread, state.read) = (VecDeque::new(), 0, Vec::new(), 0);
-            let State { receiver, sender, worker, .. } = state;
-            *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
+            let MemoryState { receiver, sender, worker, .. } = state;
+            *woken = PendingWakers { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
         });
     }
 

@@ -10,7 +10,7 @@ use wingbeat_websocket::{
     self as websocket, CloseCode, CloseFrame, Limits, OwnedMessage, ProtocolError, Received, ReceivedFragment, Role,
 };
 
-use super::charges::Charges;
+use super::charges::SessionClaims;
 use crate::send_error::SendError;
 use crate::stream::memory_limits::MemoryLimits;
 
@@ -19,7 +19,7 @@ const LIMITS: Limits =
     Limits::DEFAULT.with_max_frame_bytes(usize::MAX).with_max_message_bytes(usize::MAX).with_max_fragments(u32::MAX);
 
 #[derive(Debug)]
-pub(super) struct State {
+pub(super) struct MemoryState {
     pub(super) limits: MemoryLimits,
     pub(super) protocol: websocket::Connection,
     /// The bytes that the client has sent. The worker has already read the first `read` of them.
@@ -43,7 +43,7 @@ pub(super) struct State {
     pub(super) is_over: bool,
     pub(super) transfer: Option<Transfer>,
     /// Counts the connection's memory in the server's budgets. Only long polling sets this.
-    pub(super) charges: Option<Box<Charges>>,
+    pub(super) charges: Option<Box<SessionClaims>>,
     pub(super) worker: Option<Waker>,
     pub(super) receiver: Option<Waker>,
     pub(super) sender: Option<Waker>,
@@ -61,13 +61,13 @@ pub(crate) struct Transfer {
 
 /// The tasks to wake after a change of the state. Dropping this value wakes them.
 #[derive(Default)]
-pub(super) struct Woken {
+pub(super) struct PendingWakers {
     pub(super) receiver: Option<Waker>,
     pub(super) sender: Option<Waker>,
     pub(super) worker: Option<Waker>,
 }
 
-impl Drop for Woken {
+impl Drop for PendingWakers {
     fn drop(&mut self) {
         [self.receiver.take(), self.sender.take(), self.worker.take()].into_iter().flatten().for_each(Waker::wake);
     }
@@ -75,8 +75,11 @@ impl Drop for Woken {
 
 /// Changes the state. Tasks are woken after the lock is released, because a waker may use the connection at once. For
 /// this, `woken` must be declared before the guard.
-pub(super) fn change<R>(shared: &Mutex<State>, change: impl FnOnce(&mut State, &mut Woken) -> R) -> R {
-    let mut woken = Woken::default();
+pub(super) fn change<R>(
+    shared: &Mutex<MemoryState>,
+    change: impl FnOnce(&mut MemoryState, &mut PendingWakers) -> R,
+) -> R {
+    let mut woken = PendingWakers::default();
     let state = &mut *shared.lock();
     let result = change(state, &mut woken);
     if let Some(charges) = &mut state.charges {
@@ -94,7 +97,7 @@ pub(super) fn wait_in(place: &mut Option<Waker>, cx: &Context<'_>) -> Option<Wak
     place.replace(cx.waker().clone()).filter(|other| !other.will_wake(cx.waker()))
 }
 
-impl State {
+impl MemoryState {
     pub(super) fn new(limits: MemoryLimits) -> Self {
         Self {
             limits,
@@ -140,7 +143,7 @@ impl State {
     /// Sends a frame to the worker.
     pub(super) fn send_frame(
         &mut self,
-        woken: &mut Woken,
+        woken: &mut PendingWakers,
         frame: impl FnOnce(&mut websocket::Connection, &mut Vec<u8>) -> Result<(), websocket::SendError>,
     ) -> Result<(), SendError> {
         if self.is_over || self.has_hung_up {
@@ -214,7 +217,7 @@ impl State {
     }
 
     /// The next message. Wakes the worker if it waits for space.
-    pub(super) fn take(&mut self, woken: &mut Woken) -> Option<OwnedMessage> {
+    pub(super) fn take(&mut self, woken: &mut PendingWakers) -> Option<OwnedMessage> {
         let was_full = self.is_full();
         let message = self.messages.pop_front()?;
         let bytes = message.as_message().as_bytes().len();

@@ -8,13 +8,13 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::charges::Charges;
-use super::state::{State, Transfer, Woken, change};
+use super::charges::SessionClaims;
+use super::state::{MemoryState, PendingWakers, Transfer, change};
 use crate::clock;
 
 /// The end that a worker reads and writes. If it is dropped, the client's connection is closed.
 #[derive(Debug)]
-pub struct MemoryStream(pub(super) Arc<Mutex<State>>);
+pub struct MemoryStream(pub(super) Arc<Mutex<MemoryState>>);
 
 impl MemoryStream {
     /// The transfer of the client's last messages to its remote peer, unless its time is over. A wait for memory in the
@@ -55,7 +55,7 @@ impl AsyncWrite for MemoryStream {
             }
             let (announced, waiting) = (state.protocol.announced_bytes(), state.waiting_bytes);
             let is_control = announced == 0 && state.unfinished.is_empty() && are_control_frames(bytes);
-            let must_wait = |charges: &mut Charges| {
+            let must_wait = |charges: &mut SessionClaims| {
                 charges.holds_back(announced.max(bytes.len()), is_control, waiting)
                     || !charges.admits(announced, cx.waker())
             };
@@ -98,14 +98,14 @@ impl Drop for MemoryStream {
     fn drop(&mut self) {
         change(&self.0, |state, woken| {
             state.is_over = true;
-            let State { receiver, sender, worker, .. } = state;
-            *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
+            let MemoryState { receiver, sender, worker, .. } = state;
+            *woken = PendingWakers { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
         });
     }
 }
 
-/// Whether `bytes`, which begin with a frame, hold little more than a Pong and a Close. The opcodes of control frames have
-/// their highest bit set (RFC 6455 §5.5).
+/// Whether `bytes`, which begin with a frame, hold little more than a Pong and a Close. The opcodes of control frames
+/// have their highest bit set (RFC 6455 §5.5).
 fn are_control_frames(bytes: &[u8]) -> bool {
     bytes.len() <= 256 && bytes.first().is_some_and(|first| first & 0x08 != 0)
 }

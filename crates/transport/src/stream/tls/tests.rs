@@ -110,7 +110,7 @@ fn both_sides_hear_each_other_and_idle_sessions_hold_no_buffer() {
     let (mut stream, mut client) = connected();
     client.send(b"hello");
     let mut buffer = [0; 100];
-    assert_eq!(stream.read(&mut buffer).expect("it is there"), Input { count: 5, is_drained: true });
+    assert_eq!(stream.read(&mut buffer).expect("it is there"), ReadOutcome { count: 5, is_drained: true });
     assert_eq!(&buffer[..5], b"hello");
     assert!(would_block(stream.read(&mut buffer)));
     assert_eq!(stream.write(&[IoSlice::new(b"wor"), IoSlice::new(b""), IoSlice::new(b"ld")]).expect("space"), 5);
@@ -133,7 +133,7 @@ fn input_may_come_in_pieces_of_any_size_and_be_asked_for_so() {
             let mut buffer = [0; 4096];
             loop {
                 match stream.read(&mut buffer) {
-                    Ok(Input { count, is_drained }) => {
+                    Ok(ReadOutcome { count, is_drained }) => {
                         received.extend_from_slice(&buffer[..count]);
                         if is_drained {
                             break assert!(would_block(stream.read(&mut buffer)));
@@ -161,11 +161,11 @@ fn a_read_of_held_input_does_not_drain_the_stream() {
         let (mut stream, mut client) = connected();
         first.iter().for_each(|record| client.send(record.as_bytes()));
         let mut received = vec![0; 3];
-        assert_eq!(stream.read(&mut received).expect("it is there"), Input { count: 3, is_drained: false });
+        assert_eq!(stream.read(&mut received).expect("it is there"), ReadOutcome { count: 3, is_drained: false });
         client.send(b", and more");
         let mut buffer = [0; 99];
         loop {
-            let Input { count, is_drained } = stream.read(&mut buffer).expect("more is there");
+            let ReadOutcome { count, is_drained } = stream.read(&mut buffer).expect("more is there");
             received.extend_from_slice(&buffer[..count]);
             if is_drained {
                 break;
@@ -250,7 +250,7 @@ fn what_came_before_a_broken_record_is_still_told() {
     records[start + 8] ^= 1;
     client.socket.write_all(&records).expect("space");
     let mut buffer = [0; 99];
-    assert_eq!(stream.read(&mut buffer).expect("the first record"), Input { count: 4, is_drained: false });
+    assert_eq!(stream.read(&mut buffer).expect("the first record"), ReadOutcome { count: 4, is_drained: false });
     assert_eq!(stream.read(&mut buffer).expect_err("the second").kind(), ErrorKind::InvalidData);
 }
 
@@ -264,7 +264,7 @@ fn writing_between_the_halves_of_anything_does_no_harm() {
     let mut buffer = [0; 99];
     for (at, byte) in records.iter().enumerate() {
         client.socket.write_all(&[*byte]).expect("space");
-        if let Ok(Input { count, .. }) = stream.read(&mut buffer) {
+        if let Ok(ReadOutcome { count, .. }) = stream.read(&mut buffer) {
             received.extend_from_slice(&buffer[..count]);
         }
         assert_eq!(stream.write(&[IoSlice::new(&[at as u8])]).expect("space"), 1);

@@ -11,7 +11,7 @@ use mio::{Interest, Registry, Token};
 use tokio::io::unix::AsyncFd;
 
 use super::Socket;
-use crate::system::Event;
+use crate::system::ReadinessEvent;
 
 /// The sockets of one worker.
 pub(crate) struct Poller {
@@ -92,8 +92,8 @@ impl Events {
     }
 
     #[inline]
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Event> {
-        self.0.iter().map(|event| Event {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = ReadinessEvent> {
+        self.0.iter().map(|event| ReadinessEvent {
             token: event.token().0,
             is_readable: event.is_readable(),
             is_writable: event.is_writable(),

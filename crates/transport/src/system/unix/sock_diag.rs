@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
-use crate::system::Delivery;
+use crate::system::DeliveryProgress;
 
 /// Asks the kernel how much output the peer has acknowledged. `local` and `peer` together identify the TCP connection.
-pub(super) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<Delivery> {
+pub(super) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<DeliveryProgress> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG)).ok()?;
     send(&socket, &request(local, peer), SendFlags::empty()).ok()?;
@@ -70,7 +70,7 @@ fn octets(address: IpAddr) -> [u8; 16] {
     octets
 }
 
-fn parse(answer: &[u8]) -> Option<Delivery> {
+fn parse(answer: &[u8]) -> Option<DeliveryProgress> {
     let u16_at = |bytes: &[u8], at: usize| Some(u16::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
     let u32_at = |bytes: &[u8], at: usize| Some(u32::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
     let u64_at = |bytes: &[u8], at: usize| Some(u64::from_ne_bytes(*bytes.get(at..)?.first_chunk()?));
@@ -86,7 +86,7 @@ fn parse(answer: &[u8]) -> Option<Delivery> {
             let info = attributes.get(4..length)?;
             // `tcpi_last_ack_recv` and `tcpi_bytes_acked` (Linux 4.1).
             let silence = Duration::from_millis(u32_at(info, 56)?.into());
-            return Some(Delivery { waiting, acknowledged: u64_at(info, 120)?, silence });
+            return Some(DeliveryProgress { waiting, acknowledged: u64_at(info, 120)?, silence });
         }
         attributes = attributes.get(length.next_multiple_of(4).max(4)..)?;
     }

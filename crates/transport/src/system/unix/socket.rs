@@ -9,7 +9,7 @@ use rustix::net::{RecvFlags, SendFlags};
 use socket2::SockRef;
 
 use super::{LocalStream, send_queue};
-use crate::system::{Delivery, Input};
+use crate::system::{DeliveryProgress, ReadOutcome};
 
 /// A write to a closed connection must not raise SIGPIPE. Apple has no flag for this, but Rust programs ignore the
 /// signal anyway.
@@ -49,11 +49,11 @@ impl Socket {
     /// Reads with a direct system call, without the C library. In a process with threads, that library makes each call
     /// a cancellation point, which costs atomic operations.
     #[inline]
-    pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<Input> {
+    pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         let asked = buffer.len();
         let (count, _) = rustix::net::recv(&self.fd, buffer, RecvFlags::empty())?;
         // A short read shows that the socket is empty.
-        Ok(Input { count, is_drained: count < asked })
+        Ok(ReadOutcome { count, is_drained: count < asked })
     }
 
     /// Writes as much as the socket accepts. After a short write, a readiness event reports when the socket accepts
@@ -84,8 +84,8 @@ impl Socket {
         let _ = (self, bytes);
     }
 
-    /// Fails the connection if the peer acknowledges nothing for `time`, or keeps its window closed for as long. Only TCP on
-    /// Linux has this.
+    /// Fails the connection if the peer acknowledges nothing for `time`, or keeps its window closed for as long. Only
+    /// TCP on Linux has this.
     pub(crate) fn limit_unacknowledged(&self, time: Duration) {
         #[cfg(target_os = "linux")]
         let _ = SockRef::from(self).set_tcp_user_timeout(Some(time));
@@ -103,7 +103,7 @@ impl Socket {
     }
 
     /// The progress of the delivery to the peer, if the operating system reports it.
-    pub(crate) fn delivery(&self) -> Option<Delivery> {
+    pub(crate) fn delivery(&self) -> Option<DeliveryProgress> {
         if !self.is_tcp {
             return None;
         }
@@ -117,9 +117,13 @@ impl Socket {
         self.delivery_by_send_queue()
     }
 
-    fn delivery_by_send_queue(&self) -> Option<Delivery> {
+    fn delivery_by_send_queue(&self) -> Option<DeliveryProgress> {
         let waiting = send_queue::len(self.as_fd())?;
-        Some(Delivery { waiting, acknowledged: self.written.wrapping_sub(waiting).into(), silence: Duration::ZERO })
+        Some(DeliveryProgress {
+            waiting,
+            acknowledged: self.written.wrapping_sub(waiting).into(),
+            silence: Duration::ZERO,
+        })
     }
 }
 

@@ -10,22 +10,22 @@ use parking_lot::Mutex;
 use tokio::io::Interest;
 
 use super::Socket;
-use crate::system::Event;
+use crate::system::ReadinessEvent;
 
 /// The sockets of one worker. Its methods are those of the poller for Unix.
-pub(crate) struct Poller(Arc<Mutex<Queue>>);
+pub(crate) struct Poller(Arc<Mutex<ReadinessQueue>>);
 
 /// The events for a worker. A socket waits for an event only after the worker has found it empty or full, so the queue
 /// has few events of each socket at a time.
 #[derive(Default)]
-struct Queue {
-    events: VecDeque<Event>,
+struct ReadinessQueue {
+    events: VecDeque<ReadinessEvent>,
     worker: Option<Waker>,
 }
 
 /// A batch of events.
 pub(crate) struct Events {
-    events: Vec<Event>,
+    events: Vec<ReadinessEvent>,
     capacity: usize,
 }
 
@@ -43,7 +43,7 @@ impl Poller {
     }
 
     pub(crate) fn register(&self, socket: &mut Socket, token: usize) -> io::Result<()> {
-        let event = |is_readable, is_writable| Event { token, is_readable, is_writable, has_ended: false };
+        let event = |is_readable, is_writable| ReadinessEvent { token, is_readable, is_writable, has_ended: false };
         let waker = |event| Waker::from(Arc::new(EventWaker { event, queue: self.0.clone() }));
         socket.watch(Some([waker(event(true, false)), waker(event(false, true))]))?;
         // Report the new socket as ready. Its wakers are registered only after a read or write has failed with
@@ -87,7 +87,7 @@ impl Events {
         self.events.is_empty()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Event> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = ReadinessEvent> {
         self.events.iter().copied()
     }
 }
@@ -95,8 +95,8 @@ impl Events {
 /// A waker that queues `event` for the worker. If a new connection has the event's token by then, the worker only tries
 /// a needless read or write on it.
 struct EventWaker {
-    event: Event,
-    queue: Arc<Mutex<Queue>>,
+    event: ReadinessEvent,
+    queue: Arc<Mutex<ReadinessQueue>>,
 }
 
 impl Wake for EventWaker {
@@ -105,7 +105,7 @@ impl Wake for EventWaker {
     }
 }
 
-fn push(queue: &Mutex<Queue>, event: Event) {
+fn push(queue: &Mutex<ReadinessQueue>, event: ReadinessEvent) {
     let worker = {
         let mut queue = queue.lock();
         queue.events.push_back(event);

@@ -11,7 +11,7 @@ use socket2::SockRef;
 use tokio::io::Interest;
 
 use super::LocalStream;
-use crate::system::{Delivery, Input};
+use crate::system::{DeliveryProgress, ReadOutcome};
 
 /// The maximum size of one write. Windows accepts a write of any size while its send buffer is not full, and does not
 /// report what the peer has received. With small writes, the data of a slow reader stays in the output, where the
@@ -19,17 +19,17 @@ use crate::system::{Delivery, Input};
 const MAX_WRITE_BYTES: usize = 64 << 10;
 
 /// A socket that never blocks.
-pub(crate) struct Socket(State);
+pub(crate) struct Socket(SocketRegistration);
 
-enum State {
+enum SocketRegistration {
     Free(TcpStream),
-    Watched(Box<Watched>),
+    Watched(Box<RegisteredStream>),
     /// tokio has failed to take or to return the stream, and has closed it.
     Lost,
 }
 
 /// A stream that the runtime of this thread watches.
-struct Watched {
+struct RegisteredStream {
     stream: tokio::net::TcpStream,
     /// The wakers that report events to a worker: one for reading and one for writing. `None` if a task polls for
     /// readiness itself.
@@ -39,7 +39,7 @@ struct Watched {
 impl Socket {
     /// Takes a stream that does not block.
     pub(crate) fn tcp(stream: TcpStream) -> Self {
-        Self(State::Free(stream))
+        Self(SocketRegistration::Free(stream))
     }
 
     /// Takes a stream from tokio.
@@ -49,7 +49,7 @@ impl Socket {
 
     /// Returns the TCP stream. While tokio watches the socket, the socket is returned as the error.
     pub(crate) fn into_tcp(self) -> Result<TcpStream, Self> {
-        if let State::Free(stream) = self.0 { Ok(stream) } else { Err(self) }
+        if let SocketRegistration::Free(stream) = self.0 { Ok(stream) } else { Err(self) }
     }
 
     /// Does nothing: Windows cannot limit the unsent bytes of a socket, but its send buffers are small.
@@ -59,7 +59,7 @@ impl Socket {
     /// option.
     pub(crate) fn limit_unacknowledged(&self, _time: std::time::Duration) {}
 
-    pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<Input> {
+    pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         let (socket, mut count) = (self.socket()?, 0);
         while count < buffer.len() {
             match (&*socket).read(&mut buffer[count..]) {
@@ -67,14 +67,14 @@ impl Socket {
                 Ok(read) => count += read,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.wait_for(Interest::READABLE);
-                    return if count == 0 { Err(error) } else { Ok(Input { count, is_drained: true }) };
+                    return if count == 0 { Err(error) } else { Ok(ReadOutcome { count, is_drained: true }) };
                 }
                 // Return the data first. The next read finds that the connection has ended.
                 Err(_) if count > 0 => break,
                 Err(error) => return Err(error),
             }
         }
-        Ok(Input { count, is_drained: false })
+        Ok(ReadOutcome { count, is_drained: false })
     }
 
     /// Writes as much as the socket accepts. After a short write, a readiness event reports when the socket accepts
@@ -125,15 +125,15 @@ impl Socket {
     }
 
     /// Windows has no call for the length of a send queue.
-    pub(crate) fn delivery(&self) -> Option<Delivery> {
+    pub(crate) fn delivery(&self) -> Option<DeliveryProgress> {
         None
     }
 
     fn socket(&self) -> io::Result<SockRef<'_>> {
         match &self.0 {
-            State::Free(stream) => Ok(stream.into()),
-            State::Watched(watched) => Ok((&watched.stream).into()),
-            State::Lost => Err(ErrorKind::NotConnected.into()),
+            SocketRegistration::Free(stream) => Ok(stream.into()),
+            SocketRegistration::Watched(watched) => Ok((&watched.stream).into()),
+            SocketRegistration::Lost => Err(ErrorKind::NotConnected.into()),
         }
     }
 }
@@ -143,27 +143,27 @@ impl Socket {
     /// Makes the runtime of this thread watch the socket.
     pub(super) fn watch(&mut self, wakers: Option<[Waker; 2]>) -> io::Result<()> {
         let stream = tokio::net::TcpStream::from_std(self.take_stream()?)?;
-        self.0 = State::Watched(Box::new(Watched { stream, wakers }));
+        self.0 = SocketRegistration::Watched(Box::new(RegisteredStream { stream, wakers }));
         Ok(())
     }
 
     pub(super) fn unwatch(&mut self) -> io::Result<()> {
-        self.0 = State::Free(self.take_stream()?);
+        self.0 = SocketRegistration::Free(self.take_stream()?);
         Ok(())
     }
 
     pub(super) fn poll_ready(&self, interest: Interest, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &self.0 {
-            State::Watched(watched) if interest.is_readable() => watched.stream.poll_read_ready(cx),
-            State::Watched(watched) => watched.stream.poll_write_ready(cx),
-            State::Free(_) | State::Lost => Poll::Ready(Err(ErrorKind::NotConnected.into())),
+            SocketRegistration::Watched(watched) if interest.is_readable() => watched.stream.poll_read_ready(cx),
+            SocketRegistration::Watched(watched) => watched.stream.poll_write_ready(cx),
+            SocketRegistration::Free(_) | SocketRegistration::Lost => Poll::Ready(Err(ErrorKind::NotConnected.into())),
         }
     }
 
     /// Asks for an event when the socket is ready for `interest`. Call this after `WouldBlock`. No event is lost
     /// between that failure and this call, because Windows also reports a socket that is ready already.
     fn wait_for(&self, interest: Interest) {
-        let State::Watched(watched) = &self.0 else { return };
+        let SocketRegistration::Watched(watched) = &self.0 else { return };
         let _ = watched.stream.try_io(interest, || Err::<(), _>(ErrorKind::WouldBlock.into()));
         let Some([reading, writing]) = &watched.wakers else { return };
         let waker = if interest.is_readable() { reading } else { writing };
@@ -173,10 +173,10 @@ impl Socket {
     }
 
     fn take_stream(&mut self) -> io::Result<TcpStream> {
-        match std::mem::replace(&mut self.0, State::Lost) {
-            State::Free(stream) => Ok(stream),
-            State::Watched(watched) => watched.stream.into_std(),
-            State::Lost => Err(ErrorKind::NotConnected.into()),
+        match std::mem::replace(&mut self.0, SocketRegistration::Lost) {
+            SocketRegistration::Free(stream) => Ok(stream),
+            SocketRegistration::Watched(watched) => watched.stream.into_std(),
+            SocketRegistration::Lost => Err(ErrorKind::NotConnected.into()),
         }
     }
 }

@@ -3,7 +3,7 @@
 /// The work that a worker is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Activity {
+pub(crate) enum WorkerActivity {
     /// The worker's own work in a turn, such as TLS and writing.
     Other,
     /// A mount answers a request.
@@ -21,8 +21,9 @@ pub(crate) enum Activity {
     Task,
 }
 
-impl Activity {
-    /// All activities, in the order of their discriminants, because [`Doing::unpack`] uses a discriminant as the index.
+impl WorkerActivity {
+    /// All activities, in the order of their discriminants, because [`ConnectionActivity::unpack`] uses a discriminant
+    /// as the index.
     const ALL: [Self; 10] = [
         Self::Other,
         Self::Request,
@@ -61,12 +62,12 @@ impl Activity {
 
 /// An activity, and the index of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Doing {
-    pub(super) activity: Activity,
+pub(super) struct ConnectionActivity {
+    pub(super) activity: WorkerActivity,
     pub(super) index: u32,
 }
 
-impl Doing {
+impl ConnectionActivity {
     /// Packs both fields into one number, so that one atomic store can publish them.
     #[inline]
     pub(super) fn pack(self) -> u64 {
@@ -74,7 +75,7 @@ impl Doing {
     }
 
     pub(super) fn unpack(packed: u64) -> Self {
-        Self { activity: Activity::ALL[(packed >> 32) as usize], index: packed as u32 }
+        Self { activity: WorkerActivity::ALL[(packed >> 32) as usize], index: packed as u32 }
     }
 }
 
@@ -100,7 +101,7 @@ impl HandlerNames {
     }
 
     /// The callback with its handler, such as `handle_message of Echo`.
-    pub(super) fn describe(&self, Doing { activity, index }: Doing) -> String {
+    pub(super) fn describe(&self, ConnectionActivity { activity, index }: ConnectionActivity) -> String {
         let number = self.of_connections.get(index as usize).filter(|_| activity.is_of_handler());
         match number.and_then(|number| self.names.get(usize::from(*number))) {
             Some(handler) => format!("{} of {handler}", activity.name()),
@@ -118,13 +119,16 @@ mod tests {
         let mut names = HandlerNames::default();
         [(3, "Echo"), (1, "Echo"), (3, "Chat")].into_iter().for_each(|(index, name)| names.set(index, name));
         for (activity, index, expected) in [
-            (Activity::Message, 1, "handle_message of Echo"),
-            (Activity::Close, 3, "handle_close of Chat"),
-            (Activity::Request, 3, "handle_request"),
-            (Activity::Info, 2, "handle_info"),
-            (Activity::Task, 1, "a task"),
+            (WorkerActivity::Message, 1, "handle_message of Echo"),
+            (WorkerActivity::Close, 3, "handle_close of Chat"),
+            (WorkerActivity::Request, 3, "handle_request"),
+            (WorkerActivity::Info, 2, "handle_info"),
+            (WorkerActivity::Task, 1, "a task"),
         ] {
-            assert_eq!(names.describe(Doing::unpack(Doing { activity, index }.pack())), expected);
+            assert_eq!(
+                names.describe(ConnectionActivity::unpack(ConnectionActivity { activity, index }.pack())),
+                expected
+            );
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::{Activity, Doing, Observed, SLOW, Suspect, Watchdog, WatchdogThread};
+use super::{ConnectionActivity, SLOW, Suspect, Watchdog, WatchdogThread, WorkerActivity, WorkerStatus};
 use crate::id::WorkerId;
 use crate::worker::inbox::Workers;
 use crate::worker::turn::Turn;
@@ -34,7 +34,7 @@ pub(crate) fn start(workers: &Workers) -> Vec<Watchdog> {
 
 impl WatchdogThread {
     fn run(&self, workers: &Workers) {
-        let mut watched: Vec<_> = workers.ids().map(|id| (id, Seen::default())).collect();
+        let mut watched: Vec<_> = workers.ids().map(|id| (id, WorkerSample::default())).collect();
         let mut idle_checks = 0;
         while !watched.is_empty() {
             std::thread::sleep(CHECK_INTERVAL);
@@ -62,10 +62,11 @@ impl WatchdogThread {
     /// Parks the watchdog thread until a worker wakes or ends. A worker stores its change and then reads `sleeps`. This
     /// thread stores `sleeps` and then reads the workers' state. With `SeqCst`, at least one side sees the other's
     /// store, so no wake-up is lost.
-    fn sleep(&self, workers: &Workers, watched: &[(WorkerId, Seen)]) {
+    fn sleep(&self, workers: &Workers, watched: &[(WorkerId, WorkerSample)]) {
         self.sleeps.store(true, Ordering::SeqCst);
-        let sleeps =
-            |it: &Observed| it.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !it.has_ended.load(Ordering::SeqCst);
+        let sleeps = |it: &WorkerStatus| {
+            it.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !it.has_ended.load(Ordering::SeqCst)
+        };
         if !watched.is_empty() && watched.iter().all(|(id, _)| sleeps(workers.inbox(*id).observed())) {
             std::thread::park();
         }
@@ -83,8 +84,8 @@ enum Finding {
     InTasks,
     /// The worker continues after a task has blocked it for this time. Slow turns are not reported in this way, because
     /// a worker measures them itself.
-    TaskWasSlow(Doing, Duration),
-    Stuck(Doing),
+    TaskWasSlow(ConnectionActivity, Duration),
+    Stuck(ConnectionActivity),
     StillStuck,
 }
 
@@ -114,7 +115,7 @@ impl Turn {
     pub(crate) fn note_slow(&mut self, suspect: Option<Suspect>, spent: Duration) {
         let worker = self.worker().index();
         let callback = suspect.map_or_else(|| "unknown".to_owned(), |it| self.watchdog.observed.describe(it.doing));
-        if suspect.is_some_and(|it| it.blocks && it.doing.activity != Activity::Other) {
+        if suspect.is_some_and(|it| it.blocks && it.doing.activity != WorkerActivity::Other) {
             tracing::warn!(worker, ?spent, callback, "a callback blocks its worker");
         } else {
             tracing::warn!(worker, ?spent, "a turn of a worker was slow; the machine may be overloaded");
@@ -123,7 +124,7 @@ impl Turn {
     }
 }
 
-fn set_stuck(observed: &Observed, is_stuck: bool) {
+fn set_stuck(observed: &WorkerStatus, is_stuck: bool) {
     if observed.is_stuck() != is_stuck {
         observed.is_stuck.store(is_stuck, Ordering::Relaxed);
         #[cfg(feature = "metrics")]
@@ -133,21 +134,21 @@ fn set_stuck(observed: &Observed, is_stuck: bool) {
 
 /// The state of a worker at the last check.
 #[derive(Debug, Default)]
-struct Seen {
+struct WorkerSample {
     batch: u64,
     wakes: u64,
-    doing: Option<Doing>,
+    doing: Option<ConnectionActivity>,
     /// How long the worker has been awake without beginning or ending a turn.
     standing: Duration,
     /// The number of checks in a row with the same activity.
     times: u32,
     /// The activity that was seen at the most checks in a row since the worker's last progress, and the number of those
     /// checks.
-    longest: Option<(Doing, u32)>,
+    longest: Option<(ConnectionActivity, u32)>,
 }
 
-impl Seen {
-    fn check(&mut self, observed: &Observed) -> Finding {
+impl WorkerSample {
+    fn check(&mut self, observed: &WorkerStatus) -> Finding {
         let (batch, wakes) = (observed.batch.load(Ordering::Relaxed), observed.wakes.load(Ordering::Relaxed));
         let is_in_batch = batch % 2 == 1;
         if (batch, wakes) != (self.batch, self.wakes) {
@@ -170,12 +171,12 @@ impl Seen {
     }
 
     /// Reads the worker's current activity, updates `times` and `longest`, and returns the activity.
-    fn sample(&mut self, observed: &Observed, is_in_batch: bool) -> Doing {
-        let mut doing = Doing::unpack(observed.doing.load(Ordering::Relaxed));
+    fn sample(&mut self, observed: &WorkerStatus, is_in_batch: bool) -> ConnectionActivity {
+        let mut doing = ConnectionActivity::unpack(observed.doing.load(Ordering::Relaxed));
         // Ordinary tasks record no activity. So outside of a turn, the stored activity is left over from the last turn,
         // unless it is `AfterAwait`.
-        if !is_in_batch && doing.activity != Activity::AfterAwait {
-            doing = Doing { activity: Activity::Task, index: 0 };
+        if !is_in_batch && doing.activity != WorkerActivity::AfterAwait {
+            doing = ConnectionActivity { activity: WorkerActivity::Task, index: 0 };
         }
         self.times = if self.doing.replace(doing) == Some(doing) { self.times + 1 } else { 1 };
         let longest = self.longest.filter(|(_, most)| *most >= self.times).unwrap_or((doing, self.times));
@@ -197,7 +198,7 @@ mod tests {
     /// repetitions.
     fn awake() -> (Watchdog, impl FnMut(u32) -> Vec<Finding>) {
         let watchdog = Watchdog::default();
-        let (observed, mut seen) = (watchdog.observed.clone(), Seen::default());
+        let (observed, mut seen) = (watchdog.observed.clone(), WorkerSample::default());
         assert_eq!(seen.check(&observed), Finding::Idle);
         observed.wakes.store(1, Ordering::Relaxed);
         let check = move |count| {
@@ -212,11 +213,13 @@ mod tests {
     fn the_longest_activity_of_a_batch_is_the_suspect() {
         let (mut watchdog, mut check) = awake();
         watchdog.begin();
-        for (activity, index, checks) in [(Activity::Info, 7, 1), (Activity::Message, 8, 9), (Activity::Close, 9, 2)] {
+        for (activity, index, checks) in
+            [(WorkerActivity::Info, 7, 1), (WorkerActivity::Message, 8, 9), (WorkerActivity::Close, 9, 2)]
+        {
             watchdog.note(activity, index);
             assert_eq!(check(checks), [Finding::Working]);
         }
-        let doing = Doing { activity: Activity::Message, index: 8 };
+        let doing = ConnectionActivity { activity: WorkerActivity::Message, index: 8 };
         assert_eq!(watchdog.suspect(), Some(Suspect { doing, blocks: true }));
         watchdog.end();
         assert_eq!(check(1), [Finding::Working], "the worker reports a slow batch itself");
@@ -229,7 +232,7 @@ mod tests {
         let (mut watchdog, mut check) = awake();
         watchdog.begin();
         for index in 0..1_000 {
-            watchdog.note(Activity::Message, index);
+            watchdog.note(WorkerActivity::Message, index);
             assert_eq!(check(2), [Finding::Working]);
         }
         assert!(watchdog.suspect().is_some_and(|suspect| !suspect.blocks));
@@ -239,9 +242,9 @@ mod tests {
     fn a_worker_is_stuck_after_five_seconds_and_until_it_goes_on() {
         let (mut watchdog, mut check) = awake();
         watchdog.begin();
-        watchdog.note(Activity::Message, 8);
+        watchdog.note(WorkerActivity::Message, 8);
         assert_eq!(check(250), [Finding::Working]);
-        let doing = Doing { activity: Activity::Message, index: 8 };
+        let doing = ConnectionActivity { activity: WorkerActivity::Message, index: 8 };
         assert_eq!(check(1_000), [Finding::Stuck(doing), Finding::StillStuck]);
         watchdog.end();
         assert_eq!(check(1), [Finding::Working]);
@@ -249,14 +252,15 @@ mod tests {
 
     #[test]
     fn a_task_that_blocks_is_reported_and_a_worker_that_sleeps_is_not() {
-        for (noted, expected) in
-            [((Activity::AfterAwait, 3), (Activity::AfterAwait, 3)), ((Activity::Close, 3), (Activity::Task, 0))]
-        {
+        for (noted, expected) in [
+            ((WorkerActivity::AfterAwait, 3), (WorkerActivity::AfterAwait, 3)),
+            ((WorkerActivity::Close, 3), (WorkerActivity::Task, 0)),
+        ] {
             let (watchdog, mut check) = awake();
             watchdog.note(noted.0, noted.1);
             assert_eq!(check(11), [Finding::Working, Finding::InTasks, Finding::Working]);
             watchdog.observed.wakes.store(2, Ordering::Relaxed);
-            let doing = Doing { activity: expected.0, index: expected.1 };
+            let doing = ConnectionActivity { activity: expected.0, index: expected.1 };
             assert_eq!(check(1_000), [Finding::TaskWasSlow(doing, Duration::from_millis(200)), Finding::Idle]);
             watchdog.observed.wakes.store(3, Ordering::Relaxed);
             assert_eq!(check(1), [Finding::Working]);

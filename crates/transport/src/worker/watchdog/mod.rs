@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-pub(crate) use activity::Activity;
-use activity::{Doing, HandlerNames};
+pub(crate) use activity::WorkerActivity;
+use activity::{ConnectionActivity, HandlerNames};
 
 /// If a turn or a task takes longer than this, the worker logs a warning.
 pub(crate) const SLOW: Duration = Duration::from_millis(100);
 
 /// The state of a worker that other threads can see.
 #[derive(Debug, Default)]
-pub(crate) struct Observed {
+pub(crate) struct WorkerStatus {
     /// A counter that grows at the beginning and at the end of each turn, so it is odd during a turn.
     batch: AtomicU64,
     /// A counter that grows whenever the worker's thread wakes or goes to sleep, so it is odd while the thread is
@@ -39,18 +39,18 @@ pub(crate) struct Observed {
     has_ended: AtomicBool,
 }
 
-impl Observed {
+impl WorkerStatus {
     /// Stores what the worker is about to do for the connection at `index`.
     #[inline]
-    pub(crate) fn note(&self, activity: Activity, index: u32) {
-        self.doing.store(Doing { activity, index }.pack(), Ordering::Relaxed);
+    pub(crate) fn note(&self, activity: WorkerActivity, index: u32) {
+        self.doing.store(ConnectionActivity { activity, index }.pack(), Ordering::Relaxed);
     }
 
     pub(crate) fn is_stuck(&self) -> bool {
         self.is_stuck.load(Ordering::Relaxed)
     }
 
-    fn describe(&self, doing: Doing) -> String {
+    fn describe(&self, doing: ConnectionActivity) -> String {
         self.handlers.lock().describe(doing)
     }
 }
@@ -58,7 +58,7 @@ impl Observed {
 /// The activity that has most likely made a worker slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Suspect {
-    doing: Doing,
+    doing: ConnectionActivity,
     /// Whether the activity was seen long enough to count as blocking. If not, it may be just one of many short
     /// activities.
     blocks: bool,
@@ -67,7 +67,7 @@ pub(crate) struct Suspect {
 /// The handle through which a worker reports its activity to the watchdog thread. No thread observes the default value.
 #[derive(Debug, Default)]
 pub(crate) struct Watchdog {
-    observed: Arc<Observed>,
+    observed: Arc<WorkerStatus>,
     thread: Arc<WatchdogThread>,
     batch: u64,
 }
@@ -100,9 +100,9 @@ impl Watchdog {
         self.observed.batch.store(self.batch, Ordering::Relaxed);
     }
 
-    /// As [`Observed::note`].
+    /// As [`WorkerStatus::note`].
     #[inline]
-    pub(crate) fn note(&self, activity: Activity, index: u32) {
+    pub(crate) fn note(&self, activity: WorkerActivity, index: u32) {
         self.observed.note(activity, index);
     }
 
@@ -114,7 +114,7 @@ impl Watchdog {
     /// The longest activity of the current turn, if the watchdog thread has seen one.
     pub(crate) fn suspect(&self) -> Option<Suspect> {
         let is_of_this_batch = self.observed.suspect_batch.load(Ordering::Acquire) == self.batch;
-        let doing = Doing::unpack(self.observed.suspect.load(Ordering::Relaxed));
+        let doing = ConnectionActivity::unpack(self.observed.suspect.load(Ordering::Relaxed));
         is_of_this_batch.then(|| Suspect { doing, blocks: self.observed.suspect_blocks.load(Ordering::Relaxed) })
     }
 }

@@ -67,24 +67,24 @@ pub(crate) trait WireMeta: Clone {
 
 /// One message between the shards of two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Message<M> {
+pub(super) struct ReplicationMessage<M> {
     /// The sender's number of shards. All nodes need the same number, because it determines the shard of a topic.
     pub(super) shards: u64,
     pub(super) from: Replica,
-    pub(super) body: Body<M>,
+    pub(super) body: ReplicationBody<M>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Body<M> {
+pub(super) enum ReplicationBody<M> {
     /// Sent to all nodes to show that the sender is alive. `sections` has the sender's new changes, and `clocks` has
     /// the clock value up to which the sender has seen each replica.
-    Heartbeat { part: Part, clocks: Vec<(Replica, u64)>, sections: Vec<Section<M>> },
+    Heartbeat { part: MessagePart, clocks: Vec<(Replica, u64)>, sections: Vec<Section<M>> },
     /// Requests the changes of each named replica after the given clock value. It is sent to one node; only the empty
     /// request of a starting node is sent to all.
     Request { id: u64, clocks: Vec<(Replica, u64)> },
     /// The requested changes, sent to the node that has asked for them. `vsn` identifies the run of that node, which
     /// ignores answers to its earlier runs.
-    Answer { vsn: u64, part: Part, sections: Vec<Section<M>> },
+    Answer { vsn: u64, part: MessagePart, sections: Vec<Section<M>> },
     /// The goodbye message, sent to all nodes: the sender shuts down, and this run of it will not return.
     Permdown,
 }
@@ -92,7 +92,7 @@ pub(super) enum Body<M> {
 /// The position of a message in a heartbeat or an answer that was split into several messages. The receiver must merge
 /// the parts in order, because each part relies on the removals in earlier parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Part {
+pub(super) struct MessagePart {
     pub(super) id: u64,
     pub(super) index: u64,
     pub(super) is_last: bool,

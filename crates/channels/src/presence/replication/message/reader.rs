@@ -6,24 +6,26 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::Topic;
 
-use super::{Body, Message, MessageError, Part, VERSION, WireMeta};
+use super::{MessageError, MessagePart, ReplicationBody, ReplicationMessage, VERSION, WireMeta};
 use crate::presence::clock::{MAX_CLOCK, Replica};
-use crate::presence::delta::{Key, Section, Value};
+use crate::presence::delta::{PresenceKey, Section, SentPresence};
 
-impl<M: WireMeta> Message<M> {
+impl<M: WireMeta> ReplicationMessage<M> {
     pub(in crate::presence::replication) fn decode(input: &[u8]) -> Result<Self, MessageError> {
         let (&[version, kind], input) = input.split_first_chunk().ok_or(MessageError::Short("head"))?;
         if version != VERSION {
             return Err(MessageError::Version(version));
         }
-        let mut input = Reader { input, topics: Vec::new() };
+        let mut input = ReplicationReader { input, topics: Vec::new() };
         let shards = input.number("shards")?;
         let from = input.replica()?;
         let body = match kind {
-            1 => Body::Heartbeat { part: input.part()?, clocks: input.clocks()?, sections: input.sections()? },
-            2 => Body::Request { id: input.number("id")?, clocks: input.clocks()? },
-            3 => Body::Answer { vsn: input.vsn()?, part: input.part()?, sections: input.sections()? },
-            4 => Body::Permdown,
+            1 => {
+                ReplicationBody::Heartbeat { part: input.part()?, clocks: input.clocks()?, sections: input.sections()? }
+            }
+            2 => ReplicationBody::Request { id: input.number("id")?, clocks: input.clocks()? },
+            3 => ReplicationBody::Answer { vsn: input.vsn()?, part: input.part()?, sections: input.sections()? },
+            4 => ReplicationBody::Permdown,
             kind => return Err(MessageError::Kind(kind)),
         };
         match input.input.len() {
@@ -33,12 +35,12 @@ impl<M: WireMeta> Message<M> {
     }
 }
 
-struct Reader<'a> {
+struct ReplicationReader<'a> {
     input: &'a [u8],
     topics: Vec<Topic>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> ReplicationReader<'a> {
     fn take(&mut self, len: usize, what: &'static str) -> Result<&'a [u8], MessageError> {
         let (taken, rest) = self.input.split_at_checked(len).ok_or(MessageError::Short(what))?;
         self.input = rest;
@@ -92,10 +94,10 @@ impl<'a> Reader<'a> {
         Ok(Replica { name: name.into(), vsn: self.vsn()? })
     }
 
-    fn part(&mut self) -> Result<Part, MessageError> {
+    fn part(&mut self) -> Result<MessagePart, MessageError> {
         let (id, index) = (self.number("part")?, self.number("part")?);
         match self.byte("part")? {
-            last @ 0..=1 => Ok(Part { id, index, is_last: last == 1 }),
+            last @ 0..=1 => Ok(MessagePart { id, index, is_last: last == 1 }),
             _ => Err(MessageError::Range("part")),
         }
     }
@@ -131,9 +133,9 @@ impl<'a> Reader<'a> {
             }
             before = clock;
             let topic = self.topic()?;
-            let key: Key = Arc::from(self.text("key")?);
+            let key: PresenceKey = Arc::from(self.text("key")?);
             let meta = M::read(self.bytes("meta")?).ok_or(MessageError::Meta)?;
-            Ok(Value { clock, topic, key, meta })
+            Ok(SentPresence { clock, topic, key, meta })
         });
         let values = values.collect::<Result<_, _>>()?;
         Ok(Section { replica, from, to, removed, values })

@@ -8,13 +8,13 @@ use proptest::prelude::*;
 use super::super::parts::split;
 use super::*;
 use crate::presence::clock::MAX_CLOCK;
-use crate::presence::delta::Value;
-use crate::presence::state::State;
+use crate::presence::delta::SentPresence;
+use crate::presence::state::PresenceSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Text(String);
+struct FallibleMeta(String);
 
-impl WireMeta for Text {
+impl WireMeta for FallibleMeta {
     fn bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
@@ -29,45 +29,54 @@ fn replicas() -> impl Strategy<Value = Replica> {
     ("[a-zż]{1,5}", any::<u64>()).prop_map(|(name, vsn)| Replica::new(&name, vsn))
 }
 
-fn sections() -> impl Strategy<Value = Section<Text>> {
+fn sections() -> impl Strategy<Value = Section<FallibleMeta>> {
     let removed = prop::collection::btree_set(1..=50_u64, 0..5);
     let values = prop::collection::btree_map(51..=99_u64, ("[tż]{0,2}", ".{0,4}", "[^!].{0,5}"), 0..8);
     (replicas(), removed, values).prop_map(|(replica, removed, values)| {
-        let value = |(clock, (topic, key, meta)): (u64, (String, String, String))| Value {
+        let value = |(clock, (topic, key, meta)): (u64, (String, String, String))| SentPresence {
             clock,
             topic: topic.into(),
             key: key.into(),
-            meta: Text(meta),
+            meta: FallibleMeta(meta),
         };
         let values = values.into_iter().map(value).collect();
         Section { replica, from: 50, to: 99, removed: removed.into_iter().collect(), values }
     })
 }
 
-fn bodies() -> impl Strategy<Value = Body<Text>> {
+fn bodies() -> impl Strategy<Value = ReplicationBody<FallibleMeta>> {
     let clocks = || prop::collection::vec((replicas(), 0..=MAX_CLOCK), 0..4);
     let sections = || prop::collection::vec(sections(), 0..3);
-    let part =
-        || (any::<u64>(), any::<u64>(), any::<bool>()).prop_map(|(id, index, is_last)| Part { id, index, is_last });
+    let part = || {
+        (any::<u64>(), any::<u64>(), any::<bool>()).prop_map(|(id, index, is_last)| MessagePart { id, index, is_last })
+    };
     prop_oneof![
-        (part(), clocks(), sections()).prop_map(|(part, clocks, sections)| Body::Heartbeat { part, clocks, sections }),
-        (any::<u64>(), clocks()).prop_map(|(id, clocks)| Body::Request { id, clocks }),
-        (any::<u64>(), part(), sections()).prop_map(|(vsn, part, sections)| Body::Answer { vsn, part, sections }),
-        Just(Body::Permdown),
+        (part(), clocks(), sections()).prop_map(|(part, clocks, sections)| ReplicationBody::Heartbeat {
+            part,
+            clocks,
+            sections
+        }),
+        (any::<u64>(), clocks()).prop_map(|(id, clocks)| ReplicationBody::Request { id, clocks }),
+        (any::<u64>(), part(), sections()).prop_map(|(vsn, part, sections)| ReplicationBody::Answer {
+            vsn,
+            part,
+            sections
+        }),
+        Just(ReplicationBody::Permdown),
     ]
 }
 
 proptest! {
     #[test]
     fn what_is_written_is_read(shards in any::<u64>(), from in replicas(), body in bodies()) {
-        let message = Message { shards, from, body };
-        assert_eq!(Message::decode(&message.encode()), Ok(message));
+        let message = ReplicationMessage { shards, from, body };
+        assert_eq!(ReplicationMessage::decode(&message.encode()), Ok(message));
     }
 
     #[test]
     fn hostile_bytes_are_an_error(bytes in prop::collection::vec(any::<u8>(), 0..80), kind in 0..6_u8) {
-        let _ = Message::<Text>::decode(&bytes);
-        let _ = Message::<Text>::decode(&[&[VERSION, kind, 1][..], &bytes].concat());
+        let _ = ReplicationMessage::<FallibleMeta>::decode(&bytes);
+        let _ = ReplicationMessage::<FallibleMeta>::decode(&[&[VERSION, kind, 1][..], &bytes].concat());
     }
 
     /// Almost valid messages are the hardest to refuse.
@@ -78,16 +87,16 @@ proptest! {
         at in any::<prop::sample::Index>(),
         flip in 1..=255_u8,
     ) {
-        let good = Message { shards: 1, from, body }.encode();
+        let good = ReplicationMessage { shards: 1, from, body }.encode();
         let at = at.index(good.len());
-        assert!(Message::<Text>::decode(&good[..at]).is_err());
+        assert!(ReplicationMessage::<FallibleMeta>::decode(&good[..at]).is_err());
         let mut bad = good.clone();
         bad[at] ^= flip;
-        if let Ok(message) = Message::<Text>::decode(&bad) {
+        if let Ok(message) = ReplicationMessage::<FallibleMeta>::decode(&bad) {
             // An accepted message is valid, so it can be encoded again.
-            assert_eq!(Message::decode(&message.encode()), Ok(message));
+            assert_eq!(ReplicationMessage::decode(&message.encode()), Ok(message));
         }
-        let trailing = Message::<Text>::decode(&[&good[..], &[0]].concat());
+        let trailing = ReplicationMessage::<FallibleMeta>::decode(&[&good[..], &[0]].concat());
         assert!(trailing.is_err());
     }
 
@@ -96,16 +105,16 @@ proptest! {
         sections in prop::collection::vec(sections(), 0..4),
         max_bytes in 80..400_usize,
     ) {
-        let sections: BTreeMap<Replica, Section<Text>> =
+        let sections: BTreeMap<Replica, Section<FallibleMeta>> =
             sections.into_iter().map(|section| (section.replica.clone(), section)).collect();
         let sections: Vec<_> = sections.into_values().collect();
         let (parts, left_out) = split(sections.clone(), max_bytes);
         let from = Replica::new("n", 1);
-        let (mut whole, mut cut) = (State::<Text>::new(from.clone()), State::<Text>::new(from.clone()));
+        let (mut whole, mut cut) = (PresenceSet::<FallibleMeta>::new(from.clone()), PresenceSet::<FallibleMeta>::new(from.clone()));
         for section in &sections {
             // Earlier presences, some of which the section removes.
             let replica = &section.replica;
-            let value = |clock| Value { clock, topic: "t".into(), key: "k".into(), meta: Text(clock.to_string()) };
+            let value = |clock| SentPresence { clock, topic: "t".into(), key: "k".into(), meta: FallibleMeta(clock.to_string()) };
             let before =
                 Section { replica: replica.clone(), from: 0, to: 50, removed: vec![], values: (1..=50).map(value).collect() };
             for state in [&mut whole, &mut cut] {
@@ -115,14 +124,14 @@ proptest! {
             whole.merge(section.clone());
         }
         for (index, sections) in parts.into_iter().enumerate() {
-            let part = Part { id: u64::MAX, index: index as u64, is_last: true };
-            let body = Body::Answer { vsn: 0, part, sections: sections.clone() };
-            let bytes = Message { shards: 1, from: from.clone(), body }.encode().len();
+            let part = MessagePart { id: u64::MAX, index: index as u64, is_last: true };
+            let body = ReplicationBody::Answer { vsn: 0, part, sections: sections.clone() };
+            let bytes = ReplicationMessage { shards: 1, from: from.clone(), body }.encode().len();
             assert!(bytes <= head_bytes(&from) + max_bytes.max(100), "{bytes}");
             sections.into_iter().for_each(|section| drop(cut.merge(section)));
         }
         if left_out == 0 {
-            let list = |state: &State<Text>| {
+            let list = |state: &PresenceSet<FallibleMeta>| {
                 let topics = state.topics().map(|topic| {
                     let keys = state.list(topic).map(|(key, members)| {
                         // Sort the metas, because the order in which the replicas were merged depends on how the
@@ -146,11 +155,13 @@ proptest! {
 #[test]
 fn what_is_wrong_is_said() {
     let from = Replica::new("n", 1);
-    let value = |clock| Value { clock, topic: "t".into(), key: "k".into(), meta: Text("m".into()) };
-    let with = |section: Section<Text>| {
-        let part = Part { id: 1, index: 0, is_last: true };
-        let body = Body::Heartbeat { part, clocks: vec![], sections: vec![section] };
-        Message::<Text>::decode(&Message { shards: 1, from: from.clone(), body }.encode()).unwrap_err().to_string()
+    let value = |clock| SentPresence { clock, topic: "t".into(), key: "k".into(), meta: FallibleMeta("m".into()) };
+    let with = |section: Section<FallibleMeta>| {
+        let part = MessagePart { id: 1, index: 0, is_last: true };
+        let body = ReplicationBody::Heartbeat { part, clocks: vec![], sections: vec![section] };
+        ReplicationMessage::<FallibleMeta>::decode(&ReplicationMessage { shards: 1, from: from.clone(), body }.encode())
+            .unwrap_err()
+            .to_string()
     };
     let good = Section { replica: from.clone(), from: 5, to: 9, removed: vec![3], values: vec![value(7)] };
     for (section, expected) in [
@@ -163,13 +174,13 @@ fn what_is_wrong_is_said() {
         (Section { to: MAX_CLOCK + 1, ..good.clone() }, "the section of the message is out of range"),
         (Section { replica: Replica::new("", 1), ..good.clone() }, "the node's name of the message is out of range"),
         (
-            Section { values: vec![Value { meta: Text("!".into()), ..value(7) }], ..good.clone() },
+            Section { values: vec![SentPresence { meta: FallibleMeta("!".into()), ..value(7) }], ..good.clone() },
             "a meta of the message is malformed",
         ),
     ] {
         assert_eq!(with(section), expected);
     }
-    let decode = |bytes: &[u8]| Message::<Text>::decode(bytes).unwrap_err().to_string();
+    let decode = |bytes: &[u8]| ReplicationMessage::<FallibleMeta>::decode(bytes).unwrap_err().to_string();
     assert_eq!(decode(&[]), "the message is cut short in its head");
     assert_eq!(decode(&[2, 1]), "expected a message of version 1, got version 2");
     let kind = [&[VERSION, 9, 1, 1, b'n'][..], &[0; 8]].concat();

@@ -2,48 +2,48 @@
 
 use std::collections::HashMap;
 
-use super::{Body, Message, Part, VERSION, WireMeta};
+use super::{MessagePart, ReplicationBody, ReplicationMessage, VERSION, WireMeta};
 use crate::presence::clock::Replica;
 use crate::presence::delta::Section;
 
-impl<M: WireMeta> Message<M> {
+impl<M: WireMeta> ReplicationMessage<M> {
     pub(in crate::presence::replication) fn encode(&self) -> Vec<u8> {
         let kind = match self.body {
-            Body::Heartbeat { .. } => 1,
-            Body::Request { .. } => 2,
-            Body::Answer { .. } => 3,
-            Body::Permdown => 4,
+            ReplicationBody::Heartbeat { .. } => 1,
+            ReplicationBody::Request { .. } => 2,
+            ReplicationBody::Answer { .. } => 3,
+            ReplicationBody::Permdown => 4,
         };
-        let mut output = Writer { bytes: vec![VERSION, kind], topics: HashMap::new() };
+        let mut output = ReplicationWriter { bytes: vec![VERSION, kind], topics: HashMap::new() };
         output.number(self.shards);
         output.replica(&self.from);
         match &self.body {
-            Body::Heartbeat { part, clocks, sections } => {
+            ReplicationBody::Heartbeat { part, clocks, sections } => {
                 output.part(part);
                 output.clocks(clocks);
                 output.sections(sections);
             }
-            Body::Request { id, clocks } => {
+            ReplicationBody::Request { id, clocks } => {
                 output.number(*id);
                 output.clocks(clocks);
             }
-            Body::Answer { vsn, part, sections } => {
+            ReplicationBody::Answer { vsn, part, sections } => {
                 output.bytes.extend_from_slice(&vsn.to_be_bytes());
                 output.part(part);
                 output.sections(sections);
             }
-            Body::Permdown => {}
+            ReplicationBody::Permdown => {}
         }
         output.bytes
     }
 }
 
-struct Writer<'a> {
+struct ReplicationWriter<'a> {
     bytes: Vec<u8>,
     topics: HashMap<&'a str, u64>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> ReplicationWriter<'a> {
     fn number(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.bytes.push(number as u8 | 0x80);
@@ -62,7 +62,7 @@ impl<'a> Writer<'a> {
         self.bytes.extend_from_slice(&replica.vsn.to_be_bytes());
     }
 
-    fn part(&mut self, part: &Part) {
+    fn part(&mut self, part: &MessagePart) {
         self.number(part.id);
         self.number(part.index);
         self.bytes.push(part.is_last.into());

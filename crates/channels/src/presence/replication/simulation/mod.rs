@@ -16,12 +16,12 @@ use wingbeat_base::SeededRandom;
 use wingbeat_phoenix::Topic;
 
 use super::*;
-use crate::presence::client::Ignoring;
-use crate::presence::meta::{Meta, Object, Refs};
-use crate::presence::options::Rules;
-use crate::presence::shard::Shard;
+use crate::presence::client::IgnoringTracker;
+use crate::presence::meta::{Meta, MetaObject, Refs};
+use crate::presence::options::PresenceRules;
+use crate::presence::shard::PresenceShard;
 use crate::presence::{PresenceMode, PresenceOptions};
-use node::{Node, Settings, View};
+use node::{NodeSettings, NodeView, PresenceNode};
 
 const SCHEDULES: u64 = 10_000;
 
@@ -31,22 +31,22 @@ const PERIOD: Duration = Duration::from_millis(100);
 /// chosen, so it is often empty.
 const TOPICS: [&str; 8] = ["t0", "t0", "t0", "t1", "t1", "t1", "t1", "t2"];
 
-fn settings(random: &mut SeededRandom) -> Settings {
-    let rules = Rules::default();
+fn settings(random: &mut SeededRandom) -> NodeSettings {
+    let rules = PresenceRules::default();
     for topic in ["t0", "t1", "t2"] {
         let mode = if random.chance(30) { PresenceMode::CountOnly } else { PresenceMode::Full };
         let window = [Duration::ZERO, PERIOD / 2, PERIOD * 3, PERIOD * 8][random.index(4)];
         rules.add(topic, PresenceOptions { mode, ..PresenceOptions::new().with_window(window) });
         if random.chance(30) {
-            rules.add_tracker(topic, Ignoring);
+            rules.add_tracker(topic, IgnoringTracker);
         }
     }
     let fetch = if random.chance(20) { PERIOD } else { Duration::ZERO };
-    let object = Object::new(json!({}), 10).expect("an object");
-    Settings { begun: Instant::now(), rules, refs: Refs::new(), object, fetch }
+    let object = MetaObject::new(json!({}), 10).expect("an object");
+    NodeSettings { begun: Instant::now(), rules, refs: Refs::new(), object, fetch }
 }
 
-enum Event {
+enum PresenceWorldEvent {
     Deliver { to: usize, from: usize, message: Bytes },
     Timeout { node: usize, vsn: u64 },
     Operation,
@@ -54,7 +54,7 @@ enum Event {
 
 /// Counts rare cases over all schedules, because a case that never happens is not tested.
 #[derive(Default)]
-struct Reach {
+struct PresenceCoverage {
     restarts: u64,
     downs: u64,
     gaps: u64,
@@ -66,26 +66,26 @@ struct Reach {
     empty_lists: u64,
 }
 
-struct World {
+struct PresenceWorld {
     random: SeededRandom,
     now: Duration,
-    settings: Settings,
+    settings: NodeSettings,
     options: ReplicationOptions,
     max_bytes: usize,
     loss: u64,
     doubles: u64,
     delay: Duration,
     is_calm: bool,
-    nodes: Vec<Option<Node>>,
+    nodes: Vec<Option<PresenceNode>>,
     /// `blocked[from][to]`: whether messages in this direction are lost.
     blocked: Vec<Vec<bool>>,
     /// The pending events, ordered by the time when they are due, then by the order in which they were created.
-    events: BTreeMap<(Duration, u64), Event>,
+    events: BTreeMap<(Duration, u64), PresenceWorldEvent>,
     count: u64,
-    reach: Reach,
+    reach: PresenceCoverage,
 }
 
-impl World {
+impl PresenceWorld {
     fn new(seed: u64) -> Self {
         let mut random = SeededRandom::new(seed);
         let nodes = match random.within(0..10) {
@@ -116,12 +116,12 @@ impl World {
             events: BTreeMap::new(),
             count: 0,
             random,
-            reach: Reach::default(),
+            reach: PresenceCoverage::default(),
         };
         for node in 0..nodes {
             world.begin(node);
         }
-        world.later(Duration::ZERO, Event::Operation);
+        world.later(Duration::ZERO, PresenceWorldEvent::Operation);
         world
     }
 
@@ -130,7 +130,7 @@ impl World {
         self.count
     }
 
-    fn later(&mut self, after: Duration, event: Event) {
+    fn later(&mut self, after: Duration, event: PresenceWorldEvent) {
         let number = self.number();
         self.events.insert((self.now + after, number), event);
     }
@@ -139,13 +139,13 @@ impl World {
     fn begin(&mut self, node: usize) {
         let replica = Replica::new(&format!("n{node}"), self.number());
         let vsn = replica.vsn;
-        let mut state = State::new(replica.clone());
+        let mut state = PresenceSet::new(replica.clone());
         state.replicate(replica, self.options.max_delta_size);
         let random = self.random.next_u64();
         let replication = Replication::new(self.options.clone(), 1, self.max_bytes, random, self.now);
         let timeout = replication.next_timeout() - self.now;
-        self.nodes[node] = Some(Node::new(Shard::new(state, |_| true), replication));
-        self.later(timeout, Event::Timeout { node, vsn });
+        self.nodes[node] = Some(PresenceNode::new(PresenceShard::new(state, |_| true), replication));
+        self.later(timeout, PresenceWorldEvent::Timeout { node, vsn });
     }
 
     /// Runs the timers of all nodes up to the time `end`, which publish the collected changes to clients. These timers
@@ -165,13 +165,13 @@ impl World {
             self.end_windows(now);
             self.now = now;
             match event {
-                Event::Deliver { to, from, message } => self.deliver(to, from, &message),
-                Event::Timeout { node, vsn } => self.timeout(node, vsn),
-                Event::Operation => {
+                PresenceWorldEvent::Deliver { to, from, message } => self.deliver(to, from, &message),
+                PresenceWorldEvent::Timeout { node, vsn } => self.timeout(node, vsn),
+                PresenceWorldEvent::Operation => {
                     if !self.is_calm {
                         self.operate();
                         let pause = self.random.upto(PERIOD);
-                        self.later(pause, Event::Operation);
+                        self.later(pause, PresenceWorldEvent::Operation);
                     }
                 }
             }
@@ -187,7 +187,7 @@ impl World {
         let again = life.replication.next_timeout() - now;
         self.reach.downs += u64::from(!output.diff.leaves.is_empty());
         life.handle_diff(output.diff, &self.settings, now);
-        self.later(again, Event::Timeout { node, vsn });
+        self.later(again, PresenceWorldEvent::Timeout { node, vsn });
         self.send(node, output.messages);
     }
 
@@ -204,12 +204,12 @@ impl World {
         self.send(to, output.messages);
     }
 
-    fn send(&mut self, from: usize, messages: Vec<(To, Bytes)>) {
+    fn send(&mut self, from: usize, messages: Vec<(MessageTarget, Bytes)>) {
         for (to, message) in messages {
             assert!(message.len() <= self.max_bytes, "{} bytes of {}", message.len(), self.max_bytes);
             self.note(from, &message);
             for node in (0..self.nodes.len()).filter(|node| *node != from) {
-                if let To::Node(name) = &to
+                if let MessageTarget::Node(name) = &to
                     && **name != format!("n{node}")
                 {
                     continue;
@@ -221,7 +221,7 @@ impl World {
                 };
                 for _ in 0..copies {
                     let delay = self.random.upto(self.delay);
-                    self.later(delay, Event::Deliver { to: node, from, message: message.clone() });
+                    self.later(delay, PresenceWorldEvent::Deliver { to: node, from, message: message.clone() });
                 }
             }
         }
@@ -232,7 +232,9 @@ impl World {
         if message[1] != 3 {
             return;
         }
-        let Body::Answer { part, sections, .. } = Message::<Meta>::decode(message).expect("a message").body else {
+        let ReplicationBody::Answer { part, sections, .. } =
+            ReplicationMessage::<Meta>::decode(message).expect("a message").body
+        else {
             return;
         };
         self.reach.in_parts += u64::from(part.index == 1);
@@ -242,8 +244,8 @@ impl World {
         }
     }
 
-    /// Adds a client, and performs a random operation: presences join, leave or are updated, nodes start or stop, or the
-    /// network changes.
+    /// Adds a client, and performs a random operation: presences join, leave or are updated, nodes start or stop, or
+    /// the network changes.
     fn operate(&mut self) {
         self.add_client();
         let node = self.random.within(0..self.nodes.len() as u64) as usize;
@@ -260,7 +262,7 @@ impl World {
             90..92 => {
                 let Some(life) = self.nodes[node].take() else { return };
                 let goodbye = Replication::<Meta>::goodbye(1, life.shard.state.replica());
-                self.send(node, vec![(To::All, goodbye)]);
+                self.send(node, vec![(MessageTarget::All, goodbye)]);
             }
             _ => {
                 if self.nodes[node].is_none() {
@@ -329,7 +331,7 @@ impl World {
         // The deadline is generous, because a node that has missed changes may have to ask several nodes, and wait for
         // each. Usually the nodes agree much sooner.
         let end = self.now + self.options.down_period + (20 + 6 * sample) * PERIOD + 40 * self.delay;
-        let mut expected = View::new();
+        let mut expected = NodeView::new();
         for life in self.nodes.iter().flatten() {
             expected.extend(life.own.iter().map(|(topic, _, key, meta)| (*meta, (topic.clone(), key.clone()))));
         }
@@ -374,13 +376,13 @@ impl World {
     }
 }
 
-fn assert_same(view: &View, expected: &View, who: &str) {
+fn assert_same(view: &NodeView, expected: &NodeView, who: &str) {
     let lost: Vec<_> = expected.iter().filter(|(meta, _)| !view.contains_key(meta)).collect();
     let ghosts: Vec<_> = view.iter().filter(|(meta, _)| !expected.contains_key(meta)).collect();
     assert!(view == expected, "of what {who}, these are lost: {lost:?}, and these are ghosts: {ghosts:?}");
 }
 
-fn run(seed: u64) -> Reach {
+fn run(seed: u64) -> PresenceCoverage {
     struct Failing(u64);
     impl Drop for Failing {
         fn drop(&mut self) {
@@ -390,7 +392,7 @@ fn run(seed: u64) -> Reach {
         }
     }
     let _failing = Failing(seed);
-    let mut world = World::new(seed);
+    let mut world = PresenceWorld::new(seed);
     let length = world.random.within(5..40) as u32;
     world.run_until(PERIOD * length);
     world.settle();
@@ -414,11 +416,11 @@ fn ch_t17_to_t31_no_divergence_no_ghost_no_lost_member() {
     let schedules = number("PRESENCE_SCHEDULES").unwrap_or(SCHEDULES);
     let threads = thread::available_parallelism().map_or(1, std::num::NonZero::get) as u64;
     let run_share = |share: u64| (share..schedules).step_by(threads as usize).map(run).collect::<Vec<_>>();
-    let reached: Vec<Reach> = thread::scope(|scope| {
+    let reached: Vec<PresenceCoverage> = thread::scope(|scope| {
         let threads: Vec<_> = (0..threads).map(|share| scope.spawn(move || run_share(share))).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("see the seed above")).collect()
     });
-    let sum = |of: fn(&Reach) -> u64| reached.iter().map(of).sum::<u64>();
+    let sum = |of: fn(&PresenceCoverage) -> u64| reached.iter().map(of).sum::<u64>();
     for (what, times) in [
         ("restarts", sum(|reach| reach.restarts)),
         ("nodes found down", sum(|reach| reach.downs)),

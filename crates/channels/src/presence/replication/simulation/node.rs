@@ -6,71 +6,71 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
-use crate::presence::client::{Client, view};
-use crate::presence::delta::{Change, Diff, Key};
-use crate::presence::meta::{Meta, Object, PhxRef, Refs};
-use crate::presence::options::Rules;
+use crate::presence::client::{PresenceClient, view};
+use crate::presence::delta::{PresenceChange, PresenceKey, ShardDiff};
+use crate::presence::meta::{Meta, MetaObject, PhxRef, Refs};
+use crate::presence::options::PresenceRules;
 use crate::presence::replication::Replication;
-use crate::presence::roster::Member;
-use crate::presence::shard::{Moment, Shard, ToPublish, Tracking};
+use crate::presence::roster::StoredPresence;
+use crate::presence::shard::{DueChanges, NewPresence, PresenceShard, ShardContext};
 use crate::presence::{PresenceCount, PresenceMode};
 
 /// Listed presences: each ref with its topic and key.
-pub(super) type View = BTreeMap<PhxRef, (Topic, Key)>;
+pub(super) type NodeView = BTreeMap<PhxRef, (Topic, PresenceKey)>;
 
 /// The settings that all nodes share.
-pub(super) struct Settings {
+pub(super) struct NodeSettings {
     pub(super) begun: Instant,
-    pub(super) rules: Rules,
+    pub(super) rules: PresenceRules,
     pub(super) refs: Refs,
-    pub(super) object: Object,
+    pub(super) object: MetaObject,
     /// How long the application's `fetch` delays each diff.
     pub(super) fetch: Duration,
 }
 
-impl Settings {
-    pub(super) fn moment(&self, now: Duration) -> Moment<'_> {
-        Moment { now: self.begun + now, rules: &self.rules, can_wait: true }
+impl NodeSettings {
+    pub(super) fn moment(&self, now: Duration) -> ShardContext<'_> {
+        ShardContext { now: self.begun + now, rules: &self.rules, can_wait: true }
     }
 }
 
-pub(super) struct Node {
-    pub(super) shard: Shard,
+pub(super) struct PresenceNode {
+    pub(super) shard: PresenceShard,
     pub(super) replication: Replication<Meta>,
     /// The presences that were tracked on this node, with their owners.
-    pub(super) own: Vec<(Topic, u64, Key, PhxRef)>,
+    pub(super) own: Vec<(Topic, u64, PresenceKey, PhxRef)>,
     /// The presences that this node should list, according to its own operations and all diffs of the replication so
     /// far.
-    pub(super) told: View,
-    audiences: BTreeMap<Topic, Audience>,
+    pub(super) told: NodeView,
+    audiences: BTreeMap<Topic, TopicClients>,
     /// The changes that wait for a simulated `fetch`, each with the time at which that `fetch` ends.
-    fetching: Vec<(Instant, Topic, ToPublish)>,
+    fetching: Vec<(Instant, Topic, DueChanges)>,
 }
 
 /// The clients of a topic.
 #[derive(Default)]
-struct Audience {
-    lists: Vec<Client>,
+struct TopicClients {
+    lists: Vec<PresenceClient>,
     counts: Vec<PresenceCount>,
     /// The time by which these clients must have received the topic's last change.
     told_by: Option<Instant>,
 }
 
 /// Tracks presences and adds clients.
-impl Node {
-    pub(super) fn new(shard: Shard, replication: Replication<Meta>) -> Self {
+impl PresenceNode {
+    pub(super) fn new(shard: PresenceShard, replication: Replication<Meta>) -> Self {
         Self {
             shard,
             replication,
             own: Vec::new(),
-            told: View::new(),
+            told: NodeView::new(),
             audiences: BTreeMap::new(),
             fetching: Vec::new(),
         }
     }
 
-    pub(super) fn track(&mut self, topic: Topic, key: Key, owner: u64, settings: &Settings, now: Duration) {
-        let tracking = Tracking { topic: &topic, key: key.clone(), object: settings.object.clone(), owner };
+    pub(super) fn track(&mut self, topic: Topic, key: PresenceKey, owner: u64, settings: &NodeSettings, now: Duration) {
+        let tracking = NewPresence { topic: &topic, key: key.clone(), object: settings.object.clone(), owner };
         let tracked = self.shard.track(tracking, &settings.rules.of(&topic), &settings.refs, settings.moment(now));
         let Ok((_, phx_ref)) = tracked else { return };
         self.told.insert(phx_ref, (topic.clone(), key.clone()));
@@ -78,14 +78,14 @@ impl Node {
         self.own.push((topic, owner, key, phx_ref));
     }
 
-    pub(super) fn untrack(&mut self, index: usize, settings: &Settings, now: Duration) {
+    pub(super) fn untrack(&mut self, index: usize, settings: &NodeSettings, now: Duration) {
         let (topic, owner, key, phx_ref) = self.own.swap_remove(index);
         self.shard.untrack(&topic, owner, &key, false, settings.moment(now));
         self.told.remove(&phx_ref);
         self.handle_change(&topic, settings, now);
     }
 
-    pub(super) fn update(&mut self, index: usize, settings: &Settings, now: Duration) {
+    pub(super) fn update(&mut self, index: usize, settings: &NodeSettings, now: Duration) {
         let (topic, owner, key, before) = self.own[index].clone();
         let after = self.shard.update(&topic, owner, &key, &settings.object, &settings.refs, settings.moment(now));
         self.own[index].3 = after.expect("it is tracked");
@@ -94,11 +94,11 @@ impl Node {
         self.handle_change(&topic, settings, now);
     }
 
-    pub(super) fn handle_diff(&mut self, diff: Diff<Meta>, settings: &Settings, now: Duration) {
-        for Change { topic, key, meta, .. } in &diff.joins {
+    pub(super) fn handle_diff(&mut self, diff: ShardDiff<Meta>, settings: &NodeSettings, now: Duration) {
+        for PresenceChange { topic, key, meta, .. } in &diff.joins {
             assert!(self.told.insert(meta.phx_ref(), (topic.clone(), key.clone())).is_none(), "{meta:?} joins again");
         }
-        for Change { topic, key, meta, .. } in &diff.leaves {
+        for PresenceChange { topic, key, meta, .. } in &diff.leaves {
             assert_eq!(self.told.remove(&meta.phx_ref()), Some((topic.clone(), key.clone())), "{meta:?} leaves");
         }
         for topic in self.shard.handle_diff(diff, settings.moment(now)) {
@@ -107,20 +107,20 @@ impl Node {
     }
 
     /// A client joins the topic, and gets its list or its count. Returns whether the topic is empty.
-    pub(super) fn add_client(&mut self, topic: &Topic, settings: &Settings, now: Duration) -> bool {
+    pub(super) fn add_client(&mut self, topic: &Topic, settings: &NodeSettings, now: Duration) -> bool {
         let audience = self.audiences.entry(topic.clone()).or_default();
         if settings.rules.of(topic).options.mode == PresenceMode::CountOnly {
             audience.counts.push(self.shard.count(topic));
         } else {
-            let mut client = Client::default();
+            let mut client = PresenceClient::default();
             client.handle_state(view(&self.shard.list(topic, settings.moment(now))));
             audience.lists.push(client);
         }
         self.shard.state.member_count(topic) == 0
     }
 
-    pub(super) fn listed(&self) -> View {
-        let (state, mut view) = (&self.shard.state, View::new());
+    pub(super) fn listed(&self) -> NodeView {
+        let (state, mut view) = (&self.shard.state, NodeView::new());
         for topic in state.topics() {
             let (mut keys, mut members) = (0, 0);
             for (key, listed) in state.list(topic) {
@@ -136,7 +136,7 @@ impl Node {
 }
 
 /// Publishes the collected changes to the clients when they are due, and checks the clients.
-impl Node {
+impl PresenceNode {
     /// When to call [`handle_due`](Self::handle_due).
     pub(super) fn next_due(&self) -> Option<Instant> {
         let fetched = self.fetching.iter().map(|(at, ..)| *at);
@@ -144,7 +144,7 @@ impl Node {
         self.shard.agenda.next().into_iter().chain(fetched).chain(checks).min()
     }
 
-    pub(super) fn handle_due(&mut self, settings: &Settings, now: Duration) {
+    pub(super) fn handle_due(&mut self, settings: &NodeSettings, now: Duration) {
         let moment = settings.moment(now);
         while let Some(index) = self.fetching.iter().position(|(at, ..)| *at <= moment.now) {
             let (_, topic, changes) = self.fetching.swap_remove(index);
@@ -156,7 +156,7 @@ impl Node {
                 self.publish(&topic, settings, now);
             }
         }
-        let is_due = |(topic, audience): (&Topic, &mut Audience)| {
+        let is_due = |(topic, audience): (&Topic, &mut TopicClients)| {
             audience.told_by.take_if(|at| *at <= moment.now).map(|_| topic.clone())
         };
         for topic in self.audiences.iter_mut().filter_map(is_due).collect::<Vec<_>>() {
@@ -164,7 +164,7 @@ impl Node {
         }
     }
 
-    fn handle_change(&mut self, topic: &Topic, settings: &Settings, now: Duration) {
+    fn handle_change(&mut self, topic: &Topic, settings: &NodeSettings, now: Duration) {
         let at = settings.moment(now).now;
         // The longest time until clients get the change: it waits for the topic's `window` or for the previous diff's
         // `fetch`, and then for its own `fetch`.
@@ -175,7 +175,7 @@ impl Node {
         }
     }
 
-    fn publish(&mut self, topic: &Topic, settings: &Settings, now: Duration) {
+    fn publish(&mut self, topic: &Topic, settings: &NodeSettings, now: Duration) {
         let moment = settings.moment(now);
         while let Some(changes) = self.shard.take_changes(topic, moment) {
             if !settings.fetch.is_zero() {
@@ -186,7 +186,7 @@ impl Node {
         }
     }
 
-    fn tell_clients(&mut self, topic: &Topic, ToPublish { changes, count, .. }: &ToPublish) {
+    fn tell_clients(&mut self, topic: &Topic, DueChanges { changes, count, .. }: &DueChanges) {
         let audience = self.audiences.entry(topic.clone()).or_default();
         for client in &mut audience.lists {
             client.handle_diff(view(&changes.joins), view(&changes.leaves));
@@ -205,7 +205,7 @@ impl Node {
             assert_eq!(*shown, count, "a client of {topic} on {:?} has another count", state.replica());
         }
         for client in &audience.lists {
-            let refs = |(key, members): (&Key, &[Member<Meta>])| {
+            let refs = |(key, members): (&PresenceKey, &[StoredPresence<Meta>])| {
                 (key.clone(), members.iter().map(|member| member.meta.phx_ref()).collect())
             };
             let listed = state.list(topic).map(refs).collect();

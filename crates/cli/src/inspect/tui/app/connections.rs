@@ -3,19 +3,19 @@
 use wingbeat::inspector::record::Connection;
 
 use super::super::keys::Motion;
-use super::cursor::Cursor;
+use super::cursor::ListCursor;
 
 /// The list of connections, and its selected line. The first line is no connection: it selects the frames of all
 /// connections.
 #[derive(Debug, Default)]
-pub(in super::super) struct Connections {
+pub(in super::super) struct ConnectionList {
     known: Vec<Connection>,
-    pub(in super::super) cursor: Cursor,
+    pub(in super::super) cursor: ListCursor,
     /// If set, only the frames of this connection are shown.
     pub(in super::super) only: Option<u64>,
 }
 
-impl Connections {
+impl ConnectionList {
     /// Replaces the connections. The oldest comes first, and the selected one stays selected.
     pub(in super::super) fn update(&mut self, known: Vec<Connection>) {
         let chosen = self.chosen().map(|connection| connection.id);
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn the_selected_connection_stays_selected() {
         let known = |ids: &[u64]| ids.iter().map(|id| Connection { id: *id, ..Connection::default() }).collect();
-        let mut connections = Connections::default();
+        let mut connections = ConnectionList::default();
         connections.fit(10);
         connections.update(known(&[1, 2, 3]));
         assert_eq!(connections.chosen(), None);

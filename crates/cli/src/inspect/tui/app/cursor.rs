@@ -6,14 +6,14 @@ use super::super::keys::Motion;
 
 /// The selected line of a list, and the visible part.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in super::super) struct Cursor {
+pub(in super::super) struct ListCursor {
     /// Index of the selected line.
     pub(in super::super) at: usize,
     top: usize,
     height: usize,
 }
 
-impl Cursor {
+impl ListCursor {
     pub(in super::super) fn step(&mut self, motion: Motion, len: usize) {
         let page = self.height.saturating_sub(1).max(1);
         let at = match motion {
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn the_selected_line_is_visible() {
-        let mut cursor = Cursor::default();
+        let mut cursor = ListCursor::default();
         cursor.fit(100, 10);
         for (motion, at, top) in [
             (Motion::Down, 1, 0),

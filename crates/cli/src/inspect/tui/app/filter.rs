@@ -10,7 +10,7 @@ use super::line_editor::LineEditor;
 /// A filter that applies while the user types it. While the current word is the beginning of a filter key (`top` for
 /// `topic:`), the previous filter stays in effect.
 #[derive(Debug, Default)]
-pub(in super::super) struct Filter {
+pub(in super::super) struct FilterEditor {
     editor: LineEditor,
     /// The last valid filter.
     query: Query,
@@ -29,7 +29,7 @@ struct Completion {
     taken: usize,
 }
 
-impl Filter {
+impl FilterEditor {
     pub(in super::super) fn edit(&mut self) {
         self.before = Some(self.editor.text().to_owned());
     }
@@ -132,8 +132,8 @@ mod tests {
 
     use super::*;
 
-    fn typed(text: &str) -> Filter {
-        let mut filter = Filter::default();
+    fn typed(text: &str) -> FilterEditor {
+        let mut filter = FilterEditor::default();
         filter.edit();
         for letter in text.chars() {
             filter.handle_key(KeyCode::Char(letter).into());

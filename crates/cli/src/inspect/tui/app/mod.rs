@@ -16,13 +16,13 @@ use ratatui::layout::Rect;
 use wingbeat::inspector::record::Connection;
 use wingbeat::inspector::view::Row;
 
-pub(super) use self::connections::Connections;
-pub(super) use self::filter::Filter;
-pub(super) use self::opened::{Opened, Subject};
+pub(super) use self::connections::ConnectionList;
+pub(super) use self::filter::FilterEditor;
+pub(super) use self::opened::{DetailsPane, DetailsSubject};
 pub(super) use self::rows::Rows;
-use super::details::View;
-use super::keys::{Action, Focus, Motion, action};
-use super::layout::{Layout, Open};
+use super::details::DetailsView;
+use super::keys::{Focus, KeyAction, Motion, action};
+use super::layout::{Layout, OpenDetails};
 use super::theme::Theme;
 
 /// Work that `App` leaves to its caller, because it needs the recorder or the terminal.
@@ -44,7 +44,7 @@ pub(super) enum AppRequest {
 
 /// What the time column shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Times {
+pub(super) enum TimeFormat {
     #[default]
     OfDay,
     SinceOpen,
@@ -58,11 +58,11 @@ pub(super) struct App {
     pub(super) theme: Theme,
     pub(super) layout: Layout,
     pub(super) rows: Rows,
-    pub(super) connections: Connections,
-    pub(super) filter: Filter,
-    pub(super) opened: Option<Opened>,
-    pub(super) view: View,
-    pub(super) times: Times,
+    pub(super) connections: ConnectionList,
+    pub(super) filter: FilterEditor,
+    pub(super) opened: Option<DetailsPane>,
+    pub(super) view: DetailsView,
+    pub(super) times: TimeFormat,
     /// Number of frames that the recorder deleted before they were read.
     pub(super) missed: u64,
     pub(super) is_paused: bool,
@@ -81,11 +81,11 @@ impl App {
             theme,
             layout: Layout::default(),
             rows,
-            connections: Connections::default(),
-            filter: Filter::default(),
+            connections: ConnectionList::default(),
+            filter: FilterEditor::default(),
             opened: None,
-            view: View::default(),
-            times: Times::default(),
+            view: DetailsView::default(),
+            times: TimeFormat::default(),
             missed: 0,
             is_paused: false,
             lists_connections: false,
@@ -98,8 +98,8 @@ impl App {
     pub(super) fn focus(&self) -> Focus {
         match self.opened.as_ref().map(|opened| &opened.subject) {
             _ if self.filter.is_edited() => Focus::Filter,
-            Some(Subject::Frame(_)) => Focus::Frame,
-            Some(Subject::Connection(_)) => Focus::Connection,
+            Some(DetailsSubject::Frame(_)) => Focus::Frame,
+            Some(DetailsSubject::Connection(_)) => Focus::Connection,
             None if self.lists_connections => Focus::Connections,
             None => Focus::Frames,
         }
@@ -107,16 +107,16 @@ impl App {
 
     /// The visible view of a frame. If the frame header is drawn in its own area, the view "Meaning" replaces the view
     /// "Header".
-    pub(super) fn shown_view(&self) -> View {
-        if self.layout.header.is_some() && self.view == View::Header { View::Meaning } else { self.view }
+    pub(super) fn shown_view(&self) -> DetailsView {
+        if self.layout.header.is_some() && self.view == DetailsView::Header { DetailsView::Meaning } else { self.view }
     }
 
     /// Adapts the layout to the size of the screen. Call it before drawing.
     pub(super) fn fit(&mut self, area: Rect) {
         let open = match self.opened.as_ref().map(|opened| &opened.subject) {
-            None => Open::Nothing,
-            Some(Subject::Connection(_)) => Open::Connection,
-            Some(Subject::Frame(_)) => Open::Frame,
+            None => OpenDetails::Nothing,
+            Some(DetailsSubject::Connection(_)) => OpenDetails::Connection,
+            Some(DetailsSubject::Frame(_)) => OpenDetails::Frame,
         };
         self.layout = Layout::new(area, open);
         // The column titles take one line.
@@ -138,9 +138,9 @@ impl App {
     }
 
     /// Shows the details of a frame or connection. `subject` is `None` if the recorder has already deleted it.
-    pub(super) fn open(&mut self, subject: Option<Subject>) {
+    pub(super) fn open(&mut self, subject: Option<DetailsSubject>) {
         match subject {
-            Some(subject) => self.opened = Some(Opened::new(subject)),
+            Some(subject) => self.opened = Some(DetailsPane::new(subject)),
             None => self.remark = Some("this frame was already deleted".to_owned()),
         }
     }
@@ -149,7 +149,7 @@ impl App {
         self.remark = None;
         let focus = self.focus();
         let action = action(focus, key);
-        if self.shows_keys && action != Some(Action::Leave) {
+        if self.shows_keys && action != Some(KeyAction::Leave) {
             self.shows_keys = false;
             return None;
         }
@@ -158,16 +158,16 @@ impl App {
             return (focus == Focus::Filter && self.filter.handle_key(key)).then_some(AppRequest::Read);
         };
         match (focus, action) {
-            (_, Action::Leave) => return Some(AppRequest::Leave),
-            (_, Action::Redraw) => return Some(AppRequest::Redraw),
-            (_, Action::Keys) => self.shows_keys = true,
-            (_, Action::Filter) => {
+            (_, KeyAction::Leave) => return Some(AppRequest::Leave),
+            (_, KeyAction::Redraw) => return Some(AppRequest::Redraw),
+            (_, KeyAction::Keys) => self.shows_keys = true,
+            (_, KeyAction::Filter) => {
                 (self.opened, self.lists_connections) = (None, false);
                 self.filter.edit();
             }
-            (_, Action::Pause) => self.is_paused = !self.is_paused,
-            (_, Action::Clear) => return Some(AppRequest::Clear),
-            (_, Action::Copy) => return self.rows.chosen().map(|row| AppRequest::Copy(Box::new(row.clone()))),
+            (_, KeyAction::Pause) => self.is_paused = !self.is_paused,
+            (_, KeyAction::Clear) => return Some(AppRequest::Clear),
+            (_, KeyAction::Copy) => return self.rows.chosen().map(|row| AppRequest::Copy(Box::new(row.clone()))),
             (Focus::Filter, action) => return self.handle_filter_action(action),
             (Focus::Frames, action) => return self.handle_frames_action(action),
             (Focus::Connections, action) => return self.handle_connections_action(action),
@@ -176,37 +176,37 @@ impl App {
         None
     }
 
-    fn handle_filter_action(&mut self, action: Action) -> Option<AppRequest> {
+    fn handle_filter_action(&mut self, action: KeyAction) -> Option<AppRequest> {
         let is_other = match action {
-            Action::Complete(motion) => self.filter.complete(motion),
-            Action::Back => self.filter.cancel(),
+            KeyAction::Complete(motion) => self.filter.complete(motion),
+            KeyAction::Back => self.filter.cancel(),
             _ => self.filter.accept(),
         };
         is_other.then_some(AppRequest::Read)
     }
 
-    fn handle_frames_action(&mut self, action: Action) -> Option<AppRequest> {
+    fn handle_frames_action(&mut self, action: KeyAction) -> Option<AppRequest> {
         match action {
-            Action::Move(motion) => self.rows.step(motion),
-            Action::Enter => return self.open_chosen(),
-            Action::Handshake => return self.rows.chosen().map(|row| AppRequest::OpenConnection(row.connection)),
-            Action::Connections => self.lists_connections = true,
-            Action::Times => {
+            KeyAction::Move(motion) => self.rows.step(motion),
+            KeyAction::Enter => return self.open_chosen(),
+            KeyAction::Handshake => return self.rows.chosen().map(|row| AppRequest::OpenConnection(row.connection)),
+            KeyAction::Connections => self.lists_connections = true,
+            KeyAction::Times => {
                 self.times = match self.times {
-                    Times::OfDay => Times::SinceOpen,
-                    Times::SinceOpen => Times::SincePrevious,
-                    Times::SincePrevious => Times::OfDay,
+                    TimeFormat::OfDay => TimeFormat::SinceOpen,
+                    TimeFormat::SinceOpen => TimeFormat::SincePrevious,
+                    TimeFormat::SincePrevious => TimeFormat::OfDay,
                 }
             }
-            Action::Heartbeats => {
+            KeyAction::Heartbeats => {
                 self.rows.hides_heartbeats = !self.rows.hides_heartbeats;
                 return Some(AppRequest::Read);
             }
-            Action::Messages => {
+            KeyAction::Messages => {
                 self.rows.joins_messages = !self.rows.joins_messages;
                 return Some(AppRequest::Read);
             }
-            Action::Back => {
+            KeyAction::Back => {
                 let was_single = self.connections.only.take().is_some();
                 return (self.filter.set(String::new()) || was_single).then_some(AppRequest::Read);
             }
@@ -215,42 +215,42 @@ impl App {
         None
     }
 
-    fn handle_connections_action(&mut self, action: Action) -> Option<AppRequest> {
+    fn handle_connections_action(&mut self, action: KeyAction) -> Option<AppRequest> {
         match action {
-            Action::Move(motion) => self.connections.step(motion),
-            Action::Enter => {
+            KeyAction::Move(motion) => self.connections.step(motion),
+            KeyAction::Enter => {
                 self.lists_connections = false;
                 let only = self.connections.chosen().map(|connection| connection.id);
                 return (std::mem::replace(&mut self.connections.only, only) != only).then_some(AppRequest::Read);
             }
-            Action::Handshake => {
+            KeyAction::Handshake => {
                 return self.connections.chosen().map(|connection| AppRequest::OpenConnection(connection.id));
             }
-            Action::Connections | Action::Back => self.lists_connections = false,
+            KeyAction::Connections | KeyAction::Back => self.lists_connections = false,
             _ => {}
         }
         None
     }
 
-    fn handle_details_action(&mut self, action: Action) -> Option<AppRequest> {
+    fn handle_details_action(&mut self, action: KeyAction) -> Option<AppRequest> {
         let opened = self.opened.as_mut()?;
         match action {
-            Action::Move(motion) => opened.step(motion),
-            Action::View(motion) => self.view = self.next_view(motion),
-            Action::Handshake => {
-                if let Subject::Frame(details) = &opened.subject {
+            KeyAction::Move(motion) => opened.step(motion),
+            KeyAction::View(motion) => self.view = self.next_view(motion),
+            KeyAction::Handshake => {
+                if let DetailsSubject::Frame(details) = &opened.subject {
                     return Some(AppRequest::OpenConnection(details.frame.connection));
                 }
             }
-            Action::Neighbour(motion) if self.lists_connections => {
+            KeyAction::Neighbour(motion) if self.lists_connections => {
                 self.connections.step(motion);
                 return self.connections.chosen().map(|connection| AppRequest::OpenConnection(connection.id));
             }
-            Action::Neighbour(motion) => {
+            KeyAction::Neighbour(motion) => {
                 self.rows.step(motion);
                 return self.open_chosen();
             }
-            Action::Back => self.opened = None,
+            KeyAction::Back => self.opened = None,
             _ => {}
         }
         None
@@ -263,9 +263,10 @@ impl App {
         Some(AppRequest::Open(Box::new(row)))
     }
 
-    fn next_view(&self, motion: Motion) -> View {
+    fn next_view(&self, motion: Motion) -> DetailsView {
         let has_header = self.layout.header.is_none();
-        let views: Vec<_> = View::ALL.into_iter().filter(|view| has_header || *view != View::Header).collect();
+        let views: Vec<_> =
+            DetailsView::ALL.into_iter().filter(|view| has_header || *view != DetailsView::Header).collect();
         let at = views.iter().position(|view| *view == self.shown_view()).unwrap_or_default();
         let step = if motion == Motion::Up { views.len() - 1 } else { 1 };
         views[(at + step) % views.len()]

@@ -2,7 +2,7 @@
 
 use wingbeat::inspector::record::Connection;
 
-use super::super::details::{ScrollPane, View, connection};
+use super::super::details::{DetailsView, ScrollPane, connection};
 use super::super::frame_details::FrameDetails;
 use super::super::keys::Motion;
 use super::super::layout::Layout;
@@ -10,30 +10,30 @@ use super::super::theme::Theme;
 
 /// The frame or connection whose details are open.
 #[derive(Debug)]
-pub(in super::super) enum Subject {
+pub(in super::super) enum DetailsSubject {
     Frame(Box<FrameDetails>),
     Connection(Box<Connection>),
 }
 
 /// The open details, formatted for the current view and width.
 #[derive(Debug)]
-pub(in super::super) struct Opened {
-    pub(in super::super) subject: Subject,
+pub(in super::super) struct DetailsPane {
+    pub(in super::super) subject: DetailsSubject,
     pub(in super::super) pane: ScrollPane,
     /// The drawing of the frame header, if it has its own area.
     pub(in super::super) header: ScrollPane,
     /// The view and the widths for which the text was formatted.
-    written: Option<(View, u16, Option<u16>)>,
+    written: Option<(DetailsView, u16, Option<u16>)>,
 }
 
-impl Opened {
-    pub(in super::super) fn new(subject: Subject) -> Self {
+impl DetailsPane {
+    pub(in super::super) fn new(subject: DetailsSubject) -> Self {
         Self { subject, pane: ScrollPane::default(), header: ScrollPane::default(), written: None }
     }
 
     /// Updates the details of a connection.
     pub(in super::super) fn update(&mut self, known: &[Connection]) {
-        if let Subject::Connection(connection) = &mut self.subject
+        if let DetailsSubject::Connection(connection) = &mut self.subject
             && let Some(now) = known.iter().find(|now| now.id == connection.id)
             && *now != **connection
         {
@@ -47,16 +47,16 @@ impl Opened {
     }
 
     /// Formats the text, unless view and widths are unchanged.
-    pub(in super::super) fn fit(&mut self, view: View, layout: &Layout, theme: Theme) {
+    pub(in super::super) fn fit(&mut self, view: DetailsView, layout: &Layout, theme: Theme) {
         let (width, header_width) = (layout.pane.width, layout.header.map(|header| header.width));
         if self.written.replace((view, width, header_width)) != Some((view, width, header_width)) {
             let lines = match &self.subject {
-                Subject::Frame(details) => view.lines(details, width.into(), theme),
-                Subject::Connection(known) => connection(known, width.into(), theme),
+                DetailsSubject::Frame(details) => view.lines(details, width.into(), theme),
+                DetailsSubject::Connection(known) => connection(known, width.into(), theme),
             };
             self.pane.replace(lines);
-            if let (Some(width), Subject::Frame(details)) = (header_width, &self.subject) {
-                self.header.replace(View::Header.lines(details, width.into(), theme));
+            if let (Some(width), DetailsSubject::Frame(details)) = (header_width, &self.subject) {
+                self.header.replace(DetailsView::Header.lines(details, width.into(), theme));
             }
         }
         self.pane.fit(layout.pane.height.into());

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use wingbeat::inspector::view::Row;
 
 use super::super::keys::Motion;
-use super::cursor::Cursor;
+use super::cursor::ListCursor;
 
 /// Maximum number of lines: 50,000, which take up to 70 MB. Beyond it, the oldest are removed. They come back when the
 /// filter changes, as far as the recorder has them.
@@ -15,7 +15,7 @@ pub(in super::super) const MAX_ROWS: usize = 50_000;
 #[derive(Debug, Default)]
 pub(in super::super) struct Rows {
     rows: VecDeque<Row>,
-    pub(in super::super) cursor: Cursor,
+    pub(in super::super) cursor: ListCursor,
     /// The last line stays selected when new ones arrive.
     pub(in super::super) is_following: bool,
     pub(in super::super) hides_heartbeats: bool,
@@ -29,7 +29,7 @@ impl Rows {
     /// Removes all lines.
     pub(in super::super) fn clear(&mut self) {
         self.rows.clear();
-        self.cursor = Cursor::default();
+        self.cursor = ListCursor::default();
         self.removed = 0;
         self.is_following = true;
     }

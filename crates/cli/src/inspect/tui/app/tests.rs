@@ -65,7 +65,7 @@ fn the_next_and_the_previous_line_can_be_opened() {
     };
     assert_eq!(opened(press(&mut app, "\n")), Some(2));
     assert!(!app.rows.is_following, "what is looked at does not run away");
-    app.open(Some(Subject::Connection(Box::default())));
+    app.open(Some(DetailsSubject::Connection(Box::default())));
     assert_eq!(app.focus(), Focus::Connection);
     assert_eq!(opened(press(&mut app, "p")), Some(1));
     assert_eq!(opened(press(&mut app, "n")), Some(2));

@@ -6,7 +6,7 @@ use wingbeat::inspector::decode::{MAX_CHANGES, changes};
 
 use super::super::frame_details::FrameDetails;
 use super::super::numbers::took;
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::remark;
 
@@ -27,10 +27,10 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
         let value = |value: Option<Value>| value.map_or_else(|| "nothing".to_owned(), |value| value.to_string());
         let at = if change.at.is_empty() { "all of it" } else { &change.at };
         lines.push(Line::from(vec![
-            Span::styled(format!("{}  ", one_line(at)), theme.style(Role::Name)),
-            Span::styled(one_line(&value(change.before)).into_owned(), theme.style(Role::Faint)),
+            Span::styled(format!("{}  ", one_line(at)), theme.style(TextRole::Name)),
+            Span::styled(one_line(&value(change.before)).into_owned(), theme.style(TextRole::Faint)),
             Span::raw(" → "),
-            Span::styled(one_line(&value(change.after)).into_owned(), theme.style(Role::Value)),
+            Span::styled(one_line(&value(change.after)).into_owned(), theme.style(TextRole::Value)),
         ]));
     }
     lines

@@ -4,7 +4,7 @@ use ratatui::text::{Line, Span};
 use wingbeat::inspector::record::{Connection, End, Handshake, Side, Tally};
 
 use super::super::numbers::{count, counted, date, time_of_day};
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::{Wrap, one_line};
 use super::meaning::named;
 use super::wrapped;
@@ -13,9 +13,9 @@ use super::wrapped;
 pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Theme) -> Vec<Line<'static>> {
     let Connection { handshake, client, socket_id, topics, end, .. } = connection;
     let mut lines = Vec::new();
-    lines.extend(handshake.faults.iter().map(|fault| named("fault", fault, Role::Bad, theme)));
+    lines.extend(handshake.faults.iter().map(|fault| named("fault", fault, TextRole::Bad, theme)));
     let opened_at = connection.opened_at;
-    let text = |name: &str, value: &str| named(name, value, Role::Plain, theme);
+    let text = |name: &str, value: &str| named(name, value, TextRole::Plain, theme);
     lines.push(text("opened", &format!("{} {} UTC", date(opened_at), time_of_day(opened_at.seconds()))));
     lines.extend(client.map(|client| text("client", &client.to_string())));
     lines.extend(socket_id.as_ref().map(|id| text("socket id", id)));
@@ -53,15 +53,15 @@ fn ending(end: &End, theme: Theme) -> Line<'static> {
     let reason = if end.reason.is_empty() { String::new() } else { format!(" {:?}", end.reason) };
     let cause = end.cause.as_ref().map(|cause| format!("; {cause}")).unwrap_or_default();
     let at = time_of_day(end.at.seconds());
-    let role = if end.is_clean { Role::Plain } else { Role::Bad };
+    let role = if end.is_clean { TextRole::Plain } else { TextRole::Bad };
     named("ended", &format!("{at} with {}{reason}: {by}, {clean}{cause}", end.code), role, theme)
 }
 
 /// The request and the response, with masked secrets.
 fn heads(handshake: &Handshake, theme: Theme) -> Vec<Line<'static>> {
-    let strong = |text: String| Line::from(Span::styled(one_line(&text).into_owned(), theme.style(Role::Strong)));
+    let strong = |text: String| Line::from(Span::styled(one_line(&text).into_owned(), theme.style(TextRole::Strong)));
     let field = |(name, value): &(String, String)| {
-        let name = Span::styled(format!("{}: ", one_line(name)), theme.style(Role::Name));
+        let name = Span::styled(format!("{}: ", one_line(name)), theme.style(TextRole::Name));
         Line::from(vec![name, Span::raw(one_line(value).into_owned())])
     };
     let Handshake { method, url, version, request, status, response, body, .. } = handshake;

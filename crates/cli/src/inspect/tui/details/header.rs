@@ -4,7 +4,7 @@ use ratatui::text::{Line, Span};
 use wingbeat::inspector::record::Frame;
 use wingbeat::inspector::view::{drawing, fields};
 
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::{Wrap, one_line};
 
 /// Returns the drawing, the value and meaning of each field, and how to wrap them.
@@ -14,16 +14,16 @@ pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
         drawing(&fields).into_iter().enumerate().map(|(row, line)| drawn(row, &line, theme)).collect();
     lines.push(Line::default());
     if let Some(violation) = &frame.violation {
-        lines.push(Span::styled(format!("! {}", one_line(violation)), theme.style(Role::Bad)).into());
+        lines.push(Span::styled(format!("! {}", one_line(violation)), theme.style(TextRole::Bad)).into());
     }
     let names = fields.iter().map(|field| field.name.len()).max().unwrap_or_default();
     let values = fields.iter().map(|field| field.value.len()).max().unwrap_or_default();
     for field in fields {
         lines.push(Line::from(vec![
-            Span::styled(format!("{:names$} ", field.name), theme.style(Role::Name)),
-            Span::styled(format!("{:>values$} ", field.value), theme.style(Role::Strong)),
+            Span::styled(format!("{:names$} ", field.name), theme.style(TextRole::Name)),
+            Span::styled(format!("{:>values$} ", field.value), theme.style(TextRole::Strong)),
             Span::raw(field.meaning),
-            Span::styled(format!(" ({})", field.section), theme.style(Role::Faint)),
+            Span::styled(format!(" ({})", field.section), theme.style(TextRole::Faint)),
         ]));
     }
     (lines, Wrap::Words(names + values + 2))
@@ -33,11 +33,11 @@ pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
 fn drawn(row: usize, line: &str, theme: Theme) -> Line<'static> {
     // The drawing begins with two rulers and a border. Then bits, names and a border repeat.
     let role = |sign: char| match (row, row % 3, sign) {
-        (..2, ..) | (_, 2, _) | (.., '|') => Role::Faint,
-        (_, 0, '1') => Role::Strong,
-        _ => Role::Plain,
+        (..2, ..) | (_, 2, _) | (.., '|') => TextRole::Faint,
+        (_, 0, '1') => TextRole::Strong,
+        _ => TextRole::Plain,
     };
-    let mut spans: Vec<(Role, String)> = Vec::new();
+    let mut spans: Vec<(TextRole, String)> = Vec::new();
     for sign in line.chars() {
         match spans.last_mut() {
             Some((last, text)) if *last == role(sign) => text.push(sign),

@@ -5,7 +5,7 @@ use wingbeat::inspector::decode::Decoded;
 
 use super::super::frame_details::FrameDetails;
 use super::super::numbers::{date, size, time_of_day, took};
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::tree;
 
@@ -13,7 +13,7 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
     let FrameDetails { row, frame, decoded, .. } = details;
     let mut lines = Vec::new();
     if let Some(violation) = &frame.violation {
-        lines.push(named("broken rule", violation, Role::Bad, theme));
+        lines.push(named("broken rule", violation, TextRole::Bad, theme));
     }
     for (index, decoded) in decoded.each().enumerate() {
         if index > 0 {
@@ -31,7 +31,7 @@ pub(super) fn lines(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> 
         ("size", format!("{} on the wire, {} as a message", size(row.wire_bytes), size(row.message_bytes))),
     ];
     let values = latency.into_iter().chain(origin).chain(values);
-    lines.extend(values.map(|(name, value)| named(name, &value, Role::Plain, theme)));
+    lines.extend(values.map(|(name, value)| named(name, &value, TextRole::Plain, theme)));
     lines
 }
 
@@ -46,19 +46,19 @@ fn parts(decoded: &Decoded, theme: Theme) -> Vec<Line<'static>> {
     let known = known.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
     let others = decoded.parts.iter().map(|(name, value)| (*name, value.as_str()));
     let all = [("protocol", decoded.protocol)].into_iter().chain(known).chain(others);
-    let mut lines: Vec<_> = all.map(|(name, value)| named(name, value, Role::Plain, theme)).collect();
+    let mut lines: Vec<_> = all.map(|(name, value)| named(name, value, TextRole::Plain, theme)).collect();
     match &decoded.body {
         Some(body) => {
-            lines.push(named("body", "", Role::Plain, theme));
+            lines.push(named("body", "", TextRole::Plain, theme));
             lines.extend(tree::lines(body, 2, theme));
         }
-        None => lines.push(named("says", &decoded.summary, Role::Plain, theme)),
+        None => lines.push(named("says", &decoded.summary, TextRole::Plain, theme)),
     }
     lines
 }
 
 /// Formats a name and its value.
-pub(super) fn named(name: &str, value: &str, role: Role, theme: Theme) -> Line<'static> {
-    let name = Span::styled(format!("{:15}", one_line(name)), theme.style(Role::Name));
+pub(super) fn named(name: &str, value: &str, role: TextRole, theme: Theme) -> Line<'static> {
+    let name = Span::styled(format!("{:15}", one_line(name)), theme.style(TextRole::Name));
     vec![name, Span::styled(one_line(value).into_owned(), theme.style(role))].into()
 }

@@ -7,7 +7,7 @@ use wingbeat::inspector::view::meaning;
 use super::super::frame_details::FrameDetails;
 use super::super::marks::{arrow, flags, kind};
 use super::super::numbers::size;
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::remark;
 
@@ -38,10 +38,10 @@ fn line(frame: &Frame, is_seen: bool, theme: Theme) -> Line<'static> {
         (false, Some(payload)) => String::from_utf8_lossy(payload).chars().take(MAX_PREVIEW).collect(),
         (false, None) => "withheld".to_owned(),
     };
-    let role = if frame.from == Side::Client { Role::Client } else { Role::Server };
+    let role = if frame.from == Side::Client { TextRole::Client } else { TextRole::Server };
     vec![
         Span::raw(if is_seen { "▸" } else { " " }),
-        Span::styled(format!("{:>6} ", frame.number), theme.style(Role::Faint)),
+        Span::styled(format!("{:>6} ", frame.number), theme.style(TextRole::Faint)),
         Span::styled(format!("{} {:6} ", arrow(Some(frame.from.name())), kind_of(frame)), theme.style(role)),
         Span::raw(format!("{} ", flags(first_byte, frame.mask.is_some()))),
         Span::raw(format!("{:>4} ", size(frame.wire_bytes()))),

@@ -12,7 +12,7 @@ use ratatui::text::{Line, Span};
 
 use super::frame_details::FrameDetails;
 use super::keys::Motion;
-use super::theme::{Role, Theme};
+use super::theme::{TextRole, Theme};
 use super::wrapping::{Wrap, wrap};
 
 pub(super) use self::connection::lines as connection;
@@ -22,7 +22,7 @@ const MAX_LINES: usize = 20_000;
 
 /// A view of a frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum View {
+pub(super) enum DetailsView {
     #[default]
     Header,
     Meaning,
@@ -33,7 +33,7 @@ pub(super) enum View {
     Changes,
 }
 
-impl View {
+impl DetailsView {
     pub(super) const ALL: [Self; 7] =
         [Self::Header, Self::Meaning, Self::Text, Self::Tree, Self::Hex, Self::Frames, Self::Changes];
 
@@ -80,7 +80,7 @@ fn wrapped(lines: Vec<Line<'static>>, width: usize, how: Wrap, theme: Theme) -> 
 
 /// A remark about the text, such as that it was cut.
 fn remark(text: impl Into<String>, theme: Theme) -> Line<'static> {
-    Span::styled(text.into(), theme.style(Role::Faint)).into()
+    Span::styled(text.into(), theme.style(TextRole::Faint)).into()
 }
 
 /// Text that can be scrolled.

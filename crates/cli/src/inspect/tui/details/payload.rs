@@ -5,7 +5,7 @@ use wingbeat::inspector::decode::View;
 
 use super::super::frame_details::FrameDetails;
 use super::super::numbers::{count, counted};
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::{MAX_LINES, remark, tree};
 
@@ -48,9 +48,9 @@ pub(super) fn hex(details: &FrameDetails, theme: Theme) -> Vec<Line<'static>> {
 fn dump(bytes: &[u8], theme: Theme) -> impl Iterator<Item = Line<'static>> {
     View::new(bytes).hex(0..MAX_LINES).into_iter().map(move |line| {
         vec![
-            Span::styled(format!("{:06x}  ", line.offset), theme.style(Role::Faint)),
+            Span::styled(format!("{:06x}  ", line.offset), theme.style(TextRole::Faint)),
             Span::raw(format!("{:47}  ", line.hex)),
-            Span::styled(line.text, theme.style(Role::Value)),
+            Span::styled(line.text, theme.style(TextRole::Value)),
         ]
         .into()
     })

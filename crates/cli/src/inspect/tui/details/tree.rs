@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use ratatui::text::{Line, Span};
 use serde_json::Value;
 
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 
 /// Maximum length of a value that stays on one line, in bytes.
@@ -13,21 +13,21 @@ const MAX_SHORT: usize = 56;
 
 /// Formats a value, indented by `indent` columns.
 pub(super) fn lines(value: &Value, indent: usize, theme: Theme) -> Vec<Line<'static>> {
-    let mut writer = Writer { lines: Vec::new(), line: Vec::new(), theme, indent };
+    let mut writer = TreeWriter { lines: Vec::new(), line: Vec::new(), theme, indent };
     writer.value(value);
     writer.end_line();
     writer.lines
 }
 
-struct Writer {
+struct TreeWriter {
     lines: Vec<Line<'static>>,
     line: Vec<Span<'static>>,
     theme: Theme,
     indent: usize,
 }
 
-impl Writer {
-    fn put(&mut self, role: Role, text: &str) {
+impl TreeWriter {
+    fn put(&mut self, role: TextRole, text: &str) {
         if self.line.is_empty() {
             self.line.push(Span::raw(" ".repeat(self.indent)));
         }
@@ -49,13 +49,13 @@ impl Writer {
             }
             Value::Array(items) => self.list("[", items.iter().map(|item| (None, item)).collect(), "]", is_short),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-                self.put(Role::Value, &value.to_string());
+                self.put(TextRole::Value, &value.to_string());
             }
         }
     }
 
     fn list(&mut self, open: &str, items: Vec<(Option<&str>, &Value)>, close: &str, is_short: bool) {
-        self.put(Role::Plain, open);
+        self.put(TextRole::Plain, open);
         let last = items.len().saturating_sub(1);
         self.indent += 2;
         for (index, (name, value)) in items.into_iter().enumerate() {
@@ -63,26 +63,26 @@ impl Writer {
                 self.end_line();
             }
             if let Some(name) = name {
-                self.put(Role::Name, &Value::from(name).to_string());
-                self.put(Role::Plain, ": ");
+                self.put(TextRole::Name, &Value::from(name).to_string());
+                self.put(TextRole::Plain, ": ");
             }
             self.value(value);
             if index < last {
-                self.put(Role::Plain, if is_short { ", " } else { "," });
+                self.put(TextRole::Plain, if is_short { ", " } else { "," });
             }
         }
         self.indent -= 2;
         if !is_short {
             self.end_line();
         }
-        self.put(Role::Plain, close);
+        self.put(TextRole::Plain, close);
     }
 }
 
 /// Whether the value fits on one line. Stops writing at the limit, so that long values cost no more.
 fn is_short(value: &Value) -> bool {
-    struct Space(usize);
-    impl Write for Space {
+    struct ByteBudget(usize);
+    impl Write for ByteBudget {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0 = self.0.checked_sub(bytes.len()).ok_or(io::ErrorKind::WriteZero)?;
             Ok(bytes.len())
@@ -91,7 +91,7 @@ fn is_short(value: &Value) -> bool {
             Ok(())
         }
     }
-    serde_json::to_writer(Space(MAX_SHORT), value).is_ok()
+    serde_json::to_writer(ByteBudget(MAX_SHORT), value).is_ok()
 }
 
 #[cfg(test)]

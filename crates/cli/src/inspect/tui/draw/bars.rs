@@ -8,7 +8,7 @@ use ratatui::text::{Line, Span};
 use super::super::app::App;
 use super::super::keys::{BINDINGS, Binding, Focus};
 use super::super::numbers::{count, counted};
-use super::super::theme::Role;
+use super::super::theme::TextRole;
 use super::super::wrapping::one_line;
 use super::columns::MIN_WIDE;
 use super::put;
@@ -33,7 +33,7 @@ pub(super) fn title(app: &App, buffer: &mut Buffer) {
         counts.push(format!("{} missed", count(app.missed)));
     }
     let theme = app.theme;
-    let title = Span::styled(one_line(&app.title), theme.style(Role::Strong));
+    let title = Span::styled(one_line(&app.title), theme.style(TextRole::Strong));
     apart(buffer, app.layout.title, &title.into(), counts.join(" · ").into());
 }
 
@@ -43,7 +43,7 @@ pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
     let (area, theme) = (app.layout.filter, app.theme);
     let is_edited = app.filter.is_edited();
     let text = app.filter.editor().text();
-    let label = Span::styled(FILTER, theme.style(if is_edited { Role::Strong } else { Role::Faint }));
+    let label = Span::styled(FILTER, theme.style(if is_edited { TextRole::Strong } else { TextRole::Faint }));
     let mut spans = vec![label];
     match app.filter.error() {
         Some(error) => {
@@ -51,12 +51,12 @@ pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
             let (before, rest) = text.split_at(at);
             let (found, after) =
                 if rest.starts_with(&error.found) { rest.split_at(error.found.len()) } else { ("", rest) };
-            let bad = theme.style(Role::Bad).add_modifier(Modifier::UNDERLINED);
+            let bad = theme.style(TextRole::Bad).add_modifier(Modifier::UNDERLINED);
             spans.extend([Span::raw(before), Span::styled(found, bad), Span::raw(after)]);
         }
         None if text.is_empty() && !is_edited => {
             let has_space = FILTER.len() + HINT.len() + state(app).width() < area.width.into();
-            spans.push(Span::styled(if has_space { HINT } else { "none" }, theme.style(Role::Faint)));
+            spans.push(Span::styled(if has_space { HINT } else { "none" }, theme.style(TextRole::Faint)));
         }
         None => spans.push(Span::raw(text)),
     }
@@ -77,18 +77,18 @@ pub(super) fn filter(app: &App, buffer: &mut Buffer) -> Option<Position> {
 fn state(app: &App) -> Line<'static> {
     let (rows, theme) = (&app.rows, app.theme);
     let mut words = Vec::new();
-    let mut say = |is_so: bool, role: Role, word: String| {
+    let mut say = |is_so: bool, role: TextRole, word: String| {
         if is_so {
             words.push(Span::styled(format!("{word} "), theme.style(role)));
         }
     };
     if let Some(only) = app.connections.only {
-        say(true, Role::Strong, format!("#{only} only"));
+        say(true, TextRole::Strong, format!("#{only} only"));
     }
-    say(rows.hides_heartbeats, Role::Plain, "no heartbeats".to_owned());
-    say(rows.joins_messages, Role::Plain, "whole messages".to_owned());
-    say(app.is_paused, Role::Bad, "PAUSED".to_owned());
-    say(!app.is_paused && rows.is_following, Role::Server, "following".to_owned());
+    say(rows.hides_heartbeats, TextRole::Plain, "no heartbeats".to_owned());
+    say(rows.joins_messages, TextRole::Plain, "whole messages".to_owned());
+    say(app.is_paused, TextRole::Bad, "PAUSED".to_owned());
+    say(!app.is_paused && rows.is_following, TextRole::Server, "following".to_owned());
     words.into()
 }
 
@@ -96,7 +96,7 @@ fn state(app: &App) -> Line<'static> {
 pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     let (area, theme, focus) = (app.layout.keys, app.theme, app.focus());
     if let Some(remark) = &app.remark {
-        return put(buffer, area, 0, &Span::styled(remark, theme.style(Role::Strong)).into());
+        return put(buffer, area, 0, &Span::styled(remark, theme.style(TextRole::Strong)).into());
     }
     let mut words: Vec<_> =
         BINDINGS.iter().filter(|binding| binding.is_for(focus) && !binding.word.is_empty()).collect();
@@ -109,10 +109,10 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
         words.remove(words.len() - if focus == Focus::Filter { 1 } else { 3 });
     }
     let words = words.into_iter().flat_map(|binding| {
-        [Span::styled(binding.keys, theme.style(Role::Strong)), Span::raw(format!(" {}  ", binding.word))]
+        [Span::styled(binding.keys, theme.style(TextRole::Strong)), Span::raw(format!(" {}  ", binding.word))]
     });
     let legend = if focus == Focus::Frames && area.width >= MIN_WIDE { LEGEND } else { "" };
-    let legend = Span::styled(legend, theme.style(Role::Faint));
+    let legend = Span::styled(legend, theme.style(TextRole::Faint));
     apart(buffer, area, &words.collect::<Vec<_>>().into(), legend.into());
 }
 

@@ -4,10 +4,10 @@ use ratatui::buffer::Buffer;
 use ratatui::text::{Line, Span};
 use wingbeat::inspector::view::Row;
 
-use super::super::app::{App, Times};
+use super::super::app::{App, TimeFormat};
 use super::super::marks::{FLAGS, arrow, flags, kind};
 use super::super::numbers::{size, time_of_day, took};
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::{put, row_of};
 
@@ -33,7 +33,7 @@ enum Column {
 /// The settings that decide the columns.
 #[derive(Clone, Copy)]
 struct Columns {
-    times: Times,
+    times: TimeFormat,
     is_wide: bool,
     has_connections: bool,
     joins_messages: bool,
@@ -69,12 +69,12 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
         }
     }
     if let Some(row) = app.rows.chosen() {
-        let mark = Span::styled("▸ ", theme.style(Role::Faint));
+        let mark = Span::styled("▸ ", theme.style(TextRole::Faint));
         put(buffer, app.layout.rest, 0, &[vec![mark], preview(row, theme)].concat().into());
     }
     if app.rows.len() == 0 {
         let what = if app.filter.query().takes_everything() { "no frames yet" } else { "no frames match the filter" };
-        put(buffer, area, 2, &Span::styled(what, theme.style(Role::Faint)).into());
+        put(buffer, area, 2, &Span::styled(what, theme.style(TextRole::Faint)).into());
     }
 }
 
@@ -82,17 +82,17 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
 fn preview(row: &Row, theme: Theme) -> Vec<Span<'static>> {
     let mut spans = Vec::new();
     if row.fragments > 1 {
-        spans.push(Span::styled(format!("{} frames · ", row.fragments), theme.style(Role::Faint)));
+        spans.push(Span::styled(format!("{} frames · ", row.fragments), theme.style(TextRole::Faint)));
     }
     if let Some(origin) = row.origin {
-        spans.push(Span::styled(format!("[{origin}] "), theme.style(Role::Strong)));
+        spans.push(Span::styled(format!("[{origin}] "), theme.style(TextRole::Strong)));
     }
     if row.is_error {
         let violation = row.violation.as_ref().filter(|what| **what != row.preview);
         let violation = violation.map(|what| format!("{} · ", one_line(what))).unwrap_or_default();
-        spans.push(Span::styled(format!("! {violation}"), theme.style(Role::Bad)));
+        spans.push(Span::styled(format!("! {violation}"), theme.style(TextRole::Bad)));
     }
-    let role = if row.is_heartbeat { Role::Faint } else { Role::Plain };
+    let role = if row.is_heartbeat { TextRole::Faint } else { TextRole::Plain };
     spans.push(Span::styled(one_line(&row.preview).into_owned(), theme.style(role)));
     spans
 }
@@ -111,12 +111,12 @@ impl Columns {
     /// The title of a column, its width, and whether it is aligned to the right.
     fn head(self, column: Column) -> (&'static str, usize, bool) {
         let time = match self.times {
-            Times::OfDay => "time (UTC)",
-            Times::SinceOpen => "s since open",
-            Times::SincePrevious => "s since last",
+            TimeFormat::OfDay => "time (UTC)",
+            TimeFormat::SinceOpen => "s since open",
+            TimeFormat::SincePrevious => "s since last",
         };
         match column {
-            Column::Time => (time, if self.is_wide { 15 } else { 12 }, self.times != Times::OfDay),
+            Column::Time => (time, if self.is_wide { 15 } else { 12 }, self.times != TimeFormat::OfDay),
             Column::Connection => ("conn", 4, false),
             Column::Number => ("no.", 6, true),
             Column::Arrow => ("", 1, false),
@@ -133,7 +133,7 @@ impl Columns {
     fn title(self, theme: Theme) -> Line<'static> {
         let mut line: String = self.shown().map(|column| self.cell(column, self.head(column).0)).collect();
         line.push_str("preview");
-        Span::styled(line, theme.style(Role::Strong)).into()
+        Span::styled(line, theme.style(TextRole::Strong)).into()
     }
 
     /// Pads text to the width of the column, and adds a space.
@@ -144,18 +144,18 @@ impl Columns {
 
     fn line(self, row: &Row, theme: Theme) -> Line<'static> {
         let said = match row.from {
-            _ if row.is_heartbeat => Role::Faint,
-            Some("client") => Role::Client,
-            Some(_) => Role::Server,
-            None => Role::Faint,
+            _ if row.is_heartbeat => TextRole::Faint,
+            Some("client") => TextRole::Client,
+            Some(_) => TextRole::Server,
+            None => TextRole::Faint,
         };
         let mut spans: Vec<_> = self
             .shown()
             .map(|column| {
                 let role = match column {
                     Column::Arrow | Column::Kind => said,
-                    Column::Time | Column::Connection | Column::Number | Column::Key => Role::Faint,
-                    Column::Flags | Column::Wire | Column::Size | Column::Ratio | Column::Took => Role::Plain,
+                    Column::Time | Column::Connection | Column::Number | Column::Key => TextRole::Faint,
+                    Column::Flags | Column::Wire | Column::Size | Column::Ratio | Column::Took => TextRole::Plain,
                 };
                 Span::styled(self.cell(column, &self.text(column, row)), theme.style(role))
             })
@@ -170,9 +170,9 @@ impl Columns {
         let digits = if self.is_wide { 6 } else { 3 };
         match column {
             Column::Time => match self.times {
-                Times::OfDay => time_of_day(row.at)[..9 + digits].to_owned(),
-                Times::SinceOpen => format!("{:.digits$}", row.since_open),
-                Times::SincePrevious => format!("{:.digits$}", row.since_previous),
+                TimeFormat::OfDay => time_of_day(row.at)[..9 + digits].to_owned(),
+                TimeFormat::SinceOpen => format!("{:.digits$}", row.since_open),
+                TimeFormat::SincePrevious => format!("{:.digits$}", row.since_previous),
             },
             Column::Connection => format!("#{}", row.connection),
             Column::Number => row.number.map(|number| number.to_string()).unwrap_or_default(),

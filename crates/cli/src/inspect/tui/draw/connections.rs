@@ -6,7 +6,7 @@ use wingbeat::inspector::record::{Connection, Tally};
 
 use super::super::app::App;
 use super::super::numbers::{counted, size};
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::{put, row_of};
 
@@ -18,7 +18,7 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
         "  {:5} {:6} {:path$} {:15} {:>9} {:>9} topics",
         "conn", "state", "path", "client", "↑ msg wire", "↓ msg wire"
     );
-    put(buffer, area, 0, &Span::styled(title, theme.style(Role::Strong)).into());
+    put(buffer, area, 0, &Span::styled(title, theme.style(TextRole::Strong)).into());
     for (index, (connection, is_chosen)) in app.connections.shown().enumerate() {
         let is_looked_at = connection.map(|connection| connection.id) == app.connections.only;
         let mark = if is_looked_at { "▸ " } else { "  " };
@@ -33,7 +33,7 @@ pub(super) fn list(app: &App, buffer: &mut Buffer) {
     }
     if let Some(Connection { handshake, topics, .. }) = app.connections.chosen() {
         let rest = format!("{} {}", resource(&handshake.url), topics.join(" "));
-        let mark = Span::styled("▸ ", theme.style(Role::Faint));
+        let mark = Span::styled("▸ ", theme.style(TextRole::Faint));
         put(buffer, app.layout.rest, 0, &vec![mark, Span::raw(one_line(&rest))].into());
     }
 }
@@ -43,24 +43,24 @@ fn line(connection: &Connection, mark: &'static str, path: usize, theme: Theme) 
     let client = connection.client.map(|client| client.to_string()).unwrap_or_default();
     vec![
         Span::raw(mark),
-        Span::styled(format!("{:5} ", format!("#{}", connection.id)), theme.style(Role::Faint)),
+        Span::styled(format!("{:5} ", format!("#{}", connection.id)), theme.style(TextRole::Faint)),
         Span::styled(format!("{state:6} "), theme.style(role)),
         Span::raw(format!("{} ", cut(&one_line(resource(&connection.handshake.url)), path))),
-        Span::styled(format!("{} ", cut(&client, 15)), theme.style(Role::Faint)),
-        Span::styled(tally(&connection.from_client), theme.style(Role::Client)),
-        Span::styled(tally(&connection.from_server), theme.style(Role::Server)),
+        Span::styled(format!("{} ", cut(&client, 15)), theme.style(TextRole::Faint)),
+        Span::styled(tally(&connection.from_client), theme.style(TextRole::Client)),
+        Span::styled(tally(&connection.from_server), theme.style(TextRole::Server)),
         Span::raw(one_line(&connection.topics.join(" ")).into_owned()),
     ]
     .into()
 }
 
 /// `open`, the status of a refused handshake, or the close code.
-fn state(connection: &Connection) -> (String, Role) {
+fn state(connection: &Connection) -> (String, TextRole) {
     match &connection.end {
-        _ if !connection.handshake.is_accepted() => (format!("! {}", connection.handshake.status), Role::Bad),
-        None => ("open".to_owned(), Role::Server),
-        Some(end) if end.is_clean => (end.code.to_string(), Role::Faint),
-        Some(end) => (format!("! {}", end.code), Role::Bad),
+        _ if !connection.handshake.is_accepted() => (format!("! {}", connection.handshake.status), TextRole::Bad),
+        None => ("open".to_owned(), TextRole::Server),
+        Some(end) if end.is_clean => (end.code.to_string(), TextRole::Faint),
+        Some(end) => (format!("! {}", end.code), TextRole::Bad),
     }
 }
 

@@ -5,27 +5,27 @@ use ratatui::style::Modifier;
 use ratatui::text::{Line, Span};
 use wingbeat::inspector::record::Connection;
 
-use super::super::app::{App, Opened, Subject};
-use super::super::details::{ScrollPane, View};
+use super::super::app::{App, DetailsPane, DetailsSubject};
+use super::super::details::{DetailsView, ScrollPane};
 use super::super::frame_details::FrameDetails;
 use super::super::marks::arrow;
 use super::super::numbers::{count, time_of_day, took};
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::one_line;
 use super::{put, row_of};
 
 pub(super) fn draw(app: &App, buffer: &mut Buffer) {
-    let Some(Opened { subject, pane, header, .. }) = &app.opened else { return };
+    let Some(DetailsPane { subject, pane, header, .. }) = &app.opened else { return };
     let (layout, theme) = (&app.layout, app.theme);
     let (heading, mut second) = match subject {
-        Subject::Frame(details) => (of_frame(details, theme), views(app)),
-        Subject::Connection(connection) => (of_connection(connection), Line::default()),
+        DetailsSubject::Frame(details) => (of_frame(details, theme), views(app)),
+        DetailsSubject::Connection(connection) => (of_connection(connection), Line::default()),
     };
     put(buffer, layout.heading, 0, &heading);
     buffer.set_style(row_of(layout.heading, 0), theme.chosen());
     if let Some((first, last, all)) = pane.visible_range() {
         let place = format!(" {}–{} of {}", count(first as u64), count(last as u64), count(all as u64));
-        second.push_span(Span::styled(place, theme.style(Role::Faint)));
+        second.push_span(Span::styled(place, theme.style(TextRole::Faint)));
     }
     put(buffer, layout.heading, 1, &second);
     let show = |buffer: &mut Buffer, pane: &ScrollPane, area| {
@@ -50,7 +50,7 @@ fn of_frame(details: &FrameDetails, theme: Theme) -> Line<'static> {
         arrow(row.from),
         time_of_day(row.at),
     );
-    let violation = frame.violation.as_ref().map(|_| Span::styled(" ! breaks a rule", theme.style(Role::Bad)));
+    let violation = frame.violation.as_ref().map(|_| Span::styled(" ! breaks a rule", theme.style(TextRole::Bad)));
     [Span::raw(text)].into_iter().chain(violation).collect::<Vec<_>>().into()
 }
 
@@ -67,10 +67,10 @@ fn of_connection(connection: &Connection) -> Line<'static> {
 fn views(app: &App) -> Line<'static> {
     let (shown, theme) = (app.shown_view(), app.theme);
     let has_header = app.layout.header.is_none();
-    let views = View::ALL.into_iter().filter(|view| has_header || *view != View::Header);
+    let views = DetailsView::ALL.into_iter().filter(|view| has_header || *view != DetailsView::Header);
     let views = views.map(|view| {
-        let chosen = theme.style(Role::Strong).add_modifier(Modifier::UNDERLINED);
-        let style = if view == shown { chosen } else { theme.style(Role::Plain) };
+        let chosen = theme.style(TextRole::Strong).add_modifier(Modifier::UNDERLINED);
+        let style = if view == shown { chosen } else { theme.style(TextRole::Plain) };
         [Span::raw(" "), Span::styled(view.name(), style), Span::raw(" ")]
     });
     views.flatten().collect::<Vec<_>>().into()

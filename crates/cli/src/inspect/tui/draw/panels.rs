@@ -7,7 +7,7 @@ use ratatui::widgets::{Block, Clear, Widget};
 
 use super::super::app::App;
 use super::super::keys::BINDINGS;
-use super::super::theme::{Role, Theme};
+use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::{Wrap, wrap};
 use super::bars::FILTER;
 use super::{put, row_of};
@@ -26,7 +26,7 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     let keys = BINDINGS.iter().filter(|binding| binding.is_for(focus) && !binding.about.is_empty());
     let keys = keys.map(|binding| (binding.keys, binding.about));
     let lines = keys.chain([("", "")]).chain(LEGEND.iter().copied()).map(|(name, about)| {
-        Line::from(vec![Span::styled(format!(" {name:10} "), theme.style(Role::Name)), Span::raw(about)])
+        Line::from(vec![Span::styled(format!(" {name:10} "), theme.style(TextRole::Name)), Span::raw(about)])
     });
     panel(buffer, *buffer.area(), " keys ", &lines.collect::<Vec<_>>(), theme);
 }
@@ -52,7 +52,7 @@ pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
         let place = row_of(below, 0);
         if column < place.width.into() {
             let place = Rect { x: place.x + column as u16, width: 1, ..place };
-            put(buffer, place, 0, &Span::styled("▲", theme.style(Role::Bad)).into());
+            put(buffer, place, 0, &Span::styled("▲", theme.style(TextRole::Bad)).into());
         }
         return;
     }
@@ -61,7 +61,7 @@ pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
     let skipped = taken.map_or(0, |taken| (taken + 1).saturating_sub(height));
     let width = suggestions.iter().map(|suggestion| suggestion.text.len()).max().unwrap_or_default();
     let lines = suggestions.iter().skip(skipped).map(|suggestion| {
-        let text = Span::styled(format!(" {:width$}  ", suggestion.text), theme.style(Role::Name));
+        let text = Span::styled(format!(" {:width$}  ", suggestion.text), theme.style(TextRole::Name));
         Line::from(vec![text, Span::raw(suggestion.about)])
     });
     let lines: Vec<_> = lines.collect();
@@ -78,7 +78,7 @@ fn panel(buffer: &mut Buffer, area: Rect, title: &str, lines: &[Line<'_>], theme
     let height = area.height.min(lines.len().saturating_add(2).try_into().unwrap_or(u16::MAX));
     let area = Rect { height, ..area };
     Clear.render(area, buffer);
-    let block = Block::bordered().border_style(theme.style(Role::Faint)).title(title);
+    let block = Block::bordered().border_style(theme.style(TextRole::Faint)).title(title);
     let inner = block.inner(area);
     block.render(area, buffer);
     for (row, line) in lines.iter().enumerate() {

@@ -7,19 +7,19 @@ use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::{Position, Rect};
 
 use super::super::script::recording;
-use super::super::session::Session;
+use super::super::session::TuiSession;
 use super::super::theme::Theme;
 use super::draw;
 
 /// A simulated user at a terminal.
 struct TestScreen {
-    session: Session,
+    session: TuiSession,
     terminal: Terminal<TestBackend>,
 }
 
 impl TestScreen {
     fn new(width: u16, height: u16) -> Self {
-        let session = Session::new(recording(), "ws://127.0.0.1:4000", Theme::new(true));
+        let session = TuiSession::new(recording(), "ws://127.0.0.1:4000", Theme::new(true));
         let terminal = Terminal::new(TestBackend::new(width, height)).expect("a terminal");
         let mut screen = Self { session, terminal };
         screen.press(&[]);

@@ -13,26 +13,27 @@ use wingbeat_channels::etf::{Limits, Reader, Term, encode};
 use wingbeat_channels::hooks::{SharedChanges, SharedPresence};
 
 use super::AtomKeys;
-use super::machine::{Machine, Output, To, Warning};
-use super::message::Replica;
-use crate::phoenix::format::Structs;
+use super::machine::{TrackerDestination, TrackerMachine, TrackerOutput, TrackerWarning};
+use super::message::TrackerReplica;
+use crate::phoenix::format::StructFields;
 
-/// A Wingbeat node for tests: its `Machine`, with the presences, messages and warnings that the machine has returned.
-struct Node {
-    machine: Machine,
+/// A Wingbeat node for tests: its `TrackerMachine`, with the presences, messages and warnings that the machine has
+/// returned.
+struct TestReplica {
+    machine: TrackerMachine,
     now: Duration,
     /// The changes of this node's presences that the machine has not taken yet.
     changes: SharedChanges,
     listed: BTreeMap<u64, SharedPresence>,
-    sent: Vec<(To, Term)>,
-    warnings: Vec<Warning>,
+    sent: Vec<(TrackerDestination, Term)>,
+    warnings: Vec<TrackerWarning>,
 }
 
-impl Node {
+impl TestReplica {
     fn new(name: &str, incarnation: i128) -> Self {
-        let structs = Structs::from([("Elixir.User".into(), vec!["id".into()])]);
-        let machine = Machine::new(
-            Replica { name: Term::text(name), incarnation },
+        let structs = StructFields::from([("Elixir.User".into(), vec!["id".into()])]);
+        let machine = TrackerMachine::new(
+            TrackerReplica { name: Term::text(name), incarnation },
             structs,
             AtomKeys::default(),
             incarnation as u32,
@@ -61,7 +62,7 @@ impl Node {
         self.carry_out(output);
     }
 
-    fn carry_out(&mut self, output: Output) {
+    fn carry_out(&mut self, output: TrackerOutput) {
         for id in output.changes.leaves {
             assert!(self.listed.remove(&id).is_some(), "only a listed presence leaves");
         }

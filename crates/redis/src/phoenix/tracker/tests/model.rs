@@ -8,37 +8,37 @@ use std::time::Duration;
 use wingbeat_channels::etf::Term;
 
 use super::super::message::{MAP_SET, STATE};
-use super::{To, items, kind};
+use super::{TrackerDestination, items, kind};
 
 pub(super) const PERIOD: Duration = Duration::from_millis(1_500);
 const DOWN_AFTER: Duration = Duration::from_secs(30);
 
 /// The name and the incarnation of a replica.
-type Replica = (String, i128);
-type Tag = (Replica, i128);
-type Context = BTreeMap<Replica, i128>;
+type ModelReplica = (String, i128);
+type Tag = (ModelReplica, i128);
+type ReplicaCounters = BTreeMap<ModelReplica, i128>;
 
-pub(super) struct Phoenix {
-    own: Replica,
-    context: Context,
+pub(super) struct ModelTracker {
+    own: ModelReplica,
+    context: ReplicaCounters,
     /// The tags that this Tracker has seen beyond the counters in `context`.
     cloud: BTreeSet<Tag>,
     values: BTreeMap<Tag, Term>,
-    heard_at: BTreeMap<Replica, Duration>,
+    heard_at: BTreeMap<ModelReplica, Duration>,
     /// This Tracker's counter at its last delta, and the tags that were added or removed since then.
     delta: (i128, BTreeSet<Tag>),
-    clocks: BTreeMap<Replica, Context>,
+    clocks: BTreeMap<ModelReplica, ReplicaCounters>,
     periods: u32,
     silent_periods: u32,
     pub(super) now: Duration,
-    pub(super) sent: Vec<(To, Term)>,
+    pub(super) sent: Vec<(TrackerDestination, Term)>,
 }
 
-impl Phoenix {
+impl ModelTracker {
     pub(super) fn new(name: &str, incarnation: i128) -> Self {
         let own = (name.to_owned(), incarnation);
         Self {
-            context: Context::from([(own.clone(), 0)]),
+            context: ReplicaCounters::from([(own.clone(), 0)]),
             own,
             cloud: BTreeSet::new(),
             values: BTreeMap::new(),
@@ -83,7 +83,7 @@ impl Phoenix {
         keys
     }
 
-    fn is_up(&self, replica: &Replica) -> bool {
+    fn is_up(&self, replica: &ModelReplica) -> bool {
         self.heard_at.get(replica).is_none_or(|at| self.now <= *at + DOWN_AFTER)
     }
 
@@ -98,7 +98,7 @@ impl Phoenix {
         if !self.delta.1.is_empty() || self.silent_periods > 10 {
             self.silent_periods = 0;
             let heartbeat = [replica_term(&self.own), self.take_delta(), self.clocks_term()];
-            self.sent.push((To::All, message("heartbeat", heartbeat)));
+            self.sent.push((TrackerDestination::All, message("heartbeat", heartbeat)));
         }
         self.periods += 1;
         if self.periods % 2 == 1 {
@@ -108,7 +108,7 @@ impl Phoenix {
             let seen = |replica| self.context.get(replica).filter(|_| self.is_up(replica)).copied().unwrap_or(0);
             if clocks.iter().any(|(replica, counter)| *counter > seen(replica)) {
                 let request = message("transfer_req", [Term::Integer(7), replica_term(&self.own), self.clocks_term()]);
-                self.sent.push((To::Node(Term::text(&name)), request));
+                self.sent.push((TrackerDestination::Node(Term::text(&name)), request));
             }
         }
     }
@@ -150,7 +150,7 @@ impl Phoenix {
                 let values = values_term(self.values.iter().filter(|((replica, _), _)| wanted.contains_key(replica)));
                 let state = Term::Tuple(vec![Term::structure(STATE, fields), values]);
                 let answer = message("transfer_ack", [reference.clone(), replica_term(&self.own), state]);
-                self.sent.push((To::Node(items(from)[0].clone()), answer));
+                self.sent.push((TrackerDestination::Node(items(from)[0].clone()), answer));
             }
             ("transfer_ack", [_, from, state]) => self.merge(&replica(from), &items(state)[0], &items(state)[1]),
             ("graceful_permdown", [from]) => self.forget(|known| *known == replica(from)),
@@ -158,7 +158,7 @@ impl Phoenix {
         }
     }
 
-    fn forget(&mut self, is_gone: impl Fn(&Replica) -> bool) {
+    fn forget(&mut self, is_gone: impl Fn(&ModelReplica) -> bool) {
         self.context.retain(|replica, _| !is_gone(replica));
         self.heard_at.retain(|replica, _| !is_gone(replica));
         self.values.retain(|(replica, _), _| !is_gone(replica));
@@ -166,7 +166,7 @@ impl Phoenix {
         self.delta.1.retain(|(replica, _)| !is_gone(replica));
     }
 
-    fn merge(&mut self, from: &Replica, state: &Term, values: &Term) {
+    fn merge(&mut self, from: &ModelReplica, state: &Term, values: &Term) {
         let context = state.field("context").map(context).unwrap_or_default();
         let clouds = pairs(state.field("clouds").expect("clouds")).iter();
         let tags = clouds.flat_map(|(_, cloud)| pairs(cloud.field("map").expect("a MapSet")));
@@ -198,7 +198,7 @@ impl Phoenix {
     }
 }
 
-fn has_seen(context: &Context, cloud: &BTreeSet<Tag>, tag: &Tag) -> bool {
+fn has_seen(context: &ReplicaCounters, cloud: &BTreeSet<Tag>, tag: &Tag) -> bool {
     context.get(&tag.0).is_some_and(|counter| tag.1 <= *counter) || cloud.contains(tag)
 }
 
@@ -212,7 +212,7 @@ fn integer(term: &Term) -> i128 {
     *integer
 }
 
-fn replica(term: &Term) -> Replica {
+fn replica(term: &Term) -> ModelReplica {
     (items(term)[0].as_text().expect("a name").into(), integer(&items(term)[1]))
 }
 
@@ -220,7 +220,7 @@ fn tag(term: &Term) -> Tag {
     (replica(&items(term)[0]), integer(&items(term)[1]))
 }
 
-fn context(term: &Term) -> Context {
+fn context(term: &Term) -> ReplicaCounters {
     pairs(term).iter().map(|(of, counter)| (replica(of), integer(counter))).collect()
 }
 
@@ -228,7 +228,7 @@ fn message<const N: usize>(kind: &str, elements: [Term; N]) -> Term {
     Term::Tuple([Term::atom("pub"), Term::atom(kind)].into_iter().chain(elements).collect())
 }
 
-fn replica_term((name, incarnation): &Replica) -> Term {
+fn replica_term((name, incarnation): &ModelReplica) -> Term {
     Term::Tuple(vec![Term::text(name), Term::Integer(*incarnation)])
 }
 
@@ -236,7 +236,7 @@ fn tag_term((replica, counter): &Tag) -> Term {
     Term::Tuple(vec![replica_term(replica), Term::Integer(*counter)])
 }
 
-fn context_term<'a>(counters: impl IntoIterator<Item = (&'a Replica, &'a i128)>) -> Term {
+fn context_term<'a>(counters: impl IntoIterator<Item = (&'a ModelReplica, &'a i128)>) -> Term {
     Term::Map(counters.into_iter().map(|(replica, counter)| (replica_term(replica), Term::Integer(*counter))).collect())
 }
 

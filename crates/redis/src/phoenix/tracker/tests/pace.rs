@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use super::model::Phoenix;
+use super::model::ModelTracker;
 use super::rules::{count, pair};
-use super::{Node, kind};
+use super::{TestReplica, kind};
 
 const TICK: Duration = Duration::from_millis(100);
 
 #[test]
 fn a_new_node_waits_a_second_for_trackers_and_up_to_ten_for_their_states() {
-    let ready_after = |node: &Node| (0..99).find(|&seconds| node.machine.has_greeted(Duration::from_secs(seconds)));
-    let (mut node, mut phoenix) = (Node::new("wingbeat:default:w", 1), Phoenix::new("a", 1));
+    let ready_after =
+        |node: &TestReplica| (0..99).find(|&seconds| node.machine.has_greeted(Duration::from_secs(seconds)));
+    let (mut node, mut phoenix) = (TestReplica::new("wingbeat:default:w", 1), ModelTracker::new("a", 1));
     phoenix.track("ann");
     assert_eq!(ready_after(&node), None);
     node.connect();

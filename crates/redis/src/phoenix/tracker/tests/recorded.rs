@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use wingbeat_channels::etf::{Term, encode};
 use wingbeat_channels::hooks::{SharedChanges, SharedPresence};
 
-use super::super::message::{Message, Replica};
-use super::super::own::Own;
-use super::{Node, Warning, decode, items};
-use crate::phoenix::format::{Packet, open};
+use super::super::message::{TrackerMessage, TrackerReplica};
+use super::super::own::OwnReplica;
+use super::{TestReplica, TrackerWarning, decode, items};
+use crate::phoenix::format::{PhoenixPacket, open};
 
 /// A recorded message of a Tracker, and the diffs that a client of Phoenix got in the same step of the recording.
 struct Recorded {
@@ -28,7 +28,7 @@ static RECORDED: std::sync::LazyLock<Vec<Recorded>> = std::sync::LazyLock::new(|
         let diffs = frames.filter(|frame| frame[3] == "presence_diff").map(|frame| frame[4].clone()).collect();
         let bytes =
             Vec::from_iter((0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()));
-        let message = Packet::read(&open(&bytes, usize::MAX).unwrap()).unwrap().message.to_vec();
+        let message = PhoenixPacket::read(&open(&bytes, usize::MAX).unwrap()).unwrap().message.to_vec();
         Some(Recorded { name: name.into(), message, diffs })
     };
     let is_of_tracker =
@@ -54,7 +54,7 @@ fn listed<'a>(presences: impl Iterator<Item = (&'a u64, &'a SharedPresence)>) ->
 
 #[test]
 fn the_recorded_packets_give_the_diffs_that_the_client_of_phoenix_got() {
-    let (mut node, mut diffs) = (Node::new("wingbeat:default:w", 1), 0);
+    let (mut node, mut diffs) = (TestReplica::new("wingbeat:default:w", 1), 0);
     for Recorded { name, message, diffs: expected } in RECORDED.iter() {
         let before = node.listed.clone();
         node.receive_on(0, message);
@@ -88,10 +88,14 @@ fn normal(term: &Term) -> Term {
 fn this_node_sends_the_terms_that_phoenix_sends_for_the_same_changes() {
     let started = decode(recorded("tracker_start.1.heartbeat_empty"));
     let [name, Term::Integer(incarnation)] = items(&items(&started)[2]) else { panic!("a replica") };
-    let mut own = Own::new(Replica { name: name.clone(), incarnation: *incarnation }, super::AtomKeys::default(), 1);
+    let mut own = OwnReplica::new(
+        TrackerReplica { name: name.clone(), incarnation: *incarnation },
+        super::AtomKeys::default(),
+        1,
+    );
     assert_eq!(own.heartbeat(), started);
 
-    let mut phoenix = Node::new("wingbeat:default:w", 1);
+    let mut phoenix = TestReplica::new("wingbeat:default:w", 1);
     for (id, name) in
         (1..).zip(["tracker_track.1.heartbeat", "tracker_update.1.heartbeat", "tracker_untrack.1.heartbeat"])
     {
@@ -120,12 +124,12 @@ proptest! {
             *at.get_mut(&mut message) = byte;
         }
         message.truncate(length.map_or(usize::MAX, |length| length.index(message.len())));
-        let mut node = Node::new("wingbeat:default:w", 1);
+        let mut node = TestReplica::new("wingbeat:default:w", 1);
         node.receive_on(0, recorded("tracker_track.1.heartbeat"));
         node.receive_on(0, &message);
-        let is_unknown = Message::read(&message, &Replica { name: Term::text("w"), incarnation: 1 }).is_err();
+        let is_unknown = TrackerMessage::read(&message, &TrackerReplica { name: Term::text("w"), incarnation: 1 }).is_err();
         prop_assert!(is_unknown || length.is_none(), "a message that ends too early is unknown");
-        prop_assert_eq!(is_unknown, matches!(node.warnings[..], [Warning::Off(_)]));
+        prop_assert_eq!(is_unknown, matches!(node.warnings[..], [TrackerWarning::Off(_)]));
         prop_assert!(!is_unknown || node.listed.is_empty());
     }
 }

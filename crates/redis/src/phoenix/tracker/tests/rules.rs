@@ -5,26 +5,29 @@ use std::time::Duration;
 
 use wingbeat_channels::etf::{Term, encode};
 
-use super::super::convert::LeftOut;
+use super::super::convert::SkippedPresence;
 use super::super::machine::MAX_PEERS;
 use super::super::own::MAX_STATE_BYTES;
-use super::super::warnings::Warnings;
-use super::model::{PERIOD, Phoenix};
-use super::{Node, To, Warning, kind, presence};
+use super::super::warnings::WarningThrottle;
+use super::model::{ModelTracker, PERIOD};
+use super::{TestReplica, TrackerDestination, TrackerWarning, kind, presence};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Delivers messages in both directions until there are none, without time passing.
-fn exchange(node: &mut Node, phoenix: &mut Phoenix) {
+fn exchange(node: &mut TestReplica, phoenix: &mut ModelTracker) {
     while !node.sent.is_empty() || !phoenix.sent.is_empty() {
-        take(&mut node.sent).iter().filter(|(to, _)| *to != To::SecondShard).for_each(|(_, it)| phoenix.receive(it));
+        take(&mut node.sent)
+            .iter()
+            .filter(|(to, _)| *to != TrackerDestination::SecondShard)
+            .for_each(|(_, it)| phoenix.receive(it));
         take(&mut phoenix.sent).iter().for_each(|(_, message)| node.receive(message));
     }
 }
 
 /// A node that has started beside a Phoenix node with the user `ann`.
-pub(super) fn pair() -> (Node, Phoenix) {
-    let (mut node, mut phoenix) = (Node::new("wingbeat:default:w", 5), Phoenix::new("a", 5));
+pub(super) fn pair() -> (TestReplica, ModelTracker) {
+    let (mut node, mut phoenix) = (TestReplica::new("wingbeat:default:w", 5), ModelTracker::new("a", 5));
     phoenix.track("ann");
     phoenix.tick();
     phoenix.sent.clear();
@@ -33,14 +36,14 @@ pub(super) fn pair() -> (Node, Phoenix) {
     (node, phoenix)
 }
 
-pub(super) fn count(node: &Node, wanted: &str) -> usize {
+pub(super) fn count(node: &TestReplica, wanted: &str) -> usize {
     node.sent.iter().filter(|(_, message)| kind(message) == wanted).count()
 }
 
-fn reasons(node: &Node) -> Vec<&str> {
+fn reasons(node: &TestReplica) -> Vec<&str> {
     let reasons = node.warnings.iter().map(|warning| match warning {
-        Warning::NotListed(left_out) | Warning::NotSent(left_out) => left_out.reason.as_str(),
-        Warning::Off(reason) => reason,
+        TrackerWarning::NotListed(left_out) | TrackerWarning::NotSent(left_out) => left_out.reason.as_str(),
+        TrackerWarning::Off(reason) => reason,
         other => panic!("{other:?}"),
     });
     reasons.collect()
@@ -53,7 +56,7 @@ fn a_node_that_starts_gets_the_users_of_the_other_side_without_a_wait() {
     node.changes.joins.push((1, presence("wes", "{}")));
     node.tick(SECOND);
     node.sent.clear();
-    let mut late = Phoenix::new("b", 1);
+    let mut late = ModelTracker::new("b", 1);
     late.tick();
     exchange(&mut node, &mut late);
     assert_eq!(late.keys(), ["wes"]);
@@ -116,7 +119,7 @@ fn a_pause_of_this_node_removes_nobody() {
 fn a_later_run_of_a_node_replaces_it_at_once_and_an_earlier_one_after_a_silence() {
     for (incarnation, silence, expected) in [(6, 0, "bob"), (4, 0, "ann"), (4, 20, "bob")] {
         let (mut node, _) = pair();
-        let mut restarted = Phoenix::new("a", incarnation);
+        let mut restarted = ModelTracker::new("a", incarnation);
         restarted.track("bob");
         restarted.tick();
         node.tick(silence * SECOND);
@@ -143,9 +146,9 @@ fn an_unknown_message_switches_presence_off_with_one_warning() {
 
 #[test]
 fn a_second_shard_switches_presence_off_but_the_probe_of_another_cluster_does_not() {
-    let ((mut node, mut phoenix), mut other) = (pair(), Node::new("wingbeat:other:w", 1));
+    let ((mut node, mut phoenix), mut other) = (pair(), TestReplica::new("wingbeat:other:w", 1));
     other.connect();
-    let (_, probe) = other.sent.iter().find(|(to, _)| *to == To::SecondShard).unwrap();
+    let (_, probe) = other.sent.iter().find(|(to, _)| *to == TrackerDestination::SecondShard).unwrap();
     node.receive_on(1, &encode(probe)[1..]);
     assert_eq!(node.keys(), ["ann"]);
     phoenix.receive(probe);
@@ -156,7 +159,7 @@ fn a_second_shard_switches_presence_off_but_the_probe_of_another_cluster_does_no
 
 #[test]
 fn two_clusters_share_their_presences_with_each_other() {
-    let [mut one, mut other] = ["wingbeat:one:w", "wingbeat:other:w"].map(|name| Node::new(name, 1));
+    let [mut one, mut other] = ["wingbeat:one:w", "wingbeat:other:w"].map(|name| TestReplica::new(name, 1));
     one.changes.joins.push((1, presence("wes", "{}")));
     one.tick(SECOND);
     one.sent.clear();
@@ -246,14 +249,14 @@ fn many_nodes_share_an_answer_and_their_number_has_a_limit() {
     node.changes.joins.push((1, presence("wes", "{}")));
     node.tick(SECOND);
     for number in 0..MAX_PEERS {
-        let mut phoenix = Phoenix::new(&number.to_string(), 1);
+        let mut phoenix = ModelTracker::new(&number.to_string(), 1);
         phoenix.tick();
         node.receive(&phoenix.sent[0].1);
     }
     node.tick(PERIOD);
     let answers = node.sent.iter().filter(|(_, message)| kind(message) == "transfer_ack").map(|(to, _)| to.clone());
-    assert_eq!(Vec::from_iter(answers), [To::Node(Term::text("0")), To::All]);
-    assert_eq!(node.warnings, [Warning::TooManyNodes]);
+    assert_eq!(Vec::from_iter(answers), [TrackerDestination::Node(Term::text("0")), TrackerDestination::All]);
+    assert_eq!(node.warnings, [TrackerWarning::TooManyNodes]);
 }
 
 #[test]
@@ -269,24 +272,25 @@ fn requests_without_an_answer_become_rare_and_cause_a_warning() {
     }
     // The node sends six requests within the first minute, and then one a minute.
     assert_eq!(count(&node, "transfer_req"), 15);
-    assert_eq!(node.warnings[0], Warning::NoAnswer("a".into()));
+    assert_eq!(node.warnings[0], TrackerWarning::NoAnswer("a".into()));
 }
 
 #[test]
 fn a_module_without_a_tracker_causes_one_warning() {
-    let (mut lonely, (mut node, _)) = (Node::new("wingbeat:default:w", 1), pair());
+    let (mut lonely, (mut node, _)) = (TestReplica::new("wingbeat:default:w", 1), pair());
     lonely.connect();
     for _ in 0..100 {
         lonely.tick(SECOND);
         node.tick(SECOND);
     }
-    assert_eq!((lonely.warnings, node.warnings), (vec![Warning::NoTracker], vec![]));
+    assert_eq!((lonely.warnings, node.warnings), (vec![TrackerWarning::NoTracker], vec![]));
 }
 
 #[test]
 fn each_reason_is_logged_once_a_minute() {
-    let mut warnings = Warnings::default();
-    let mut admit = |reason: &str, now| warnings.admit(&Warning::NotListed(LeftOut::new("t", reason.into())), now);
+    let mut warnings = WarningThrottle::default();
+    let mut admit =
+        |reason: &str, now| warnings.admit(&TrackerWarning::NotListed(SkippedPresence::new("t", reason.into())), now);
     let reasons = [("5000 bytes", 0), ("6000 bytes", 1), ("a tuple", 2), ("a tuple", 59), ("a tuple", 60)];
     assert_eq!(reasons.map(|(reason, seconds)| admit(reason, seconds * SECOND)), [true, false, true, false, true]);
 }

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use wingbeat_channels::etf::Term;
 
-use super::model::{PERIOD, Phoenix};
-use super::{Node, To, kind, presence};
+use super::model::{ModelTracker, PERIOD};
+use super::{TestReplica, TrackerDestination, kind, presence};
 
 /// The names of the nodes. The first `PHOENIX_NODES` are nodes of Phoenix.
 const NAMES: [&str; 5] = ["a", "b", "c", "wingbeat:default:v", "wingbeat:default:w"];
@@ -26,13 +26,13 @@ enum Step {
     Wait(u32),
 }
 
-enum Member {
-    Phoenix(Box<Phoenix>),
-    Wingbeat(Box<Node>),
+enum SimulatedReplica {
+    Phoenix(Box<ModelTracker>),
+    Wingbeat(Box<TestReplica>),
 }
 
 struct World {
-    members: Vec<Member>,
+    members: Vec<SimulatedReplica>,
     /// The ids of each node's users. The key of a user is its id as text.
     users: [Vec<u64>; 5],
     cut_for: [u32; 5],
@@ -42,17 +42,17 @@ struct World {
     requests: usize,
 }
 
-impl Member {
+impl SimulatedReplica {
     fn new(index: usize, incarnation: u64) -> Self {
         if index < PHOENIX_NODES {
-            return Self::Phoenix(Phoenix::new(NAMES[index], incarnation.into()).into());
+            return Self::Phoenix(ModelTracker::new(NAMES[index], incarnation.into()).into());
         }
-        let mut node = Node::new(NAMES[index], incarnation.into());
+        let mut node = TestReplica::new(NAMES[index], incarnation.into());
         node.connect();
         Self::Wingbeat(node.into())
     }
 
-    fn sent(&mut self) -> &mut Vec<(To, Term)> {
+    fn sent(&mut self) -> &mut Vec<(TrackerDestination, Term)> {
         match self {
             Self::Phoenix(node) => &mut node.sent,
             Self::Wingbeat(node) => &mut node.sent,
@@ -62,7 +62,7 @@ impl Member {
 
 impl World {
     fn new(losses: Vec<bool>) -> Self {
-        let members = (0..NAMES.len()).map(|index| Member::new(index, index as u64 + 1)).collect();
+        let members = (0..NAMES.len()).map(|index| SimulatedReplica::new(index, index as u64 + 1)).collect();
         Self { members, users: Default::default(), cut_for: [0; 5], last_id: 10, losses: losses.into(), requests: 0 }
     }
 
@@ -73,27 +73,27 @@ impl World {
             Step::Track => {
                 users.push(id);
                 match member {
-                    Member::Phoenix(node) => node.track(&id.to_string()),
-                    Member::Wingbeat(node) => node.changes.joins.push((id, presence(&id.to_string(), "{}"))),
+                    SimulatedReplica::Phoenix(node) => node.track(&id.to_string()),
+                    SimulatedReplica::Wingbeat(node) => node.changes.joins.push((id, presence(&id.to_string(), "{}"))),
                 }
             }
             Step::Untrack if users.is_empty() => {}
             Step::Untrack => match (users.swap_remove(id as usize % users.len()), member) {
-                (id, Member::Phoenix(node)) => node.untrack(&id.to_string()),
-                (id, Member::Wingbeat(node)) => {
+                (id, SimulatedReplica::Phoenix(node)) => node.untrack(&id.to_string()),
+                (id, SimulatedReplica::Wingbeat(node)) => {
                     let is_unsent = node.changes.joins.extract_if(.., |(joined, _)| *joined == id).count() > 0;
                     node.changes.leaves.extend((!is_unsent).then_some(id));
                 }
             },
             Step::Restart(says_goodbye) => {
                 let goodbye = match member {
-                    Member::Phoenix(node) => node.goodbye(),
-                    Member::Wingbeat(node) => node.machine.goodbye(),
+                    SimulatedReplica::Phoenix(node) => node.goodbye(),
+                    SimulatedReplica::Wingbeat(node) => node.machine.goodbye(),
                 };
-                member.sent().extend(says_goodbye.then_some((To::All, goodbye)));
+                member.sent().extend(says_goodbye.then_some((TrackerDestination::All, goodbye)));
                 self.deliver();
                 self.users[index].clear();
-                self.members[index] = Member::new(index, id);
+                self.members[index] = SimulatedReplica::new(index, id);
             }
             Step::Cut(periods) => self.cut_for[index] = periods,
             Step::Wait(periods) => (0..periods).for_each(|_| self.pass_period()),
@@ -104,8 +104,8 @@ impl World {
         for index in 0..NAMES.len() {
             self.cut_for[index] = self.cut_for[index].saturating_sub(1);
             match &mut self.members[index] {
-                Member::Phoenix(node) => node.tick(),
-                Member::Wingbeat(node) => node.tick(PERIOD),
+                SimulatedReplica::Phoenix(node) => node.tick(),
+                SimulatedReplica::Wingbeat(node) => node.tick(PERIOD),
             }
             self.deliver();
         }
@@ -118,15 +118,16 @@ impl World {
             for (to, message) in std::mem::take(self.members[from].sent()) {
                 self.requests += usize::from(kind(&message) == "transfer_req");
                 for (index, member) in self.members.iter_mut().enumerate().filter(|(index, _)| *index != from) {
-                    let is_addressed = to == To::All || to == To::Node(Term::text(NAMES[index]));
+                    let is_addressed =
+                        to == TrackerDestination::All || to == TrackerDestination::Node(Term::text(NAMES[index]));
                     let is_cut = self.cut_for[from] + self.cut_for[index] > 0;
                     if !is_addressed || is_cut || self.losses.pop_front() == Some(true) {
                         continue;
                     }
                     match member {
-                        Member::Phoenix(node) => node.receive(&message),
-                        Member::Wingbeat(node) if from < PHOENIX_NODES => node.receive(&message),
-                        Member::Wingbeat(_) => {}
+                        SimulatedReplica::Phoenix(node) => node.receive(&message),
+                        SimulatedReplica::Wingbeat(node) if from < PHOENIX_NODES => node.receive(&message),
+                        SimulatedReplica::Wingbeat(_) => {}
                     }
                 }
             }
@@ -167,8 +168,8 @@ proptest! {
         world.step(0, Step::Wait(60));
         for member in &world.members {
             match member {
-                Member::Phoenix(node) => prop_assert_eq!(node.keys(), world.keys(NAMES.len())),
-                Member::Wingbeat(node) => prop_assert_eq!(node.keys(), world.keys(PHOENIX_NODES)),
+                SimulatedReplica::Phoenix(node) => prop_assert_eq!(node.keys(), world.keys(NAMES.len())),
+                SimulatedReplica::Wingbeat(node) => prop_assert_eq!(node.keys(), world.keys(PHOENIX_NODES)),
             }
         }
         world.requests = 0;
