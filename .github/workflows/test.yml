@@ -24,7 +24,10 @@ jobs:
       options: --init --shm-size 1g
     timeout-minutes: 90
     steps:
+      # The check of the book reads the pages of earlier releases.
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: clippy, rustfmt

@@ -2,7 +2,7 @@
 
 mod imports;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -470,6 +470,36 @@ fn files_end_before_line_600() {
         let lines = code(&source).count();
         assert!(lines <= 600, "{} has {lines} lines", inside.display());
     }
+}
+
+/// Rule 1 of CONTRIBUTING.md: in one crate, a name means one type.
+#[test]
+fn types_of_a_crate_have_different_names() {
+    // These files stand in for others, on another platform or without a feature. Templates are no part of their crate.
+    let others = ["system/windows", "system/browser", "no_durations.rs", "no_types.rs", "left_out.rs", "cli/src/new/"];
+    for package in fs::read_dir(root().join("crates")).unwrap() {
+        let mut files_by_type = BTreeMap::new();
+        for file in rust_files(&package.unwrap().path().join("src")) {
+            let path = file.strip_prefix(root()).unwrap().display().to_string().replace('\\', "/");
+            if is_test(&file) || others.iter().any(|other| path.contains(other)) {
+                continue;
+            }
+            let source = fs::read_to_string(&file).unwrap();
+            for (name, is_public) in code(&source).filter_map(defined_type) {
+                let (first, is_first_public) =
+                    files_by_type.entry(name.to_owned()).or_insert((path.clone(), is_public));
+                // A public type keeps its name for ever.
+                assert!(*first == path || is_public && *is_first_public, "{first} and {path} both define {name}");
+            }
+        }
+    }
+}
+
+/// Returns the name of the type that an unindented line defines, and whether the type is `pub`.
+fn defined_type(line: &str) -> Option<(&str, bool)> {
+    let definition = if line.starts_with("pub") { line.split_once(' ')?.1 } else { line };
+    let rest = ["struct ", "enum ", "trait ", "type "].iter().find_map(|keyword| definition.strip_prefix(keyword))?;
+    Some((rest.split(|letter: char| !letter.is_alphanumeric()).next()?, line.starts_with("pub ")))
 }
 
 /// Returns the lines before the tests.

@@ -15,7 +15,7 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Inbound, SharedLog};
 
 use crate::Engine;
 use crate::ordered_log::OrderedLog;
-use crate::outbox::{NotConnected, Outbox, OutboxReceiver, OutboxState, QueueLimits};
+use crate::outbox::{LinkOutbox, NotConnected, OutboxReceiver, OutboxState, QueueLimits};
 use crate::packet::Outgoing;
 use crate::routing::{Routing, TopicKey};
 use crate::session::{Fault, LinkDriver, LinkOutage};
@@ -32,7 +32,7 @@ pub struct Link<E: Engine> {
 #[derive(Debug)]
 pub(crate) struct LinkState<E: Engine> {
     pub(crate) engine: E,
-    pub(crate) outbox: Outbox,
+    pub(crate) outbox: LinkOutbox,
     /// `None` if the node receives all broadcasts.
     pub(crate) subscriptions: Option<Arc<Subscriptions>>,
     pub(crate) closed: watch::Sender<bool>,
@@ -75,7 +75,7 @@ impl<E: Engine> Link<E> {
     /// Creates a link. It connects when it [starts](Self::start).
     #[must_use]
     pub fn new(engine: E, limits: QueueLimits) -> Self {
-        let (outbox, receiver) = Outbox::new(limits);
+        let (outbox, receiver) = LinkOutbox::new(limits);
         let subscriptions = (engine.routing() != Routing::AllNodes).then(|| Arc::new(Subscriptions::new()));
         let (closed, current) = (watch::Sender::new(false), watch::Sender::new(None));
         let shared = LinkState { engine, outbox, subscriptions, closed, has_leases: false.into(), current };

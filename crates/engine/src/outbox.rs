@@ -45,7 +45,7 @@ pub(crate) enum OutboxState {
 
 /// The sending half of the queue, for workers.
 #[derive(Debug)]
-pub(crate) struct Outbox {
+pub(crate) struct LinkOutbox {
     queue: mpsc::UnboundedSender<OutboxItem>,
     limits: QueueLimits,
     usage: Arc<QueueUsage>,
@@ -78,7 +78,7 @@ enum OutboxItem {
     End,
 }
 
-impl Outbox {
+impl LinkOutbox {
     pub(crate) fn new(limits: QueueLimits) -> (Self, OutboxReceiver) {
         let (queue, items) = mpsc::unbounded_channel();
         let (usage, state) = (Arc::<QueueUsage>::default(), AtomicU8::new(OutboxState::Disconnected as u8));
@@ -261,8 +261,8 @@ mod tests {
         Outgoing { node: None, envelope: vec![0; bytes].into() }
     }
 
-    fn open(max_messages: usize, max_bytes: usize) -> (Outbox, OutboxReceiver) {
-        let (outbox, receiver) = Outbox::new(QueueLimits { max_messages, max_bytes });
+    fn open(max_messages: usize, max_bytes: usize) -> (LinkOutbox, OutboxReceiver) {
+        let (outbox, receiver) = LinkOutbox::new(QueueLimits { max_messages, max_bytes });
         outbox.set_open(true);
         (outbox, receiver)
     }

@@ -1,6 +1,6 @@
 //! When a shard has to look at each of its topics again: to publish changes, to end lingering presences, or to forget
-//! the topic. After adding a topic, the caller must start a timer if [`Agenda::begin_timer`] returns `true`. Otherwise
-//! the changes are never published.
+//! the topic. After adding a topic, the caller must start a timer if [`ShardAgenda::begin_timer`] returns `true`.
+//! Otherwise the changes are never published.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use wingbeat_phoenix::Topic;
 
 /// The topics of a shard, ordered by the time at which each is due: the shard's timer must then handle the topic.
 #[derive(Debug, Default)]
-pub(super) struct Agenda {
+pub(super) struct ShardAgenda {
     due: BTreeSet<(Instant, Topic)>,
     has_timer: bool,
     /// Wakes the timer when a topic is due earlier than all others.
     sooner: Arc<Notify>,
 }
 
-impl Agenda {
+impl ShardAgenda {
     /// Makes `topic` due at the time `at`. `before` is the topic's previous time, whose entry is removed, because each
     /// topic is on the agenda only once.
     pub(super) fn put(&mut self, before: Option<Instant>, at: Instant, topic: &Topic) {

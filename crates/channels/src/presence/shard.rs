@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
-use super::agenda::Agenda;
+use super::agenda::ShardAgenda;
 use super::consumer::TrackerRunner;
 use super::delta::{PresenceKey, ShardDiff};
 use super::error::TrackError;
@@ -31,7 +31,7 @@ pub(super) struct PresenceShard {
     pub(super) state: PresenceSet<Meta>,
     /// The topics with a recent change, a recently built list, or lingering presences.
     active_topics: HashMap<Topic, ActiveTopic>,
-    pub(super) agenda: Agenda,
+    pub(super) agenda: ShardAgenda,
     has_subscribers: Box<HasSubscribers>,
     /// How many presences this shard has [`inherited`] so far from nodes that have shut down. The count gives each of
     /// them a unique number.
@@ -106,7 +106,7 @@ impl PresenceShard {
         Self {
             state,
             active_topics: HashMap::new(),
-            agenda: Agenda::default(),
+            agenda: ShardAgenda::default(),
             has_subscribers: Box::new(has_subscribers),
             inherited_count: 0,
         }

@@ -52,9 +52,9 @@ enum RuleToken<'t> {
     Regex(Regex),
 }
 
-struct Tokens<'t>(&'t str);
+struct RuleTokens<'t>(&'t str);
 
-impl<'t> Tokens<'t> {
+impl<'t> RuleTokens<'t> {
     fn next(&mut self) -> Result<Option<RuleToken<'t>>, RuleError> {
         self.0 = self.0.trim_start();
         let end = self.0.find(char::is_whitespace).unwrap_or(self.0.len());
@@ -151,7 +151,7 @@ impl FromStr for Rule {
     type Err = RuleError;
 
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        let mut tokens = Tokens(text);
+        let mut tokens = RuleTokens(text);
         let action = action(&mut tokens)?;
         let mut conditions = Conditions { from: None, opcodes: 0, pattern: None, share: 1.0, every: 1 };
         while let Some(token) = tokens.next()? {
@@ -177,7 +177,7 @@ impl FromStr for Rule {
     }
 }
 
-fn action(tokens: &mut Tokens<'_>) -> Result<RuleAction, RuleError> {
+fn action(tokens: &mut RuleTokens<'_>) -> Result<RuleAction, RuleError> {
     let name = tokens.word(ACTION, |word| Some(word.to_owned()))?;
     Ok(match name.as_str() {
         "drop" => RuleAction::Drop,

@@ -18,7 +18,7 @@
 //!
 //! Users keep filters in URLs of the page, so later versions must still accept this syntax.
 //!
-//! `&str → parser → Term → matches(Candidate)`. `Display` returns a text with the same meaning.
+//! `&str → parser → QueryTerm → matches(Candidate)`. `Display` returns a text with the same meaning.
 
 mod error;
 mod key;
@@ -33,7 +33,7 @@ use std::{fmt, ops::Deref, str::FromStr};
 
 pub use error::QueryError;
 pub use key::{Choice, KEYS, Key};
-use term::Term;
+use term::QueryTerm;
 
 use crate::{
     decode::Decoded,
@@ -63,7 +63,7 @@ pub struct Candidate<'c> {
 
 /// A filter for frames. The default matches every frame.
 #[derive(Clone, Debug, Default)]
-pub struct Query(Term);
+pub struct Query(QueryTerm);
 
 impl Query {
     /// Parses a filter. An empty text matches every frame.
@@ -80,7 +80,7 @@ impl Query {
     /// Whether the filter matches every frame, so that it need not be checked.
     #[must_use]
     pub fn takes_everything(&self) -> bool {
-        matches!(&self.0, Term::All(terms) if terms.is_empty())
+        matches!(&self.0, QueryTerm::All(terms) if terms.is_empty())
     }
 }
 

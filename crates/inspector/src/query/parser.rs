@@ -7,7 +7,7 @@
 //! test = key ":" value / "$" path [ operator value ] / "/" regex "/" / quoted / word
 //! ```
 //!
-//! The `Display` of a [`Term`] writes this grammar too, so change the parser and `Display` together.
+//! The `Display` of a [`QueryTerm`] writes this grammar too, so change the parser and `Display` together.
 
 use std::borrow::Cow;
 
@@ -17,21 +17,21 @@ use super::{
     number::{Operator, Unit},
     path::{ExpectedValue, Path, PathStep},
     pattern::{Pattern, PatternSyntax, Piece},
-    term::{Term, Test},
+    term::{QueryTerm, Test},
     token::{is_end, pieces, quoted, regex, word},
 };
 
 const ANYTHING: &str = "something to look for";
 
 /// Parses all of `text`.
-pub(super) fn parse(text: &str) -> Result<Term, QueryError> {
+pub(super) fn parse(text: &str) -> Result<QueryTerm, QueryError> {
     let mut parser = Parser { text, at: 0, depth: 0, tests: 0 };
     if text.len() > MAX_QUERY_BYTES {
         return Err(parser.error(format!("at most {MAX_QUERY_BYTES} bytes"), "more"));
     }
     parser.skip_blanks();
     if parser.rest().is_empty() {
-        return Ok(Term::default());
+        return Ok(QueryTerm::default());
     }
     let term = parser.any()?;
     match parser.rest() {
@@ -94,16 +94,16 @@ impl<'t> Parser<'t> {
         is_negated
     }
 
-    fn any(&mut self) -> Result<Term, QueryError> {
+    fn any(&mut self) -> Result<QueryTerm, QueryError> {
         let mut terms = vec![self.all()?];
         while self.take_operator(&["or", "||"]) {
             terms.push(self.all()?);
         }
-        Ok(Term::any(terms))
+        Ok(QueryTerm::any(terms))
     }
 
     /// Reads terms up to an `or`, a `)` or the end of the text.
-    fn all(&mut self) -> Result<Term, QueryError> {
+    fn all(&mut self) -> Result<QueryTerm, QueryError> {
         let mut terms = Vec::new();
         loop {
             terms.push(self.term()?);
@@ -114,12 +114,12 @@ impl<'t> Parser<'t> {
             }
             if self.rest().is_empty() || self.rest().starts_with(')') || self.take_operator(&["or", "||"]) {
                 self.at = start;
-                return Ok(Term::all(terms));
+                return Ok(QueryTerm::all(terms));
             }
         }
     }
 
-    fn term(&mut self) -> Result<Term, QueryError> {
+    fn term(&mut self) -> Result<QueryTerm, QueryError> {
         self.skip_blanks();
         if self.is_at_end() {
             return Err(self.error(ANYTHING, &self.rest()[..self.rest().len().min(1)]));
@@ -135,7 +135,7 @@ impl<'t> Parser<'t> {
             }
             term
         } else if self.take_negation() {
-            Term::Not(Box::new(self.term()?))
+            QueryTerm::Not(Box::new(self.term()?))
         } else {
             self.test()?
         };
@@ -143,7 +143,7 @@ impl<'t> Parser<'t> {
         Ok(term)
     }
 
-    fn test(&mut self) -> Result<Term, QueryError> {
+    fn test(&mut self) -> Result<QueryTerm, QueryError> {
         self.count_test()?;
         let rest = self.rest();
         if rest.starts_with("$.") || rest.starts_with("$[") {
@@ -164,7 +164,7 @@ impl<'t> Parser<'t> {
             .unwrap_or_else(|| (PatternSyntax::Plain(word(rest).to_owned()), word(rest).len()));
         let pattern = self.pattern(form)?;
         self.at += length;
-        Ok(Term::Test(Test::Text(pattern)))
+        Ok(QueryTerm::Test(Test::Text(pattern)))
     }
 
     fn count_test(&mut self) -> Result<(), QueryError> {
@@ -189,7 +189,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Reads the value after `key:`.
-    fn field(&mut self, key: &'static Key) -> Result<Term, QueryError> {
+    fn field(&mut self, key: &'static Key) -> Result<QueryTerm, QueryError> {
         match &key.kind {
             KeyValueKind::Whole(words) => self.words(key, *words, PatternSyntax::Whole),
             KeyValueKind::Part(words) => self.words(key, *words, PatternSyntax::Part),
@@ -203,18 +203,18 @@ impl<'t> Parser<'t> {
         key: &'static Key,
         words: TextProperty,
         form: fn(Vec<Piece>) -> PatternSyntax,
-    ) -> Result<Term, QueryError> {
+    ) -> Result<QueryTerm, QueryError> {
         if self.is_at_end() {
             return Err(self.error(format!("a value such as in `{}`", key.example), word(self.rest())));
         }
         let (pieces, length) = pieces(self.rest());
         let pattern = self.pattern(form(pieces))?;
         self.at += length;
-        Ok(Term::Test(Test::Words(key, words, pattern)))
+        Ok(QueryTerm::Test(Test::Words(key, words, pattern)))
     }
 
     /// Reads named values and numbers, separated by commas. One of them must match.
-    fn choices(&mut self, key: &'static Key, figure: Option<NumberProperty>) -> Result<Term, QueryError> {
+    fn choices(&mut self, key: &'static Key, figure: Option<NumberProperty>) -> Result<QueryTerm, QueryError> {
         let mut terms = Vec::new();
         for value in word(self.rest()).split(',') {
             if !terms.is_empty() {
@@ -223,24 +223,24 @@ impl<'t> Parser<'t> {
             }
             let choice = key.choices.iter().find(|choice| choice.name.eq_ignore_ascii_case(value));
             terms.push(match (choice, figure) {
-                (Some(choice), _) => Term::Test(Test::Choice(key, choice)),
+                (Some(choice), _) => QueryTerm::Test(Test::Choice(key, choice)),
                 (None, Some(figure)) => self.number(key, figure, value)?,
                 (None, None) => return Err(self.error(one_of(key), value)),
             });
             self.at += value.len();
         }
-        Ok(Term::any(terms))
+        Ok(QueryTerm::any(terms))
     }
 
-    fn number(&self, key: &'static Key, figure: NumberProperty, text: &str) -> Result<Term, QueryError> {
-        let test = |operator, value| Term::Test(Test::Number(key, figure, operator, value));
+    fn number(&self, key: &'static Key, figure: NumberProperty, text: &str) -> Result<QueryTerm, QueryError> {
+        let test = |operator, value| QueryTerm::Test(Test::Number(key, figure, operator, value));
         let term = match (Operator::split(text), text.split_once("..")) {
             (Some((operator, value)), _) => figure.unit.parse(value).map(|value| test(operator, value)),
             (None, Some((from, to))) => figure
                 .unit
                 .parse(from)
                 .zip(figure.unit.parse(to))
-                .map(|(from, to)| Term::All(vec![test(Operator::AtLeast, from), test(Operator::AtMost, to)])),
+                .map(|(from, to)| QueryTerm::All(vec![test(Operator::AtLeast, from), test(Operator::AtMost, to)])),
             // Reject a time without a comparison or a range, because hardly any frame would have exactly that time.
             (None, None) if figure.unit == Unit::Time => None,
             (None, None) => figure.unit.parse(text).map(|value| test(Operator::Equal, value)),
@@ -253,7 +253,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Reads a path such as `$.name[0]`, and the expected value.
-    fn path(&mut self) -> Result<Term, QueryError> {
+    fn path(&mut self) -> Result<QueryTerm, QueryError> {
         self.at += 1;
         let mut steps = Vec::new();
         loop {
@@ -269,7 +269,7 @@ impl<'t> Parser<'t> {
         self.skip_blanks();
         if self.take("!=") {
             let wanted = self.equal()?;
-            return Ok(Term::Not(Box::new(Term::Test(Test::Path(Path { steps, wanted })))));
+            return Ok(QueryTerm::Not(Box::new(QueryTerm::Test(Test::Path(Path { steps, wanted })))));
         }
         let wanted = match Operator::split(self.rest()) {
             Some((operator, rest)) => {
@@ -284,7 +284,7 @@ impl<'t> Parser<'t> {
         if !self.is_at_end() {
             return Err(self.error("`.`, `[`, or one of `=`, `!=`, `<`, `<=`, `>`, `>=`", word(self.rest())));
         }
-        Ok(Term::Test(Test::Path(Path { steps, wanted })))
+        Ok(QueryTerm::Test(Test::Path(Path { steps, wanted })))
     }
 
     fn name(&mut self) -> Result<PathStep, QueryError> {

@@ -13,13 +13,13 @@ use super::{
 
 /// A condition.
 #[derive(Clone, Debug)]
-pub(super) enum Term {
+pub(super) enum QueryTerm {
     /// Matches if all the terms match. An empty list matches everything.
-    All(Vec<Term>),
+    All(Vec<QueryTerm>),
     /// Matches if at least one of the terms matches.
-    Any(Vec<Term>),
+    Any(Vec<QueryTerm>),
     /// Matches if the term does not match.
-    Not(Box<Term>),
+    Not(Box<QueryTerm>),
     /// A single test.
     Test(Test),
 }
@@ -39,13 +39,13 @@ pub(super) enum Test {
     Path(Path),
 }
 
-impl Default for Term {
+impl Default for QueryTerm {
     fn default() -> Self {
         Self::All(Vec::new())
     }
 }
 
-impl Term {
+impl QueryTerm {
     /// A condition that needs all terms. A single term stays as it is.
     pub(super) fn all(terms: Vec<Self>) -> Self {
         Self::only(terms).unwrap_or_else(Self::All)
@@ -87,7 +87,7 @@ impl Test {
     }
 }
 
-impl fmt::Display for Term {
+impl fmt::Display for QueryTerm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All(terms) => joined(f, terms, " ", |term| matches!(term, Self::All(_) | Self::Any(_))),
@@ -102,7 +102,12 @@ impl fmt::Display for Term {
 }
 
 /// Writes several terms. Terms that bind less tightly get parentheses.
-fn joined(f: &mut fmt::Formatter<'_>, terms: &[Term], between: &str, is_loose: fn(&Term) -> bool) -> fmt::Result {
+fn joined(
+    f: &mut fmt::Formatter<'_>,
+    terms: &[QueryTerm],
+    between: &str,
+    is_loose: fn(&QueryTerm) -> bool,
+) -> fmt::Result {
     for (index, term) in terms.iter().enumerate() {
         if index > 0 {
             f.write_str(between)?;
