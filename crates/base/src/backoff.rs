@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-/// A connection that lasted this long was healthy.
+/// A connection that has lasted this long counts as healthy: after its end, the delays start again from the first.
 const MIN_HEALTHY_TIME: Duration = Duration::from_secs(5);
 
 /// The default upper bound of a client's first delay.

@@ -10,7 +10,8 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::grace_period::{self, MIN_GRACE};
 
-/// The grace period of one deadline. A call with another deadline starts anew.
+/// Tracks the grace period of one deadline: the extra time after the deadline in which the process reads waiting input.
+/// A method that gets a different deadline ignores the stored period.
 #[derive(Debug, Default)]
 pub struct Grace(Option<GracePeriod>);
 
@@ -131,7 +132,7 @@ mod tests {
     #[test]
     fn the_grace_period_lasts_as_long_as_the_process_was_late() {
         let ms = Duration::from_millis;
-        // How late each wake-up is, and the periods that follow.
+        // Each case has how late each wake-up is, and the expected lengths of the grace periods, in milliseconds.
         for (lates, periods) in [
             (&[0, 0][..], &[10][..]),
             (&[700, 2], &[700]),

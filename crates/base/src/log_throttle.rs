@@ -36,7 +36,8 @@ impl LogThrottle {
         Self::new(Duration::from_secs(1))
     }
 
-    /// Returns the number of lines that were left out since the last one, or `None` if this one must be left out, too.
+    /// Decides whether the caller may log a line now. If so, returns how many lines were left out since the last logged
+    /// line. Returns `None` if the caller must leave this line out.
     pub fn admit(&self) -> Option<u64> {
         self.admit_at(now())
     }
@@ -79,7 +80,7 @@ macro_rules! error_throttled {
     ($($line:tt)+) => { $crate::log_throttled!(error, $($line)+) };
 }
 
-/// The same as [`warn_throttled!`], for the macro of `tracing` with this name.
+/// The same as [`warn_throttled!`], for any level. The first argument names the macro of `tracing`, such as `info`.
 #[macro_export]
 macro_rules! log_throttled {
     ($level:ident, $($line:tt)+) => {{

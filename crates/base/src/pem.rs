@@ -21,16 +21,16 @@ const LINE_BYTES: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PemError {
-    /// The text has no section of the wanted kind.
+    /// The text has no BEGIN line for the wanted kind of content, such as a certificate or a private key.
     #[error("none")]
     Missing,
     /// The key needs a password.
     #[error("an encrypted key; remove its password with `openssl pkey -in FILE -out NEW_FILE`")]
     Encrypted,
-    /// A section has a BEGIN line, but no matching END line.
+    /// A BEGIN line has no matching END line.
     #[error("a BEGIN line without its END line; copy the whole file again")]
     Cut,
-    /// A section has other characters than base64, or too few.
+    /// The text between a BEGIN and an END line has other characters than base64, or too few characters.
     #[error("damaged base64 between BEGIN and END; copy the whole file again")]
     Damaged,
     /// The input is binary.
@@ -127,7 +127,8 @@ struct PemSection<'a> {
     body: Option<&'a str>,
 }
 
-/// Finds the sections by their markers, because line ends may be lost. Skips those that are commented out.
+/// Finds the PEM sections of `text`. It searches for `BEGIN` and `END` instead of reading lines, because the line ends
+/// may be lost. Skips sections that are commented out.
 fn sections(text: &str) -> impl Iterator<Item = PemSection<'_>> {
     text.split(BEGIN).zip(text.split(BEGIN).skip(1)).filter_map(|(before, section)| {
         let line = before.rsplit(['\r', '\n']).next().unwrap_or_default().trim_start();

@@ -32,7 +32,8 @@ impl TextEncoding {
             [0xEF, 0xBB, 0xBF, ..] => (Self::Utf8, 3),
             [0xFF, 0xFE, ..] => (LITTLE, 2),
             [0xFE, 0xFF, ..] => (BIG, 2),
-            // UTF-16 without a mark begins with two ASCII letters, each with a zero byte. UTF-8 does not.
+            // Text without a byte order mark counts as UTF-16 if it begins with two ASCII characters, each with a zero
+            // byte. Ordinary UTF-8 text has no zero bytes.
             [1..=0x7F, 0, 1..=0x7F, 0, ..] => (LITTLE, 0),
             [0, 1..=0x7F, 0, 1..=0x7F, ..] => (BIG, 0),
             _ if is_all => (Self::Utf8, 0),
@@ -159,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    /// A reader that returns at most this many bytes per call.
+    /// A reader of the given bytes. The second field is the most bytes that one call returns.
     struct Pieces<'b>(&'b [u8], usize);
 
     impl Read for Pieces<'_> {

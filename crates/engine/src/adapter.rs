@@ -12,7 +12,8 @@ use wingbeat_channels::pubsub::{
 
 use crate::{Calls, Engine, Fault, Link, Outgoing, QueueLimits, Routing, UnusableLog, random_node_name};
 
-/// The settings that only one kind of broker has, such as its addresses. They create the broker's parts of an adapter.
+/// The settings that only one kind of broker has, such as its addresses. From them, the methods of this trait create
+/// the engine, the shared log and the leases of an adapter.
 pub trait Broker: Send + Sync + 'static {
     /// The code that talks to the broker.
     type Engine: Engine;

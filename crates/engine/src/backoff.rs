@@ -9,8 +9,8 @@ use wingbeat_base::backoff;
 /// first failed attempt, and again after each failure beyond [`QUICK_ATTEMPTS`].
 const FIRST: Duration = Duration::from_millis(250);
 
-/// The number of attempts with a short delay; together they take about 9 s. A node that has not reconnected by then has
-/// lost its rooms, so it retries quickly until then.
+/// The number of attempts to reconnect that have a short delay; together they take about 9 s. Quick attempts matter
+/// only for that long, because a node that has not reconnected by then has lost its rooms.
 const QUICK_ATTEMPTS: u32 = 24;
 
 /// Maximum delay, however many attempts have failed. It leaves time to subscribe to all topics within 5 s

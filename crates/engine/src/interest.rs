@@ -34,7 +34,7 @@ struct TopicUsage {
     users: usize,
     /// The round of changes that has subscribed to the topic. `None` if the topic is not subscribed.
     round: Option<u64>,
-    /// The latest round in which the broker has refused the topic.
+    /// The latest round of subscription changes in which the broker has refused the topic.
     refused_in: Option<u64>,
 }
 
@@ -51,7 +51,7 @@ impl TopicInterest {
         self.if_awaited(round)
     }
 
-    /// Removes a user of a topic.
+    /// Removes a member or subscriber of a topic.
     pub(crate) fn remove(&mut self, key: TopicKey) {
         if let Some(topic) = self.topics.get_mut(&key) {
             topic.users = topic.users.saturating_sub(1);
@@ -82,7 +82,7 @@ impl TopicInterest {
         self.lost = lost;
     }
 
-    /// The broker has refused a topic of the running round.
+    /// Records that the broker has refused to subscribe to a topic in the running round of subscription changes.
     pub(crate) fn handle_refused(&mut self, key: TopicKey) {
         let Some(topic) = self.topics.get_mut(&key) else { return };
         (topic.round, topic.refused_in) = (None, Some(self.begun));
@@ -92,7 +92,8 @@ impl TopicInterest {
         }
     }
 
-    /// Whether the broker has refused a topic in this round or a later one.
+    /// Whether the broker has refused to subscribe to a topic in the round of changes with the number `round`, or in a
+    /// later round.
     pub(crate) fn is_refused(&self, key: TopicKey, round: u64) -> bool {
         self.topics.get(&key).is_some_and(|topic| topic.refused_in >= Some(round))
     }
@@ -101,13 +102,14 @@ impl TopicInterest {
         self.refusals
     }
 
-    /// Puts the refused topics that still have users into the next round.
+    /// Makes the next round of changes subscribe again to the refused topics that still have members or subscribers.
     pub(crate) fn retry_refused(&mut self) {
         self.refusals = 0;
         self.changed.extend(self.topics.iter().filter(|(_, topic)| topic.round.is_none()).map(|(key, _)| *key));
     }
 
-    /// Handles a new connection, which has no subscriptions: the next round subscribes to all topics in use.
+    /// Handles a new connection to the broker. It has no subscriptions, so the next round of changes subscribes to all
+    /// topics in use.
     pub(crate) fn handle_new_connection(&mut self) {
         self.topics.retain(|_, topic| {
             topic.round = None;
@@ -122,15 +124,16 @@ impl TopicInterest {
         self.is_connected = true;
     }
 
-    /// Handles a lost connection. Ends the running round and the next round, because joins may wait for either. Returns
-    /// the number of the next round.
+    /// Handles a lost connection. Ends the running round of subscription changes and also the next round, because joins
+    /// may wait for either. Returns the number of that next round.
     pub(crate) fn handle_disconnected(&mut self) -> u64 {
         self.is_connected = false;
         self.begun += 1;
         self.end_round()
     }
 
-    /// Begins a round, and returns its changes of subscriptions. The previous round must have ended.
+    /// Begins a round, which is one batch of subscription changes for the broker, and returns these changes. The
+    /// previous round must have ended.
     pub(crate) fn begin_round(&mut self) -> TopicChanges {
         self.begun += 1;
         let mut changes = TopicChanges::default();
@@ -146,13 +149,14 @@ impl TopicInterest {
         changes
     }
 
-    /// Ends the running round, and returns its number.
+    /// Ends the running round of subscription changes, and returns its number.
     pub(crate) fn end_round(&mut self) -> u64 {
         self.ended = self.begun;
         self.ended
     }
 
-    /// The round after which the broker has all changes so far. `None` if there is nothing to wait for.
+    /// The number of the round of subscription changes after which the broker has all changes so far. `None` if there
+    /// is nothing to wait for.
     pub(crate) fn last_round(&self) -> Option<u64> {
         self.if_awaited(self.begun + u64::from(self.has_changes()))
     }
@@ -253,7 +257,7 @@ mod tests {
         assert!(!interest.is_refused(KEY, 3));
     }
 
-    /// A broker that carries out each round at its end.
+    /// A simulated broker, which applies a round of subscription changes only when the round ends.
     #[derive(Default)]
     struct Model {
         interest: TopicInterest,
@@ -261,7 +265,7 @@ mod tests {
         running: Option<TopicChanges>,
         /// Whether the broker refuses new subscriptions.
         is_full: bool,
-        /// Each user, and the round that it waits for.
+        /// For each simulated subscriber: its topic, and the round of subscription changes that it waits for.
         users: Vec<(TopicKey, u64)>,
     }
 

@@ -72,9 +72,11 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
     /// none.
     fn connect(&self, session: Session) -> impl Future<Output = Result<Self::Connection, ConnectError>>;
 
-    /// Whether the next connection runs in the runtime of the last one. The link asks after each connection and each
-    /// failed attempt. Default: no. An adapter whose client reconnects by itself keeps the runtime of that client, and
-    /// must end the other tasks of a connection when its session has [ended](Session::ended).
+    /// Whether the next connection runs in the same tokio runtime as the last connection. Default: no.
+    ///
+    /// The link calls this method after each connection and each failed attempt. An adapter whose client reconnects by
+    /// itself keeps the runtime of that client. It must then end the other tasks of a connection when the connection's
+    /// session has [ended](Session::ended).
     fn keeps_runtime(&self) -> bool {
         false
     }

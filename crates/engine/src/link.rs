@@ -190,7 +190,8 @@ impl<E: Engine> Link<E> {
         self.shared.closed.send_replace(true);
     }
 
-    /// Makes the appends to `log` wait for earlier subscriptions, as the broadcasts of this link do.
+    /// Wraps `log` so that each append waits until the broker has this node's earlier subscriptions, as the broadcasts
+    /// of this link do.
     pub(crate) fn after_subscriptions(&self, log: Arc<dyn SharedLog>) -> Arc<dyn SharedLog> {
         match self.shared.subscriptions.clone() {
             Some(subscriptions) => Arc::new(OrderedLog { log, subscriptions }),

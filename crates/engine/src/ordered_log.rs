@@ -10,8 +10,8 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, Lo
 
 use crate::subscriptions::Subscriptions;
 
-/// A shared log whose appends wait for earlier subscriptions; see the [module](self). It must forward every method of
-/// `SharedLog`, also those with a default.
+/// A wrapper of a shared log that delays each append until the broker has the node's earlier subscriptions. It must
+/// forward every method of `SharedLog`, also those with a default.
 pub(crate) struct OrderedLog {
     pub(crate) log: Arc<dyn SharedLog>,
     pub(crate) subscriptions: Arc<Subscriptions>,

@@ -72,7 +72,7 @@ enum OutboxItem {
     Message(Option<TopicKey>, Outgoing),
     /// A packet for servers of another kind, such as Phoenix.
     Foreign(Bytes),
-    /// A flush: the sender is dropped once all earlier items were sent.
+    /// A request to report when all earlier items were sent. Dropping this `Sender` is the signal.
     Flush(oneshot::Sender<()>),
     /// The end of the queue.
     End,
@@ -171,7 +171,7 @@ pub(crate) struct OutboxBatch {
     /// so the two lists need no common order.
     pub(crate) foreign: Vec<Bytes>,
     bytes: usize,
-    /// Flushes that end when this batch is dropped.
+    /// The senders on which calls of `flush` wait. Dropping the batch drops them, which completes these calls.
     flushed: Vec<oneshot::Sender<()>>,
     /// Whether the queue is closed, and earlier batches had all of its messages.
     pub(crate) is_last: bool,
@@ -185,7 +185,7 @@ impl Drop for OutboxBatch {
 }
 
 impl OutboxBatch {
-    /// Packs the messages, and keeps their order: only neighbours with the same key share a packet.
+    /// Packs the messages into packets, in order. Only consecutive messages with the same routing key share a packet.
     pub(crate) fn pack_by_topic(&self, max_bytes: usize) -> Vec<(Option<TopicKey>, Packet)> {
         let (mut packets, mut rest) = (Vec::new(), &self.messages[..]);
         for keys in self.keys.chunk_by(PartialEq::eq) {

@@ -25,7 +25,7 @@ use crate::subscriptions::Subscriptions;
 /// How long a closed link still sends its queue.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A connection that is lost sooner counts as a failed attempt.
+/// A connection that is lost before it has lasted this long counts as a failed attempt to connect.
 const MIN_LASTING: Duration = Duration::from_secs(10);
 
 /// An error of a broker or its client. It must not contain credentials, because it is logged.
@@ -42,7 +42,8 @@ pub enum ConnectError {
     Refused(Fault),
 }
 
-/// One connection, to which an [`Engine`] reports what it receives and when the connection ends. Clones share it.
+/// The handle of one connection to the broker. An [`Engine`] uses it to report what the connection receives, and when
+/// it ends. Clones share the connection.
 #[derive(Clone)]
 pub struct Session {
     inbound: Inbound,
@@ -272,14 +273,14 @@ impl<E: Engine> Drop for LinkDriver<E> {
     }
 }
 
-/// The state between two connections. An outage writes one log line when it begins, one for each other cause that
-/// lasts, and one when it ends.
+/// Tracks an outage of the broker, for the log and for the delay between attempts to connect. An outage gets one log
+/// line when it begins, one for each further cause that lasts, and one when it ends.
 #[derive(Debug, Default)]
 pub(crate) struct LinkOutage {
     since: Option<Instant>,
     unreachable: OutageCauses,
-    /// The causes of refusals. They are separate from `unreachable`, so that the first refusal is logged at once: a
-    /// refusal lasts until somebody changes a setting.
+    /// The errors with which the broker has refused this node. They are separate from `unreachable`, so that the first
+    /// refusal is logged at once: a refusal lasts until somebody changes a setting.
     refusals: OutageCauses,
     /// Number of attempts in a row that gave no lasting connection.
     failures: u32,

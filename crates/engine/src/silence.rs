@@ -38,7 +38,7 @@ const BUDGET: Duration = LEASE_SERVES.saturating_sub(LEASE_RENEWAL_INTERVAL).sat
 /// and before the next attempt to renew the lease.
 const DELAYS: Duration = Duration::from_secs(1);
 
-/// The time for connecting to a broker that is near.
+/// The time that is reserved for reconnecting to a broker with a short round trip.
 const NEAR_RECONNECT: Duration = Duration::from_secs(1);
 
 /// The number of round trips that it takes to connect with TLS and a password, and then to renew the lease.

@@ -14,10 +14,12 @@ use crate::interest::TopicInterest;
 use crate::routing::{TopicChanges, TopicKey};
 use crate::{ConnectError, Engine};
 
-/// Each connection subscribes to this key. So a missing permission shows when the node connects, not at the first join.
+/// A topic key to which each connection subscribes as a test. A missing permission then shows when the node connects,
+/// and not at the first join.
 const PROBE: TopicKey = TopicKey(0);
 
-/// The time from a refusal until the link asks again for the refused topics that still have users.
+/// How long after the broker has refused a subscription the link tries again, for the topics that still have members or
+/// subscribers.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The shortest time between two log lines about refusals.
@@ -64,7 +66,8 @@ impl Subscriptions {
         Self { interest: Mutex::new(interest), changed: Notify::new(), ended, unawaited }
     }
 
-    /// Adds a user of a topic. The future ends when the broker has the subscription, refuses it, or is unreachable.
+    /// Adds a member or subscriber of a topic. The future ends when the broker has the subscription, refuses it, or is
+    /// unreachable.
     pub(crate) fn add(self: &Arc<Self>, key: TopicKey) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         let round = self.change(|interest| interest.add(key))?;
         let (ended, waiting) = (self.wait_for(round), SubscriptionWait { subscriptions: Arc::downgrade(self), round });
@@ -172,7 +175,8 @@ impl Subscriptions {
         }
     }
 
-    /// Lets all joins go on without their subscriptions, until the next [`restore`](Self::restore).
+    /// Handles a lost connection: until the next [`restore`](Self::restore), no join waits for its subscription at the
+    /// broker.
     pub(crate) fn handle_disconnected(&self) {
         self.end_round(TopicInterest::handle_disconnected);
     }

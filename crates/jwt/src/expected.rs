@@ -11,7 +11,8 @@ use crate::times::{self, TimeError};
 /// The end of the year 9999, which `SystemTime` can hold on every system. A later `exp` counts as this time.
 const LATEST_SECONDS: i64 = 253_402_300_799;
 
-/// The longest leeway. Even with this leeway added, the expiry of a token fits into `SystemTime` on every system.
+/// The longest leeway, which is the allowed difference between clocks. Even with this leeway added, the expiry of a
+/// token fits into `SystemTime` on every system.
 const MAX_LEEWAY_SECONDS: u64 = u32::MAX as u64;
 
 /// How much of a wrong issuer or audience an error shows. Issuers are long URLs that often differ only at the end.

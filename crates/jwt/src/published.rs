@@ -17,7 +17,8 @@ const MAX_NAMED_KEYS: usize = 32;
 pub struct Published {
     /// The usable keys. The list is empty if the provider has withdrawn all of them.
     pub keys: Vec<Key>,
-    /// A warning for each key for signatures that is ignored (RFC 7517 §5), and a further warning if no key is left.
+    /// A warning for each signing key of the set that cannot be used (RFC 7517 §5), and a further warning if no usable
+    /// key is left.
     pub warnings: Vec<String>,
 }
 

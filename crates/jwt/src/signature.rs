@@ -21,7 +21,7 @@ pub(crate) fn is_valid(algorithm: Algorithm, key: &DecodingKey, message: &[u8], 
         (Scheme::Curve(algorithm), DecodingKeyKind::SecretOrDer(point)) => {
             signature::UnparsedPublicKey::new(algorithm, point).verify(message, signature).is_ok()
         }
-        // Keys that fit the algorithm's family never have these forms.
+        // These combinations cannot occur, because the key's family was already checked against the algorithm.
         (Scheme::Rsa(_), DecodingKeyKind::SecretOrDer(_))
         | (Scheme::Hmac(_) | Scheme::Curve(_), DecodingKeyKind::RsaModulusExponent { .. }) => false,
     }

@@ -36,8 +36,8 @@ pub(crate) struct ClientSettings {
     pub(crate) directory: Arc<ServerDirectory>,
 }
 
-/// The NATS client of one connection, with its pings and its JetStream context. Clones share the connection. See the
-/// [module](self).
+/// The NATS client of one connection, with its pings and its JetStream context. It does not reconnect. Clones share the
+/// connection.
 #[derive(Clone, Debug)]
 pub(crate) struct NatsClient {
     pub(crate) nats: async_nats::Client,
@@ -109,8 +109,8 @@ impl NatsClient {
         Ok(Self { nats, jetstream, pings, server, directory, end, refusals })
     }
 
-    /// Ends `session` when this connection is lost or unusable, or has been silent for `limit`. Until then, the
-    /// directory learns the other servers of the NATS cluster.
+    /// Ends `session` when this connection is lost or unusable, or has been silent for `limit`. Until then, it
+    /// regularly updates the node's list of the other servers in the NATS cluster.
     pub(crate) async fn watch(self, session: Session, limit: impl Fn() -> Duration) {
         let keep_learning = async {
             loop {

@@ -35,7 +35,7 @@ pub(crate) struct ServerDirectory {
 }
 
 impl NatsServer {
-    /// Adds to `options` what only this server needs.
+    /// Adds to `options` the name that this server's TLS certificate must have, if that name differs from its host.
     pub(crate) fn apply(&self, options: ConnectOptions) -> ConnectOptions {
         self.tls_name.iter().fold(options, ConnectOptions::tls_server_name)
     }

@@ -44,7 +44,7 @@ impl OrderedSubscription {
     }
 }
 
-/// The subscriber holds the waker, and the waker holds the subscriber. This ends the cycle.
+/// The subscriber and its waker hold each other. Dropping the subscriber here ends that reference cycle.
 impl Drop for OrderedSubscription {
     fn drop(&mut self) {
         self.take();
@@ -53,7 +53,8 @@ impl Drop for OrderedSubscription {
 
 impl Wake for SubscriptionWaker {
     fn wake(self: Arc<Self>) {
-        // Only a caller further up on this thread can have the lock, and that caller reads until the queue is empty.
+        // If the lock is taken, a function further up in this thread's stack has it. That function reads until the
+        // queue is empty, so this call can return.
         let Some(mut subscriber) = self.subscriber.try_lock() else { return };
         let Some(subscriber) = subscriber.as_mut() else { return };
         let waker = Waker::from(self.clone());

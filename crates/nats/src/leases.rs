@@ -78,8 +78,9 @@ impl BrokerLeases {
         Self { calls, local: Arc::new(local) }
     }
 
-    /// Runs `call` with a timeout, because `call` retries without a limit whenever its compare-and-set fails. If the
-    /// stream of the leases is missing, the result is `lost`, or an error if `lost` is `None`.
+    /// Runs the request `call` with a timeout, because `call` retries without a limit whenever its compare-and-set
+    /// fails. If the stream of the leases is missing, this returns the value in `lost`, or an error if `lost` is
+    /// `None`.
     fn call<T: Send + 'static, F: Future<Output = Result<T, Fault>> + Send + 'static>(
         &self,
         lost: Option<T>,

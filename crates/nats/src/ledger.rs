@@ -56,7 +56,8 @@ pub(crate) struct OwnerRecord {
 /// ended. Concurrent callers share one request to NATS.
 type CachedHolder = Arc<OnceCell<Option<(String, Instant)>>>;
 
-/// The state that a node keeps from one connection to the next.
+/// A node's own leases, and its cached knowledge of other leases. The node keeps this state from one connection to the
+/// next.
 pub(crate) struct LocalLeaseState {
     pub(crate) duration: Duration,
     pub(crate) sweeper: Sweeper,
@@ -65,8 +66,8 @@ pub(crate) struct LocalLeaseState {
     clock: NatsClock,
     own: Mutex<HashMap<u64, Arc<OwnLease>>>,
     holders: Mutex<HashMap<u64, CachedHolder>>,
-    /// Whether the topic of the last claim already had a record. Consecutive claims tend to be alike in this, so the
-    /// next claim then reads the record first, instead of trying a write that would fail.
+    /// Whether the topic that this node has last claimed already had a record in NATS. If so, the next topic probably
+    /// has one too, so the next claim reads the record first, instead of trying a write that would fail.
     expects_record: AtomicBool,
 }
 
@@ -111,7 +112,8 @@ impl LeaseLedger {
         let (subject, epoch) = (self.local.subjects.lease(lease), self.epoch(lease).await?);
         let value = LeaseRecord { node, epoch, duration_micros: self.local.duration.as_micros().try_into()? };
         loop {
-            // An earlier attempt may have left a record.
+            // Read first, because an earlier attempt to begin this lease may have left a record, which the write must
+            // replace.
             let (old, sent_at) = (self.records.read(&subject).await?.map(|old| old.sequence), Instant::now());
             if let Some(sequence) = self.records.replace(&subject, old, &value).await? {
                 let micros = self.records.time(&subject, sequence).await?;
@@ -128,10 +130,11 @@ impl LeaseLedger {
         let _ = self.records.read_unless_lost(&self.local.subjects.leases("epoch")).await;
     }
 
-    /// Returns the epoch, or chooses one for a new stream.
+    /// Returns the epoch, a random number by which nodes notice that NATS has lost the stream. Chooses an epoch if the
+    /// stream has none.
     ///
-    /// The epoch's record is written again even if it exists, so that it does not grow old: NATS keeps track of all
-    /// sequence numbers since the oldest record of a stream.
+    /// The epoch's record is written again even if it exists, so that it never becomes the oldest record: NATS keeps
+    /// track of all sequence numbers since the oldest record of a stream.
     async fn epoch(&self, random: u64) -> Result<u64, Fault> {
         let subject = self.local.subjects.leases("epoch");
         let new = random ^ SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
@@ -193,8 +196,8 @@ impl LeaseLedger {
                 else {
                     return Ok(Claim::NoLease);
                 };
-                // If NATS has lost the topic's record before the write of the lease, that write still succeeds. So if
-                // there was enough time for such a loss, the node reads the topic's record again.
+                // The write of the lease above also succeeds if NATS has lost the topic's record just before it. So if
+                // enough time has passed for such a loss, the node checks that the topic's record still exists.
                 if sent_at.elapsed() < TRUST_WRITE || self.has_record(&subject, sequence, lease).await? {
                     own.grants().insert(key, Grant { generation, sequence });
                     return Ok(Claim::Granted { generation });

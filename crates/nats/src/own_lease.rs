@@ -24,7 +24,7 @@ pub(crate) struct LeaseRecord {
 pub(crate) struct OwnLease {
     subject: String,
     pub(crate) value: LeaseRecord,
-    /// `None` once the lease has ended.
+    /// The last write of the lease's record that NATS has confirmed. `None` once the lease has ended.
     last_write: tokio::sync::Mutex<Option<ConfirmedWrite>>,
     grants: Mutex<HashMap<TopicKey, Grant>>,
 }

@@ -40,7 +40,7 @@ pub(crate) struct Pings {
     /// The subject on which the witness (the connection for leases) listens. Each ping also sends a message to this
     /// subject.
     witness: OnceLock<Subject>,
-    /// The bytes that this connection has received as the witness of the node's other connection. They answer no ping
+    /// The bytes of the test messages that the node's other connection has sent to this connection. They answer no ping
     /// of this connection, so they do not count as its input.
     witnessed_bytes: AtomicU64,
     unanswered_bytes: AtomicUsize,
@@ -87,7 +87,7 @@ impl Pings {
         }
     }
 
-    /// Returns how many bytes this connection has received, without `witnessed_bytes`.
+    /// Returns how many bytes this connection has received, without the test messages from the node's other connection.
     async fn input_bytes(&self) -> u64 {
         let statistics = self.client.statistics();
         let count =
@@ -124,7 +124,7 @@ impl Pings {
 
     async fn ping(&self) {
         self.unanswered_bytes.store(0, Ordering::Relaxed);
-        // After an error, the client has ended, and reports that itself.
+        // An error can be ignored: it means that the NATS client has ended, and the client reports its end itself.
         let _ = self.drained.lock().await.drain().await;
         if let Some(subject) = self.witness.get() {
             let _ = self.client.publish(subject.clone(), Default::default()).await;

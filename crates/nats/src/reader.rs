@@ -39,7 +39,7 @@ pub(crate) struct JetStreamReader {
     max_piece_bytes: usize,
     /// The messages of the small, overlapping requests. `None` until the reader is near the end of the log.
     messages: Option<pull::Stream>,
-    /// How many entries the log had after the last one that was read.
+    /// How many newer entries the shared log had when NATS delivered the last entry that was read.
     pending: u64,
     /// How many entries were read.
     count: u64,

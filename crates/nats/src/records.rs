@@ -142,8 +142,8 @@ impl LeaseStream {
         }
     }
 
-    /// Returns the time at which NATS stored the record with this sequence number. That takes a read, because the
-    /// answer to a write has no time.
+    /// Returns the time at which NATS stored the record with this sequence number. It has to read the record, because
+    /// NATS's answer to a write contains no timestamp.
     pub(crate) async fn time(&self, subject: &str, sequence: u64) -> Result<u64, Fault> {
         match self.read(subject).await? {
             Some(record) if record.sequence == sequence => Ok(record.micros),

@@ -51,7 +51,7 @@ pub(crate) struct BrokerConnection {
     topics: TopicSubscriptions,
     pub(crate) jetstream: jetstream::Context,
     pub(crate) leases: Arc<LeaseClient>,
-    /// The reader of the log, while no read is running.
+    /// The reader of the shared log, stored between two reads. `None` before the first read, and while a read uses it.
     reader: Arc<Mutex<Option<JetStreamReader>>>,
 }
 
@@ -123,7 +123,8 @@ impl Engine for BrokerEngine {
         };
         tokio::select! {
             biased;
-            // If NATS refuses the subscription, it reports that before it answers the later requests.
+            // This branch comes first, because NATS reports a refused subscription before it answers the request of
+            // `confirm`.
             error = connection.client.lost() => Err(error),
             confirmed = confirm => {
                 confirmed.map_err(ConnectError::Unreachable).map(|()| connection.clone())

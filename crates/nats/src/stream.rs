@@ -49,7 +49,7 @@ struct StreamLimits {
     /// Whether the node may lower the limits of the stream. It may only if `wanted` also covers the histories of the
     /// other nodes.
     may_lower: bool,
-    /// The value of `wanted` when the node last created or checked the stream.
+    /// The limits that the histories needed when the node last created or checked the stream.
     applied: LogLimits,
 }
 

@@ -38,7 +38,8 @@ impl Subjects {
         format!("{}.topic.{key}", self.prefix)
     }
 
-    /// A subject like those of `members`, without subscribers.
+    /// A subject without subscribers that has the form of a topic's subject. The node publishes to it to test its
+    /// permissions.
     pub(crate) fn members_probe(&self) -> String {
         format!("{}.topic.nobody", self.prefix)
     }

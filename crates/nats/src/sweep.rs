@@ -11,10 +11,10 @@ use wingbeat_engine::Fault;
 
 use crate::ledger::{LeaseLedger, NOBODY, OwnerRecord};
 
-/// How many records of live leases a sweep reads within the duration of a lease.
+/// The pace of a scan of the stream: how many records of live leases it reads within the duration of one lease.
 const SWEEP_RECORDS: u32 = 100;
 
-/// The pause between two sweeps, in durations of a lease.
+/// The pause between two scans of the stream, as a multiple of the duration of a lease.
 const SWEEP_PAUSE: u32 = 60;
 
 /// The most released topics that can wait in the queue for the removal of their records. The records of further topics
@@ -39,8 +39,8 @@ impl Sweeper {
         }
     }
 
-    /// Starts two tasks: the removal of released topics, and a sweep of the records before the sequence number `end`. A
-    /// task does not start while its previous run continues.
+    /// Starts two tasks. One removes the records of the topics that this node has released. The other scans the records
+    /// before the sequence number `end`. Neither starts if it is still running from an earlier call.
     pub(crate) fn handle_renewed(&self, ledger: &LeaseLedger, end: u64) {
         let (remover, sweeper) = (ledger.clone(), ledger.clone());
         start(&self.removal, async move {

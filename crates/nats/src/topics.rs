@@ -47,8 +47,8 @@ impl TopicSubscriptions {
         }
         let mut spares = Vec::new();
         for _ in 0..SPARE_SUBSCRIPTIONS {
-            // Each connection is already subscribed to the key 0, so the server does not announce these spare
-            // subscriptions to the other servers of a NATS cluster.
+            // The spare subscriptions use the topic key 0, to which each connection is already subscribed. So the
+            // server need not announce them to the other servers of a NATS cluster.
             spares.push(client.subscribe(subjects.members(TopicKey(0))).await?);
         }
         for mut spare in spares {

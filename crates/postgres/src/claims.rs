@@ -20,20 +20,20 @@ const MAX_BATCH: usize = 256;
 /// this time, the nodes that made those claims reconnect, notice the loss at their next renewal, and stop their rooms.
 const CLAIM_PAUSE: Duration = Duration::from_secs(2);
 
-/// The queues of claims and of releases of one session.
+/// The two queues in which claims and releases of rooms wait to be sent to PostgreSQL in a batch.
 #[derive(Debug)]
 pub(crate) struct ClaimQueues {
     claims: mpsc::Sender<BatchRequest<Claim>>,
     releases: mpsc::Sender<BatchRequest<()>>,
 }
 
-/// For each lease of this node, the generation of its last granted claim.
+/// For each lease of this node, the generation of the last room that the database has granted to that lease.
 #[derive(Debug, Default)]
 pub(crate) struct LastGenerations(Mutex<HashMap<u64, u64>>);
 
 struct BatchRequest<T> {
     key: Vec<u8>,
-    /// The lease of a claim, or the generation of a release.
+    /// For a claim of a room: the id of the lease. For a release: the generation of the room.
     number: u64,
     answer: oneshot::Sender<Result<T, String>>,
 }

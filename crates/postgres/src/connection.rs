@@ -25,15 +25,15 @@ use crate::schema::Schema;
 pub(crate) struct ServerRun {
     pub(crate) schema: Schema,
     pub(crate) began_at: SystemTime,
-    /// When the node last asked for the server's time, and the answer.
+    /// When the node last asked for the server's time, and the time that the server returned.
     pub(crate) clock: Mutex<(Instant, SystemTime)>,
     /// The round trip to the server. All connections of the session measure it. The statements for leases wait for the
     /// disk, so with only their times a slow disk would look like a distant server.
     pub(crate) round_trip: RoundTrip,
 }
 
-/// One connection to the server, with one statement running at a time. Clones share the connection. See the
-/// [module](self).
+/// One connection to PostgreSQL, on which the node calls the functions of the schema, one statement at a time. Clones
+/// share the connection.
 #[derive(Clone, Debug)]
 pub(crate) struct SqlConnection {
     client: Arc<tokio::sync::Mutex<Client>>,
@@ -118,7 +118,7 @@ impl SqlConnection {
     }
 
     /// Runs the statement `call`, after the statements that already wait for the connection. Before `arguments`, it
-    /// passes the start time of the server's run and the deadline of this request.
+    /// passes the time of the server's last start, crash or promotion, and the deadline of this request.
     async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
         let statement = format!("{call}({})", places.join(", "));

@@ -13,7 +13,7 @@ use crate::connection::in_time;
 use crate::dial::describe;
 use crate::schema::Schema;
 
-/// Receives PostgreSQL's notifications from other nodes, and wakes the task that polls. See the [module](self).
+/// Receives PostgreSQL's notifications from other nodes, and wakes the task that polls the database.
 #[derive(Debug)]
 pub(crate) struct NotificationListener {
     node: Vec<u8>,

@@ -52,9 +52,9 @@ pub(crate) struct LogSession {
     connection: SqlConnection,
     news: watch::Sender<LogActivity>,
     mover: Mutex<MoveSchedule>,
-    /// The id of the next entry that this node moves from the outbox. The ids are consecutive, because an entry's mark
-    /// (the number by which nodes check a client's position) comes from its id, and nodes need little memory for
-    /// consecutive marks.
+    /// The id of the next entry of the shared log that this node makes from messages in the outbox. The ids are
+    /// consecutive to save memory: nodes derive from each id a number with which they check a client's position, and
+    /// they store consecutive numbers compactly.
     move_id: AtomicU64,
     nodes: AtomicU64,
 }
@@ -109,8 +109,8 @@ impl SharedLog for BrokerLog {
                 let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
                 Ok((entries, if is_behind { MAX_READ_BYTES.min(factor * bytes) } else { MIN_READ_BYTES }))
             });
-            // After an error, the next read skips the check that the log still has the last entry read. The caller then
-            // makes that check itself.
+            // After an error, forget the last entry that was read, so that the next read does not check that the log
+            // still has it. The code that calls `read` makes that check itself after an error.
             let (entries, bytes) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
             self.read_bytes.store(bytes, Ordering::Relaxed);
             *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
@@ -129,8 +129,8 @@ impl LogSession {
         Self { connection, news, mover, move_id: random_u64().into(), nodes: 1.into() }
     }
 
-    /// The number of nodes that have recently reported how far they have read. It is 1 in the first seconds of a
-    /// session.
+    /// The number of nodes that have recently told the database how far they have read the shared log. It is 1 in the
+    /// first seconds after connecting.
     pub(crate) fn nodes(&self) -> u32 {
         self.nodes.load(Ordering::Relaxed).try_into().unwrap_or(u32::MAX)
     }
@@ -189,7 +189,8 @@ impl LogSession {
         Ok(())
     }
 
-    /// Calls a function that may add an entry. All nodes then read this entry without waiting for a poll.
+    /// Calls an SQL function that may add an entry to the shared log. If it does, this wakes all nodes, so that they
+    /// read the entry without waiting for their next poll.
     async fn write(&self, function: &str, limits: LogLimits, mut arguments: Vec<Argument>) -> Result<SqlRows, Fault> {
         arguments.splice(..0, [limits.max_age.into(), i64::try_from(limits.max_bytes).unwrap_or(i64::MAX).into()]);
         let answer = self.connection.commit(function, arguments).await?;

@@ -13,16 +13,18 @@ use wingbeat_base::random_u64;
 /// other nodes, so without this interval the nodes would take turns to move a busy application's messages one by one.
 const MOVE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// For this time after it has connected, a node waits `MOVE_INTERVAL` between moves even in a backlog. After an
-/// outage, the other nodes need this time to reconnect and report how far they have read.
+/// For this time after it has connected, a node waits `MOVE_INTERVAL` between two moves of messages from the outbox to
+/// the shared log, even in a backlog. After an outage, the other nodes need this time to reconnect and report how far
+/// they have read.
 const SLOW_START: Duration = Duration::from_secs(3);
 
-/// A node reports how far it has read after `REPORT_INTERVAL`, or earlier if it has read `REPORT_BYTES` and reached the
-/// end of the log.
+/// A node tells the database how far it has read the shared log after `REPORT_INTERVAL`, or earlier if it has read
+/// `REPORT_BYTES` and reached the end of the log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_BYTES: usize = 2 << 20;
 
-/// `move_outbox` takes the number of nodes from the reports of reading progress that it has received within this time.
+/// The SQL function `move_outbox` counts a node as running for this long after the node has reported how far it has
+/// read the shared log.
 const COUNTED_FOR: Duration = Duration::from_secs(6);
 
 /// Decides when a node next moves messages from the outbox to the shared log. Each session has its own.
@@ -33,8 +35,8 @@ pub(crate) struct MoveSchedule {
     /// The offset of the entry that this node's last move has added to the log, or 0 if that move has added none.
     entry: u64,
     has_more: bool,
-    /// How many polls had found messages in the outbox before the last move. A higher count means that there are new
-    /// messages.
+    /// How many polls had found messages in the outbox when this node last moved messages to the shared log. If the
+    /// current count is higher, the outbox has new messages.
     finds: u64,
 }
 
@@ -52,8 +54,9 @@ impl MoveSchedule {
         Self { connected_at: now, moved_at: now, entry: 0, has_more: false, finds: 0 }
     }
 
-    /// Returns the time of the next move, for a node that has read the log up to the offset `read`. Returns `None` if
-    /// the node has not yet read the entry of its last move, or if the outbox has no new messages.
+    /// Returns when this node should next move messages from the outbox to the shared log, which it has read up to the
+    /// offset `read`. Returns `None` if the node has not yet read the entry that its last move has added, or if the
+    /// outbox has no new messages.
     pub(crate) fn next_move(&self, read: u64, finds: u64) -> Option<Instant> {
         if read < self.entry {
             None
@@ -91,9 +94,9 @@ impl ReportSchedule {
         }
     }
 
-    /// Returns the arguments `_reader` and `_read` of `move_outbox`, if a report is due. The first report has no
-    /// `_read`, which counts as the end of the log: a new node still has to read the old entries, but its clients need
-    /// only the new ones.
+    /// If it is time to report how far this node has read the shared log, returns the arguments `_reader` and `_read`
+    /// of `move_outbox`. The first report has no `_read`, which counts as the end of the log: a new node still has to
+    /// read the old entries, but its clients need only the new ones.
     pub(crate) fn report(&self, read: u64, now: Instant) -> Option<(i64, Option<i64>)> {
         (self.due <= now).then(|| (self.reader, self.has_reported.then_some(read.cast_signed())))
     }

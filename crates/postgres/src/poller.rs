@@ -31,8 +31,7 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(2);
 const GAP_PER_NODE: Duration = Duration::from_micros(2500);
 const MAX_GAP: Duration = Duration::from_millis(20);
 
-/// The task that polls the server for packets, new entries of the shared log, and messages in the outbox. See the
-/// [module](self).
+/// The task that polls the server for packets, new entries of the shared log, and messages in the outbox.
 pub(crate) struct DatabasePoller {
     pub(crate) connection: SqlConnection,
     pub(crate) session: Session,
@@ -51,7 +50,8 @@ enum PollOutcome {
 }
 
 impl DatabasePoller {
-    /// Waits for `listening`, polls until a poll fails, and then ends the session.
+    /// Waits until `listening` has set up the notifications. Then polls the database until a poll fails, and ends the
+    /// session with that error.
     pub(crate) async fn run(mut self, listening: impl Future<Output = Result<(), Fault>>) {
         let Err(error) = self.keep_polling(listening).await;
         self.session.end(error);

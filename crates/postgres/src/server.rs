@@ -46,7 +46,7 @@ pub(crate) struct BrokerConnection {
     listener: Arc<NotificationListener>,
 }
 
-/// The answer of `begin_session`.
+/// The result of the SQL function `begin_session`, which a node calls when it connects.
 struct SessionStart {
     run: ServerRun,
     old_packet: i64,

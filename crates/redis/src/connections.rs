@@ -19,7 +19,8 @@ use crate::dial::listen;
 pub(crate) struct ShardConnections {
     pub(crate) publisher: MultiplexedConnection,
     pub(crate) subscriber: MultiplexedConnection,
-    /// How long the shard may be silent.
+    /// How long the shard (one primary of a Redis Cluster) may leave a request unanswered before these connections
+    /// fail.
     patience: Duration,
     error: watch::Sender<Option<RedisError>>,
 }

@@ -34,8 +34,8 @@ pub(crate) async fn listen(
                     None => session.deliver(payload),
                 }
             }
-            // A shard also sends this confirmation without a request, when the slot of the channel moves to another
-            // shard.
+            // A server of a Redis Cluster also confirms `SUNSUBSCRIBE` without a request, when the channel's hash slot
+            // moves to another server.
             (PushKind::SUnsubscribe, [Value::BulkString(channel), ..]) => {
                 if let Some(key) = key_of(channel) {
                     session.handle_unsubscribed(key);

@@ -68,9 +68,10 @@ impl BrokerLeases {
         let mut command = redis::cmd("EVAL");
         command.arg(SCRIPT).arg(1).arg(names.leases()).arg(method).arg(subject).arg(argument).arg(node);
         let is_claim = method == "claim";
-        // `granted` is read and raised on the connection's thread. So the first request on a new connection sends the
-        // last generation that was granted on the previous connection. If Redis has lost that claim, the script notices
-        // the loss before a newer claim can hide it.
+        // `granted` holds the generation of the last claim that Redis has granted to this lease. It is read and raised
+        // on the connection's thread, so the first request on a new connection sends the last generation of the
+        // previous connection. If Redis has lost that claim, the script notices the loss before a newer claim can hide
+        // it.
         let call = self.calls.call(move |connection| async move {
             if let Some(reconnected_at) = connection.reconnected_at.filter(|at| is_claim && at.elapsed() < CLAIM_PAUSE)
             {

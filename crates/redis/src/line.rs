@@ -39,7 +39,6 @@ pub(crate) struct PrimaryConnections {
 }
 
 /// One connection to the primary, which reports a failure when it is silent for too long. Clones share the connection.
-/// See the [module](self).
 #[derive(Clone, Debug)]
 pub(crate) struct PrimaryConnection {
     connection: MultiplexedConnection,

@@ -27,9 +27,9 @@ static APPEND_HASH: LazyLock<String> =
 /// How long `append.lua` recognises an entry that is appended again as a duplicate.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 
-/// How long an append may take to reach the script. The script refuses an append that arrives later, for example after
-/// Redis was frozen, because it may no longer recognise the append as a duplicate. A node retries an append for 45 s,
-/// and both times together are within `DUPLICATE_WINDOW`.
+/// How long an append may take to reach the script `append.lua`. The script refuses an append that arrives later, for
+/// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the 45
+/// s for which a node retries an append, is within `DUPLICATE_WINDOW`.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// The number of entries that a read asks for without knowing their size.
@@ -64,8 +64,8 @@ pub(crate) struct BrokerLog {
     limits: Mutex<LogLimits>,
     /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
     needs_script: Arc<AtomicBool>,
-    /// The newest item that the log's index had at the last read. The next read looks for it, to notice if Redis has
-    /// lost the log.
+    /// The newest item that the index (a second stream that describes the log's entries) had at the last read. The next
+    /// read looks for this item, to notice if Redis has lost the log.
     newest: Arc<Mutex<Option<IndexItem>>>,
     /// The number of entries that the next read asks for.
     batch: Arc<AtomicU32>,
@@ -114,7 +114,8 @@ impl SharedLog for BrokerLog {
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
         Box::pin(async move {
             if self.clock.lock().is_none() {
-                // This call only fetches the time of Redis: the script refuses the entry, but its answer has the time.
+                // This call only fetches the time of Redis. Without that time the deadline is 0, so the script refuses
+                // the empty entry, but its answer has the time.
                 self.try_append(id, Bytes::new()).await?;
             }
             let is_new = self.try_append(id, entry).await?;
@@ -166,8 +167,9 @@ impl SharedLog for BrokerLog {
             let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
             next_batch.store(MAX_BATCH.min(factor * batch), Ordering::Relaxed);
             *newest.lock() = last.pop();
-            // Redis has lost the log if the index has no item from the known id on, or a different item with that id.
-            // An item with a later id only means that the known item has expired.
+            // `known` is the newest item of the log's index at the previous read. Redis has lost the log if the index
+            // now has no item from that id on, or a different item with that id. An item with a later id only means
+            // that `known` has expired.
             if let Some(known) =
                 known.filter(|known| found.first().is_none_or(|found| found.0 == known.0 && found != known))
             {
@@ -228,7 +230,7 @@ async fn count_that_fits(
     Ok(counts.into_iter().zip(bytes_before).find(|(_, end)| fits(*end)).map(|(count, _)| count))
 }
 
-/// Asks for the first item of the index from the id `start` on.
+/// Builds the command that reads from the stream `index` the first item whose id is `start` or later.
 fn first_item(index: &str, start: &str) -> Cmd {
     let mut command = redis::cmd("XRANGE");
     command.arg(index).arg(start).arg("+").arg("COUNT").arg(1);

@@ -39,7 +39,7 @@ impl BrokerNames {
         format!("wingbeat:{}:{{{:02x}}}:{key}", self.cluster, group(key))
     }
 
-    /// A channel without subscribers, in the hash slot of a group of topics.
+    /// A Redis channel without subscribers, in the hash slot that the topics of `group` share.
     pub(crate) fn sharded_probe(&self, group: usize) -> String {
         format!("wingbeat:{}:{{{group:02x}}}:nobody", self.cluster)
     }
@@ -59,7 +59,7 @@ impl BrokerNames {
         format!("{}:leases", self.prefix)
     }
 
-    /// A channel without subscribers.
+    /// A Redis channel without subscribers, on which the node publishes to test its connection and its permissions.
     pub(crate) fn probe_channel(&self) -> String {
         format!("{}:nobody", self.prefix)
     }
@@ -70,7 +70,7 @@ pub(crate) fn group(key: TopicKey) -> usize {
     key.0.to_be_bytes()[0].into()
 }
 
-/// The key in the name of a topic's channel.
+/// Parses the `TopicKey` at the end of the name of a topic's Redis channel.
 pub(crate) fn key_of(channel: &[u8]) -> Option<TopicKey> {
     let (_, digits) = str::from_utf8(channel).ok()?.rsplit_once(':')?;
     u64::from_str_radix(digits, 16).ok().map(TopicKey)

@@ -31,7 +31,8 @@ use crate::slots;
 /// The time between two attempts to reach a shard that is down, or to find another server for its topics.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The shard of each group of topics, as far as one session knows it. A group starts on the primary.
+/// Which server of a Redis Cluster has each group of topics (the topics that share a hash slot), as far as this node
+/// knows. At first, all groups are assigned to the primary, the server with the shared log.
 #[derive(Debug)]
 pub(crate) struct ShardMap {
     pub(crate) names: BrokerNames,
@@ -84,7 +85,8 @@ impl ShardMap {
         });
     }
 
-    /// Whether this error of a server ends the session.
+    /// Whether `error` from `server` ends all connections to Redis: the server has the shared log, or refuses this
+    /// node.
     pub(crate) fn is_fatal(&self, server: &Arc<ShardServer>, error: &RedisError) -> bool {
         self.primary.is(server) || matches!(connect_error(error.clone()), ConnectError::Refused(_))
     }
@@ -169,8 +171,8 @@ impl ShardSupervisor {
             };
             tracing::warn!(%shard, away = ?since.elapsed(), "the topics of a shard of Redis can be reached again");
             let Some(connections) = connections else { return };
-            // The session subscribes only after `serve` has marked the shard as up again: both run on this thread, and
-            // this task does not yield before that.
+            // This call only requests the subscriptions. They are sent after `serve` has marked the shard as up again,
+            // because both run on this thread, and this task does not yield before that.
             self.owners.subscribe_again(self.groups());
             opened = Ok(connections);
         }
@@ -209,7 +211,7 @@ impl ShardSupervisor {
         }
     }
 
-    /// Waits until the server serves slots again.
+    /// Reconnects to the server until it answers and has hash slots again, and returns the new connections.
     async fn reopen(&self, causes: &mut OutageCauses) -> ShardConnections {
         loop {
             sleep(RETRY_DELAY).await;

@@ -63,8 +63,8 @@ impl Engine for BrokerEngine {
             let error = format!("expected Redis 7.0 or later to route by topic in a Cluster, got {}", hello.version);
             return Err(ConnectError::Refused(error.into()));
         }
-        // The three requests run concurrently, to save round trips: the renewal of the node's lease waits for this
-        // connection.
+        // The check of the server's settings, the subscription and the test message run concurrently. That saves round
+        // trips, which would delay the renewal of the node's lease.
         let mut commands = lines.commands.clone();
         let ((), subscribed, probed) =
             tokio::join!(self.warnings.check(&mut commands, &hello.version), self.listen(&lines), self.probe(&lines));

@@ -88,8 +88,8 @@ impl Shards {
             match work(connections.clone()).await {
                 Err(error) if !self.owners.is_fatal(&shard.server, &error) => {
                     connections.handle_error(error);
-                    // The call does not return here, but through `shard.down()` below. Otherwise a flush of the adapter
-                    // could end before the shard counts as down.
+                    // This future never completes, so that the function returns through `shard.down()` below. Otherwise
+                    // a flush of the adapter could end before the shard counts as down.
                     std::future::pending().await
                 }
                 result => result,

@@ -30,8 +30,8 @@ pub(crate) struct Audience {
     pub(crate) failed_saves: u32,
     /// In a cluster: the lease under which this node owns the room, and the sessions with other nodes.
     pub(crate) cluster: Option<(Arc<Lease>, Arc<Wire>)>,
-    /// Whether a `handle_*` callback may have changed the room: it is running or was cancelled, and has not called
-    /// `skip_save`.
+    /// Whether a `handle_*` callback may have changed the room. It is set while such a callback runs, and after one was
+    /// cancelled, unless the callback has called `skip_save`.
     pub(crate) is_changing: bool,
     /// Whether the room has stopped sending. Once it has dropped a message for lack of a lease, it sends nothing more,
     /// even if a late renewal succeeds. Its members would otherwise miss that message.
@@ -70,7 +70,8 @@ impl Audience {
         self.agenda.as_ref()?.timer
     }
 
-    /// Whether the room may still answer and broadcast.
+    /// Whether the room may still answer and broadcast. In a cluster, that ends for good once this check finds the
+    /// node's lease invalid.
     pub(crate) fn serves(&mut self) -> bool {
         self.is_silent |= self.cluster.as_ref().is_some_and(|(lease, _)| !lease.serves());
         !self.is_silent
@@ -88,9 +89,9 @@ impl Audience {
         self.attendees.len() > self.guests.values().sum()
     }
 
-    /// Adds a member. Its node learns of the snapshot through the same queue as of broadcasts, so the member gets
-    /// exactly the broadcasts that are made after the snapshot. If this function refuses the join, the member stays in
-    /// the list until its leave arrives.
+    /// Adds a member. The snapshot reaches the member's node through the same queue as the broadcasts, so the member
+    /// gets exactly the broadcasts that are made after the snapshot. If this function refuses the join, the member
+    /// stays in the list until its leave arrives.
     ///
     /// Returns the reply that the caller must send. A member on another node needs a reply in only two cases: the join
     /// is refused, or the snapshot `is_unsaved`. The guest must fetch an unsaved snapshot, and gets it only when the

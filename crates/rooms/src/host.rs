@@ -108,10 +108,11 @@ impl EnvelopeHandler<'_> {
         }
     }
 
-    /// Passes a request to the room of `topic`, and returns whether the room has accepted it.
+    /// Passes a request of another node to the room of `topic`, and returns whether the room has accepted it.
     ///
-    /// If the room is not in memory, this loads it. The broker has named this node as the owner, perhaps because the
-    /// room's release is still queued. A draining node loads no room, but its rooms with tasks still accept requests.
+    /// If the room is not in memory, this loads it, because the broker has told the other node that this node is the
+    /// owner. That happens, for example, while this node's release of the room is still queued. A draining node loads
+    /// no room, but its rooms with tasks still accept requests.
     fn open(&mut self, topic: &Topic, request: RoomRequest) -> bool {
         let (offered, slot) = if let Some(slot) = self.node.find(topic) {
             (slot.post(request), slot)

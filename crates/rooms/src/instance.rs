@@ -55,7 +55,8 @@ impl RoomKind {
     }
 }
 
-/// A room and its context. All code of the application runs inside the futures, where its panics are caught.
+/// A room of any type, with its context. The application's code runs only when the futures of these methods are polled,
+/// so that its panics can be caught there.
 pub(crate) trait Instance: Send {
     fn audience(&mut self) -> &mut Audience;
     fn load(&mut self) -> BoxFuture<'_, Result<(), RoomError>>;

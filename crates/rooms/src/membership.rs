@@ -96,7 +96,8 @@ async fn join(
                 return Ok((into_result(outcome)?, stay.ok_or(ServerRefusal::Unavailable)?));
             }
             RoomAnswer::Entered(..) => unreachable!("the guest fetches the snapshot"),
-            // Another attempt would add a member whose channel ends at once.
+            // The room has already ended this channel, so do not try again: that would add a member whose channel ends
+            // at once.
             RoomAnswer::Miss { .. } if recipient.has_ended() => return Err(ServerRefusal::Unavailable.into()),
             RoomAnswer::Miss { owner, .. } => {
                 drop(stay);
@@ -209,8 +210,9 @@ impl<R: Room> Membership<R> {
         let has_skipped_call = match &answer {
             Some(RoomAnswer::Miss { .. }) => true,
             Some(RoomAnswer::Outcome(outcome)) => !kind.options.has_own_call_limit && ServerRefusal::Busy.is(outcome),
-            // Without an answer, the channel need not end here. Either the call has begun, or the room removes the
-            // member when it drops the call, or the room has ended the channels of all its members.
+            // If no answer has arrived, this code need not end the channel to keep later calls from running without
+            // this one. Either this call has begun, or the room removes the member when it drops the call, or the room
+            // has ended the channels of all its members.
             None | Some(RoomAnswer::Entered(..)) => false,
         };
         if has_skipped_call {
@@ -230,7 +232,7 @@ fn answered_here(offered: OfferResult, answer: &mut oneshot::Receiver<RoomAnswer
 }
 
 /// Waits for the answer to a call on this node. If the call is still queued at its timeout, this withdraws it and
-/// returns `Answer::Miss`.
+/// returns `RoomAnswer::Miss`.
 async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Receiver<RoomAnswer>) -> Option<RoomAnswer> {
     let mut pending = WithdrawGuard::new(slot, offered);
     match as_task(timeout(slot.kind.options.timeout, answer)).await {

@@ -39,7 +39,8 @@ pub(crate) struct NodeRooms {
     is_draining: AtomicBool,
     /// The drain no longer waits for the tasks of rooms.
     is_drain_late: AtomicBool,
-    /// The last id of a member, a call or a slot. It starts at a random number, so that nodes do not share ids.
+    /// The counter from which members, calls and each `RoomSlot` get their ids. It starts at a random number, so that
+    /// nodes do not share ids.
     id: AtomicU64,
     /// The last generation that a room was loaded with. Only used without a cluster, where no broker assigns
     /// generations.
@@ -100,8 +101,8 @@ impl NodeRooms {
         self.rooms.lock().get(topic).cloned()
     }
 
-    /// [Offers](RoomSlot::offer) a request to the room of `topic`. If this node has no such room, it creates one, which
-    /// claims the topic and is loaded.
+    /// Hands a join or a call to the room of `topic`, with [`RoomSlot::offer`]. If this node has no such room, this
+    /// creates the room, which then claims the topic and loads its state.
     pub(crate) fn offer(
         self: &Arc<Self>,
         topic: &Topic,

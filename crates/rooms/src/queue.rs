@@ -26,7 +26,8 @@ pub(crate) struct RoomQueue {
 struct QueuedRequests {
     requests: VecDeque<RoomRequest>,
     bytes: usize,
-    /// The number of requests that come from tasks.
+    /// The number of queued requests that come from the room's own tasks. They do not count towards the limit of the
+    /// queue.
     of_tasks: usize,
 }
 
@@ -66,8 +67,8 @@ impl RoomQueue {
         ticket.0 >= self.first
     }
 
-    /// Takes a join or a call out of the queue, unless the room has already begun it. A [`Request::Withdrawn`] stays at
-    /// its position.
+    /// Takes a join or a call out of the queue, unless the room has already begun it. A [`RoomRequest::Withdrawn`]
+    /// stays at its position.
     pub(crate) fn withdraw(&mut self, ticket: QueueTicket) -> Option<RoomRequest> {
         let waiting = self.waiting.as_mut()?;
         let request = waiting.requests.get_mut(ticket.0.checked_sub(self.first)? as usize)?;

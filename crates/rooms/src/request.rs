@@ -26,11 +26,11 @@ pub(crate) enum RoomRequest {
     Join(Arc<LocatedMember>, WaitingCaller),
     Call(CallOrigin, Call, WaitingCaller),
     Leave(u64),
-    /// An [`Update`](crate::task::Update) of a task.
+    /// A closure with which one of the room's tasks changes the room: an [`Update`](crate::task::Update).
     Update(Box<dyn Any + Send>),
     /// The task with this id has ended.
     TaskEnd(u64, TaskEnd),
-    /// The placeholder of a request whose caller has given up. If a member has made that call, this holds the member's
+    /// The placeholder of a join or a call whose caller has given up. For the call of a member, it holds the member's
     /// id.
     Withdrawn(Option<u64>),
 }
@@ -49,9 +49,9 @@ pub(crate) enum TaskEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallOrigin {
     Member(u64),
-    /// A route or a job.
+    /// Server code that is no member, such as an HTTP route or a background job.
     Route,
-    /// A route or a job whose call must neither load the room nor keep it loaded.
+    /// Server code that uses `call_if_loaded`: the call must neither load the room nor keep it loaded.
     RouteIfLoaded,
 }
 

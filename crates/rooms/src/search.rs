@@ -96,15 +96,15 @@ pub(crate) fn into_result(outcome: Outcome) -> Result<Payload, Refusal> {
     }
 }
 
-/// The search for the room of one topic.
+/// Finds the node that owns the room of one topic, over the repeated attempts of one join or call.
 pub(crate) struct Search {
     pub(crate) node: Arc<NodeRooms>,
     pub(crate) kind: Arc<RoomKind>,
     pub(crate) topic: Topic,
     /// The node to ask next. `None` stands for this node, which asks the broker if it does not have the room.
     owner: Option<Arc<str>>,
-    /// An owner that does not answer, while this search asks the broker about it on behalf of all searches that wait
-    /// for that owner.
+    /// The name of an owner that does not answer. It is set while this search asks the broker about that owner, on
+    /// behalf of all searches that wait for it.
     absent: Option<Arc<str>>,
     delay: Duration,
 }
@@ -116,7 +116,8 @@ impl Search {
         Ok(Self { node, kind, topic, owner, absent: None, delay: FIRST_DELAY })
     }
 
-    /// The session with the presumed owner. `None` if that is this node, or a node that does not answer.
+    /// The session with the node that is believed to own the room. `None` if that is this node, or a node that does not
+    /// answer.
     pub(crate) fn guest(&self) -> Option<(&RoomCluster, SessionId)> {
         let cluster = self.node.cluster.get()?;
         Some((cluster, cluster.wire.session_with(self.owner.as_ref()?)?))

@@ -42,7 +42,7 @@ struct RoomSlotState {
 /// [`Runner::start_on_worker`].
 pub(crate) type Start = fn(Box<Runner>, Work);
 
-/// The result of offering a request.
+/// What has happened to a request that was handed to a room with [`RoomSlot::offer`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OfferResult {
     Started,
@@ -85,7 +85,7 @@ impl Work {
 }
 
 impl RoomSlot {
-    /// A slot whose runner has not started yet.
+    /// Creates the entry of a room that is not claimed or loaded yet.
     pub(crate) fn new(id: u64, topic: Topic, kind: Arc<RoomKind>, worker: WorkerId) -> Self {
         let (generation, is_superseded, state) = Default::default();
         Self { id, topic, kind, worker, generation, is_superseded, state }
@@ -176,7 +176,7 @@ impl RoomSlot {
         runner.map(|runner| runner.start_on_worker(Work::Wake)).is_some()
     }
 
-    /// Closes the queue, and returns the requests that still wait. Later requests get `Answer::Miss`.
+    /// Closes the queue, and returns the requests that still wait. Later requests get `RoomAnswer::Miss`.
     pub(crate) fn end(&self) -> Vec<RoomRequest> {
         let mut state = self.state.lock();
         state.has_ended = true;

@@ -49,7 +49,8 @@ const EVENTS: [RoomEvent; 10] = {
     [Loaded, Unloaded, NotLoaded, NotSaved, Lost, ChangesLost, Panicked, Hung, NoSnapshot, TasksCancelled]
 };
 
-/// The events of the current period.
+/// Counts how often each `RoomEvent` has happened in the current `PERIOD`, so that only the first rooms get their own
+/// log lines.
 #[derive(Default)]
 pub(crate) struct RoomLogSummary {
     counts: [AtomicU64; EVENTS.len()],
@@ -66,7 +67,7 @@ impl RoomLogSummary {
         earlier < MAX_LINES
     }
 
-    /// Ends each period `PERIOD` after its first event. Never returns.
+    /// Calls `end_period` whenever `PERIOD` has passed since the first event of a period. Never returns.
     pub(crate) async fn run(&self) {
         loop {
             self.begun.notified().await;
@@ -98,7 +99,8 @@ impl RoomLogSummary {
     }
 }
 
-/// Logs the last counts. Rooms that a drain cancels end later than the task that normally logs them.
+/// Logs the counts that are not logged yet. A drain can cancel rooms after the task that normally logs the counts has
+/// ended.
 impl Drop for RoomLogSummary {
     fn drop(&mut self) {
         self.end_period();

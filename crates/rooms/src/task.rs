@@ -113,7 +113,7 @@ where
     RoomTask { abort: running.abort_handle(), is_cancelled }
 }
 
-/// A guard that sends `Request::TaskEnd` to the room when a task has finished, was cancelled or has panicked.
+/// A guard that sends `RoomRequest::TaskEnd` to the room when a task has finished, was cancelled or has panicked.
 struct EndNotice {
     address: Arc<dyn RoomAddress>,
     id: u64,

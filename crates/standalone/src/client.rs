@@ -17,8 +17,7 @@ use crate::member::{CLIENT_EVENT, MAX_PUSH_BYTES, Member};
 /// How often a connection may push to one topic.
 const PUSHES: Rate = Rate::per_second(20).with_burst(100);
 
-/// The socket of the standalone server: one connected client, with the claims of its newest token. See the
-/// [module](self).
+/// The socket of the standalone server: one connected client, with the claims of its newest token.
 pub(crate) struct Client {
     /// `None` if the client has no token.
     pub(crate) claims: Mutex<Option<UserClaims>>,

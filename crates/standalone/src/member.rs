@@ -23,7 +23,7 @@ pub(crate) const MAX_PUSH_BYTES: usize = 64 << 10;
 const HIDDEN: &[&str] = &[events::DISCONNECT];
 const HIDDEN_WITHOUT_PRESENCE: &[&str] = &[events::DISCONNECT, PRESENCE_STATE, PRESENCE_DIFF];
 
-/// The channel of the standalone server: one client in one topic. See the [module](self).
+/// The channel of the standalone server: one client in one topic.
 pub(crate) struct Member {
     /// The claims of the token in the join, if it had one.
     claims: Option<Box<UserClaims>>,
@@ -37,7 +37,7 @@ struct JoinCredentials {
     token: Option<String>,
 }
 
-/// The payload of [`CLIENT_EVENT`].
+/// A client's push as the other members receive it: the payload of the event [`CLIENT_EVENT`].
 #[derive(Serialize)]
 struct RelayedPush<'a> {
     from: &'a str,

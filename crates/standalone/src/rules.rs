@@ -38,7 +38,7 @@ impl BitOr for Rights {
     }
 }
 
-/// A pattern of topics, and the rights that it gives in the topics that match. See the [module](self).
+/// A pattern of topics, and the rights that it gives in the topics that match.
 #[derive(Debug)]
 pub(crate) struct TopicRule {
     pattern: Box<str>,

@@ -163,7 +163,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
                 self.presence.show_state(cx).await;
                 Outcome::NoReply
             }
-            // The check above has found no expiry, so the client has renewed its token in time.
+            // The timer has fired for an old token. The check at the start of this function has found the current token
+            // valid, so the client has renewed it in time.
             Ok(ChannelInfo::Expired) => Outcome::NoReply,
             Err(info) => {
                 if let (Some(replay), Ok(broadcast)) = (&mut self.replay, info.take()) {
@@ -210,8 +211,8 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
             if self.grants.presence_write && !grants.presence_write {
                 self.presence.untrack(cx);
             }
-            // New rights to read take effect at the next join: which events the client does not receive is fixed when
-            // it joins.
+            // Only the rights to write are updated. New rights to read take effect at the next join, because the join
+            // decides which events the client receives.
             self.grants = Grants {
                 broadcast_write: grants.broadcast_write,
                 presence_write: grants.presence_write,

@@ -19,7 +19,8 @@ pub(crate) struct RealtimeJoin {
     pub(crate) replay: Option<Map<String, Value>>,
     /// Whether the client requests missed messages in Wingbeat's way, with `phx_history`.
     pub(crate) recovers: bool,
-    /// Whether the client wants a message when broadcasts from the database will reach it.
+    /// Whether the client asks, with `replication_ready`, to be told as soon as it can receive broadcasts from the
+    /// database.
     pub(crate) awaits_replication: bool,
     /// Whether the client wants presence events. True if the client does not say, because clients from before 2025
     /// always expect them.

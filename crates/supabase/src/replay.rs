@@ -135,7 +135,7 @@ fn marked(broadcast: &Broadcast) -> Payload {
     marked.unwrap_or_else(|| payload.clone())
 }
 
-/// Adds `meta` to `{"event", "payload", "type"}`. Keeps an id that the sender has set.
+/// Adds the field `meta` to the JSON object of a broadcast. If the sender has set `meta.id`, that id stays.
 fn mark(json: &RawValue, mut meta: Value) -> Option<Payload> {
     #[derive(Serialize)]
     #[serde(untagged)]

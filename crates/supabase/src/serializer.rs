@@ -52,7 +52,7 @@ impl Serializer for SupabaseV1 {
         false
     }
 
-    /// Returns true, because every broadcast is text.
+    /// Returns true: version 1 sends every broadcast as text, which can carry the position in a history.
     fn carries_position(&self, _: &Outgoing<'_>) -> bool {
         true
     }

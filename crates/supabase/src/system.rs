@@ -5,7 +5,8 @@ use serde::Serialize;
 /// The event name of the `system` messages.
 pub(crate) const SYSTEM: &str = "system";
 
-/// The status of a message after which the channel ends, and in protocol 2 of every error.
+/// The `status` of a `system` message after which the channel ends. In version 2 of the protocol, all other errors have
+/// this status, too.
 pub(crate) const ERROR: &str = "error";
 
 /// The status in protocol 1 of an error after which the channel continues. It cannot be [`ERROR`]: after that status,
@@ -28,7 +29,7 @@ pub(crate) struct SystemMessage<'a> {
 pub(crate) const NO_POSTGRES_CHANGES: &str =
     "postgres_changes is not supported: this server has no database. Broadcast and presence work on this channel";
 
-/// The answer to a join that waits for broadcasts from a database.
+/// The error text for a client that joins with `replication_ready`, and so waits for broadcasts from a database.
 pub(crate) const NO_REPLICATION: &str =
     "replication_ready is not supported: this server has no database. Broadcasts of clients work on this channel";
 

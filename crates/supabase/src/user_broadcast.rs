@@ -72,7 +72,8 @@ pub struct EventTooLong(pub usize);
 /// A parsed broadcast in binary form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UserBroadcast<'a> {
-    /// `head` has the lengths of event and metadata, and the encoding; `rest` has everything after it.
+    /// The first three bytes: the length of the event, the length of the metadata, and the encoding. `rest` has all
+    /// later bytes.
     pub(crate) head: [u8; HEAD],
     pub(crate) rest: &'a [u8],
     pub(crate) event: &'a str,

@@ -15,7 +15,8 @@ pub use shared::SharedBucket;
 #[cfg(feature = "runtime")]
 pub use table::BucketTable;
 
-/// How a bucket fills. It is an argument of each call, so that a connection does not store it.
+/// The rate and the capacity of a token bucket. Each call takes them as an argument, so that the buckets of many
+/// connections need not each store a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refill {
     /// The time in which the bucket gains one token.

@@ -93,7 +93,8 @@ impl ServerKind {
                 format!("bind 127.0.0.1\nport {port}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\nappendfsync no\n")
             }
             Self::Sentinel => format!("bind 127.0.0.1\nport {port}\ndir \"{folder}\"\n"),
-            // With `mmap`, dynamic shared memory is in the folder, and is removed with it.
+            // With `mmap`, PostgreSQL keeps its dynamic shared memory in the server's folder, so removing the folder
+            // frees that memory.
             Self::Postgres => format!(
                 "listen_addresses = '127.0.0.1'\nport = {port}\nunix_socket_directories = '{folder}'\nfsync = off\n\
                  shared_buffers = 16MB\ndynamic_shared_memory_type = mmap\n"

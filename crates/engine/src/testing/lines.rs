@@ -61,7 +61,8 @@ pub async fn an_outage_is_two_lines_without_credentials<A: Adapter>(
     let killed_at = Instant::now();
     server.kill();
     node.connected(false).await;
-    // The first attempt of this node fails, and the other node has tried again by then.
+    // A second node starts during the outage. `start` waits until its first attempt to connect has failed, and by then
+    // the first node has tried to reconnect, too.
     let late = AdapterNode::start(connect());
     server.start();
     for node in [&node, &late] {

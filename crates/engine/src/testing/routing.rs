@@ -162,7 +162,8 @@ async fn a_leave_and_a_join_keep_the_subscription<A: Adapter>(sender: &AdapterNo
 }
 
 async fn both_hear_each_broadcast_once<A: Adapter>(nodes: [&AdapterNode<A>; 2]) {
-    // Each pair has its own topic, so that no broadcast of the pair before is still on its way.
+    // Each pair of nodes has its own topic, so that it cannot receive a late broadcast from the test of the previous
+    // pair.
     let topic = format!("routed:{}:{}", nodes[0].adapter.node_name(), nodes[1].adapter.node_name());
     let mut subscriptions = [nodes[0].subscribe(&topic).await, nodes[1].subscribe(&topic).await];
     for (n, sender) in (0..).zip([0, 0, 1, 1, 0]) {

@@ -127,7 +127,8 @@ impl Server {
         let id = self.child.as_ref().expect("the server runs").id();
         let status = Command::new("sh").arg("-c").arg(format!("kill -{name} {id}")).status();
         assert!(status.is_ok_and(|status| status.success()), "the signal {name} cannot be sent");
-        // Waits until all threads have stopped. They keep running until one of them has received the signal.
+        // Waits until all threads of the server have stopped. `kill` can return earlier: the threads keep running until
+        // one of them has handled the signal.
         while name == "STOP" && has_running_thread(id) {
             thread::yield_now();
         }

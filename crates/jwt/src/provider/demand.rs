@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The time between fetches for unknown keys, once the burst is used.
+/// The least time between two fetches that tokens with unknown keys cause, after `BURST` such fetches in a row.
 pub(super) const PERIOD: Duration = Duration::from_secs(5);
 
 /// How many fetches for unknown keys may follow each other at once.
@@ -28,7 +28,8 @@ pub(super) enum FetchDecision {
 }
 
 impl FetchLimiter {
-    /// Creates the state in which the first fetch is already requested, because the thread begins it by itself.
+    /// Creates a limiter in which the first fetch counts as requested, because the thread that fetches keys begins that
+    /// fetch by itself.
     pub(super) fn new(now: Instant) -> Self {
         Self { begun: 0, is_asked: true, rested_at: now }
     }

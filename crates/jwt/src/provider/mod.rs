@@ -83,7 +83,8 @@ impl Provider {
         }
     }
 
-    /// Makes sure that a fetch follows the one with the number `seen`. The error is the time until that is allowed.
+    /// Makes sure that the keys are fetched again after the fetch with the number `seen`. If the rate limit forbids
+    /// that, the error is the time until it allows a fetch.
     fn ask(&self, seen: u64) -> Result<(), Duration> {
         let mut demand = self.demand.lock();
         match demand.ask(seen, Instant::now()) {
@@ -123,8 +124,8 @@ impl FetchThread {
 
     fn begin(&self) -> u64 {
         let mut demand = self.demand.lock();
-        // A request for a fetch may have arrived just after the pause ended. This fetch serves it, so the request is
-        // discarded.
+        // Another thread may have requested a fetch just after this thread stopped waiting. The fetch that begins now
+        // serves that request, so this line discards it.
         _ = self.woken.try_recv();
         demand.handle_begin()
     }

@@ -58,7 +58,7 @@ pub(super) enum TlsMode {
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Roots {
-    /// The user's `root.crt`, if it exists.
+    /// The file `root.crt` in the user's folder for PostgreSQL, if that file exists.
     Default,
     File(PathBuf),
     System,

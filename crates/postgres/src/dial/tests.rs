@@ -14,7 +14,7 @@ fn read(text: &str, variables: &[(&str, &str)]) -> Result<ConnectionSettings, St
     ConnectionSettings::new(&ConnectionParameters::parse(text, variable)?, "/default")
 }
 
-/// The hosts, the user, the password, the database and the mode.
+/// Returns the hosts, the user, the password, the database and the TLS mode as one string, for a comparison.
 fn summary(ConnectionSettings { hosts, config, tls, .. }: ConnectionSettings) -> String {
     let hosts: Vec<_> = hosts.iter().map(|host| format!("{}:{}", host.name, host.port)).collect();
     let password = config.get_password().map(|bytes| str::from_utf8(bytes).unwrap());

@@ -21,7 +21,7 @@ const CHECK_PUBLICATIONS: &str = "DO $$ BEGIN IF EXISTS (SELECT FROM pg_publicat
     RAISE 'a publication FOR ALL TABLES would send its rows to subscribers, which need the tables first';
 END IF; END $$;";
 
-/// Checks the schema whenever the node connects, and creates or upgrades it if the node may. See the [module](self).
+/// Checks the schema whenever the node connects. If the schema is missing or too old, tries to create or upgrade it.
 #[derive(Debug)]
 pub(crate) struct Installer {
     schema: Schema,

@@ -75,7 +75,8 @@ impl PhoenixBridge {
         self.tracker.as_ref()?.start(presences, Arc::downgrade(link), self.structs.clone())
     }
 
-    /// Call this when a new connection has subscribed to the channel.
+    /// Tells the Tracker, if presences are shared, that a new connection has subscribed to the Redis channel of
+    /// Phoenix.
     pub(crate) fn handle_subscribed(&self) {
         self.tracker.iter().for_each(TrackerHandle::handle_subscribed);
     }

@@ -13,10 +13,11 @@ use tokio::time::{Instant, sleep};
 /// The time between two requests that ask the broker whether an absent node still owns a room.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// An absent node is removed from the list if no search has asked the broker about it for this long.
+/// A node that owns rooms but does not answer is removed from `AbsentNodes` if no join or call has asked the broker
+/// about it for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
-/// For each absent node: when a search has last asked the broker about it.
+/// For each node that owns rooms but does not answer: when a waiting join or call has last asked the broker about it.
 #[derive(Default)]
 pub(crate) struct AbsentNodes(Mutex<BTreeMap<Arc<str>, Instant>>);
 
@@ -35,8 +36,8 @@ impl AbsentNodes {
         }
     }
 
-    /// Lets all searches that wait for `node` continue. Call this if the broker no longer names `node` as an owner, or
-    /// if `node` answers again.
+    /// Lets all joins and calls that wait for `node` continue. Call this if the broker no longer names `node` as an
+    /// owner, or if `node` answers again.
     pub(crate) fn forget(&self, node: &str) {
         self.0.lock().remove(node);
     }

@@ -54,12 +54,14 @@ pub(super) struct MessagePiece {
     pub(super) stream: Option<u64>,
 }
 
-/// The send queue of one session, which serves the rooms round robin. See the [module](self).
+/// The messages that wait to be sent to one other node. Each room has its own queue, and these queues are served round
+/// robin.
 #[derive(Debug)]
 pub(super) struct FairQueue {
     part_bytes: usize,
     lanes: BTreeMap<SendLane, LaneQueue>,
-    /// The lanes whose first message is short, in the order in which they are served. `long` has the other lanes.
+    /// The rooms' queues (lanes) whose first message is short, in the order in which they are served. `long` has the
+    /// other lanes.
     short: VecDeque<SendLane>,
     long: VecDeque<SendLane>,
     /// The bytes of short messages that were sent since the last part of a long message.
@@ -116,7 +118,7 @@ impl FairQueue {
         true
     }
 
-    /// Drops the unsent part of the body of the answer to the request `id`.
+    /// If the answer to the request `id` is still queued, drops the part of its body that was not sent yet.
     pub(super) fn cut_answer(&mut self, lane: SendLane, id: u64) {
         let Some(queue) = self.lanes.get_mut(&lane) else { return };
         let is_due =
@@ -176,7 +178,8 @@ impl FairQueue {
         Some(piece)
     }
 
-    /// Puts `lane` at the end of `short` or `long`, by the size of its first message. Removes the lane if it is empty.
+    /// Schedules the next message of a room's queue: appends `lane` to the list `short` or `long`, by the size of that
+    /// message. Removes the lane if it has no message.
     fn line_up(&mut self, lane: SendLane) {
         match self.lanes.get(&lane).and_then(|queue| queue.pieces.front()) {
             Some(first) if first.body.len() > self.part_bytes => self.long.push_back(lane),

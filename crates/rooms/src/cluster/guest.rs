@@ -80,7 +80,7 @@ impl Drop for SentRequestGuard<'_> {
     }
 }
 
-/// The requests that this node sends to owners.
+/// The methods that send joins, calls and leaves to the owners of rooms, and that end the channels of local members.
 impl Guest {
     pub(super) fn new(wire: Arc<Wire>, endpoint: EndpointHandle) -> Self {
         Self { wire, endpoint, state: Mutex::default(), window: Semaphore::new(2 * PART_BYTES) }
@@ -91,8 +91,8 @@ impl Guest {
         self.wire.node(self.state.lock().mirrors.get(topic)?.session)
     }
 
-    /// Joins a room on another node. If the owner does not answer, this returns `Answer::Miss`, because it is safe to
-    /// repeat a join. Call [`leave`](Self::leave) later, whatever the result.
+    /// Joins a room on another node. If the owner does not answer, this returns `RoomAnswer::Miss`, because it is safe
+    /// to repeat a join. Call [`leave`](Self::leave) later, whatever the result.
     pub(crate) async fn join(
         &self,
         session: SessionId,
@@ -134,7 +134,7 @@ impl Guest {
         }
     }
 
-    /// Sends a `Join` or a `Fetch`, and waits for the answer. Returns `Answer::Miss` if the owner stops answering.
+    /// Sends a `Join` or a `Fetch`, and waits for the answer. Returns `RoomAnswer::Miss` if the owner stops answering.
     async fn request(
         &self,
         session: SessionId,
@@ -215,7 +215,7 @@ impl Guest {
     }
 }
 
-/// The messages that this node receives from owners.
+/// The methods that handle messages from the owners of rooms.
 impl Guest {
     /// Handles a message from the owner of a room. `is_owned` gets the message's topic and generation, and returns
     /// whether this node owns that room itself. If so, a broadcast or a snapshot is dropped.
@@ -240,7 +240,8 @@ impl Guest {
                 let kind = if binary { BodyKind::Binary } else { BodyKind::Json };
                 let to_fetch = bytes.map(|bytes| RoomAnswer::Entered(kind, bytes));
                 let answer = snapshot.map(|snapshot| RoomAnswer::Outcome(Outcome::ok(snapshot))).or(to_fetch);
-                // If a condition fails, `sender` is dropped, and the join gets `Answer::Miss`.
+                // If one of these conditions fails, `sender` is dropped. The join then gets `RoomAnswer::Miss`, and is
+                // tried again.
                 if let Some(SentRequest { sender, joiner: Some((topic, recipient)), .. }) = state.requests.remove(&id)
                     && let Some(answer) = answer
                     && !is_owned(&topic, generation)
@@ -273,7 +274,8 @@ impl Guest {
         }
     }
 
-    /// Handles a kick that the owner repeats after the end of its session.
+    /// Handles a kick that the room's owner has sent again, because the session between the two nodes ended before the
+    /// kick was known to have arrived.
     pub(crate) fn handle_late_kick(&self, member: u64) {
         if let Some(recipient) = self.state.lock().failed.take(member) {
             Dismissal::apply(Some(Dismissal::Kicked), &recipient);

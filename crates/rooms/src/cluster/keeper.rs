@@ -63,7 +63,7 @@ enum LeaseEnd {
 pub(crate) enum NotGranted {
     /// The node with this name owns the room.
     Held(Arc<str>),
-    /// Another attempt may soon succeed.
+    /// The broker has not granted the room and has named no owner, but another attempt may soon succeed.
     NotYet,
     BrokerAway,
 }

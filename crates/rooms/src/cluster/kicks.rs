@@ -12,7 +12,8 @@ use wingbeat_channels::hooks::Recipient;
 
 use crate::Map;
 
-/// How long an owner remembers a kick, and a guest a failed member. A kick is lost if an outage lasts longer.
+/// How long an owner remembers a kick, and how long a guest remembers a member whose channel has ended with
+/// `phx_error`. A kick is lost if an outage lasts longer.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// If a guest still uses its session this long after a kick, it has received the kick. A guest that misses a message
@@ -22,8 +23,8 @@ const ARRIVED_AFTER: Duration = Duration::from_secs(30);
 /// The most kicks that an owner remembers, which take 2 MiB. Beyond this, it forgets the oldest.
 const MAX_KICKS: usize = 1 << 16;
 
-/// The limit for the memory of all remembered failed members. Each counts as `FAILED_MEMBER_BYTES` plus its topic.
-/// Beyond the limit, the oldest are forgotten.
+/// The limit for the memory in which a guest remembers members whose channels have ended with `phx_error`. Each counts
+/// as `FAILED_MEMBER_BYTES` plus its topic. Beyond the limit, the oldest are forgotten.
 const MAX_FAILED_BYTES: usize = 64 << 20;
 const FAILED_MEMBER_BYTES: usize = 256;
 

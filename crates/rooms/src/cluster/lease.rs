@@ -19,8 +19,8 @@ const DOUBT: Duration = Duration::from_millis(2500);
 /// One lease, from its beginning until all its rooms have ended.
 pub(crate) struct Lease {
     pub(crate) id: u64,
-    /// The node must not claim a room before this time. After the broker has lost its data, other nodes may serve their
-    /// rooms until then.
+    /// The node must not claim a room before this time. If the broker has lost its data, other nodes may not have
+    /// noticed yet, and may serve their rooms until this time.
     pub(crate) claims_from: Instant,
     begun_at: Instant,
     /// When the last successful renewal was sent, in milliseconds after `begun_at`.
@@ -89,7 +89,7 @@ impl Lease {
         self.is_given_up.store(true, Ordering::SeqCst);
     }
 
-    /// Counts a room until the receiver is dropped.
+    /// Counts one more room as running under this lease, until the returned receiver is dropped.
     pub(super) fn count_room(&self) -> watch::Receiver<()> {
         self.rooms.subscribe()
     }

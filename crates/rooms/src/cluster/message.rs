@@ -16,10 +16,12 @@ use wingbeat_channels::{Outcome, Payload, Reason, Reply, hooks};
 pub(super) struct WireHead<M> {
     /// The sessions that the message belongs to: each session's id, and the message's sequence number in that session.
     pub(super) to: Vec<(u64, u64)>,
-    /// The message went to all nodes, so a receiver that knows none of its sessions must not answer with a `Reset`.
+    /// Whether the message was sent to all nodes. If so, a receiver that knows none of the sessions in `to` must not
+    /// answer with a `Reset`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) all: bool,
-    /// The body is split: this message has its end, and earlier [`Part`](Message::Part) messages had the rest.
+    /// Whether the body is split: this message has its end, and earlier [`Part`](WireMessage::Part) messages had the
+    /// rest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) split: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,13 +74,13 @@ pub(crate) enum WireMessage<'a> {
     /// A part of a split body. The last part is sent with the message that the body belongs to.
     Part,
 
-    /// The body is the member's meta.
+    /// Asks the owner to admit a member to the room. The body is the member's meta.
     Join {
         id: u64,
         topic: Cow<'a, str>,
         socket_id: Option<Cow<'a, str>>,
     },
-    /// The body is the call, in a form of `call.rs`.
+    /// Asks the owner to run a call. The body is the call, as JSON or in the binary form that `call.rs` describes.
     Call {
         id: u64,
         topic: Cow<'a, str>,
@@ -102,7 +104,7 @@ pub(crate) enum WireMessage<'a> {
         id: u64,
         generation: u64,
         bytes: Option<usize>,
-        /// The snapshot to fetch is not JSON.
+        /// Whether the snapshot that the guest must fetch is bytes instead of JSON.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         binary: bool,
     },
@@ -203,7 +205,7 @@ impl WireMessage<'_> {
         }
     }
 
-    /// The message and the body that carry an outcome.
+    /// Builds the `Answer` message, and its body, that carry the `outcome` of the request `id` to another node.
     pub(crate) fn answer(id: u64, outcome: Outcome) -> (Self, Option<Payload>) {
         let (reason, reply) = match outcome {
             Outcome::NoReply => (None, None),
@@ -253,7 +255,7 @@ pub(super) fn decode(input: &[u8]) -> Result<(WireHead<WireMessage<'static>>, &[
     Ok((serde_json::from_slice(lines.next().unwrap_or_default())?, lines.next().unwrap_or_default()))
 }
 
-/// The kind and the bytes of a body.
+/// Converts a payload to the body of a message between nodes: whether it is JSON or binary, and its bytes.
 pub(crate) fn body(payload: Option<&Payload>) -> (Option<BodyKind>, &[u8]) {
     match payload {
         Some(Payload::Json(json)) => (Some(BodyKind::Json), json.get().as_bytes()),

@@ -10,8 +10,8 @@ use super::fair_queue::FairQueue;
 use super::message::{WireHead, WireMessage};
 use super::window::SendWindow;
 
-/// If a node has sent nothing for this long, it gets no new requests. A request that was never sent can be refused
-/// safely, or can wait for a new owner.
+/// If the other node has sent nothing for this long, this node sends it no new joins or calls. A request that was never
+/// sent can be refused safely, or can wait for a new owner.
 const SILENCE: Duration = Duration::from_millis(2500);
 
 /// The largest body, in bytes. A larger one ends its session.

@@ -42,7 +42,8 @@ struct UnfetchedSnapshots {
     /// The members whose snapshots wait for a save. The value is whether the member's node has already asked for the
     /// snapshot.
     held: HashMap<u64, bool>,
-    /// The members that were dismissed before they had their snapshots, each with the end of its grace period.
+    /// The members whose channels the room has ended before they had fetched their snapshots. Each has the time at
+    /// which its snapshot is dropped.
     dismissed: VecDeque<(Instant, u64)>,
 }
 

@@ -7,7 +7,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The smallest size of the window, in parts of a split body. The first and the largest size follow.
+/// The smallest size of the window of unacknowledged bytes, as a multiple of the size of one part of a split body.
+/// `FIRST_PARTS` is the initial size, and `MOST_PARTS` the largest.
 const LEAST_PARTS: usize = 2;
 const FIRST_PARTS: usize = 8;
 const MOST_PARTS: usize = 128;
@@ -19,7 +20,8 @@ const GROW_BELOW: Duration = Duration::from_millis(750);
 /// A window is halved if an acknowledgement takes longer than this.
 const SHRINK_ABOVE: Duration = Duration::from_millis(1500);
 
-/// The limit for the unacknowledged bytes of one session. See the [module](self).
+/// Limits the bytes that this node has sent to another node without an acknowledgement. The limit adapts to the delay
+/// of the acknowledgements.
 #[derive(Debug)]
 pub(super) struct SendWindow {
     part_bytes: usize,

@@ -83,7 +83,7 @@ enum EnvelopeTarget<'a> {
     All,
 }
 
-/// The methods that send messages.
+/// The methods that send messages to other nodes.
 impl Wire {
     pub(super) fn new(adapter: Arc<dyn Adapter>) -> Self {
         let (sessions, snapshots, kicks, log) = Default::default();
@@ -179,8 +179,8 @@ impl Wire {
                 missed.push(id);
             }
         }
-        // A body that needs several envelopes can only be reassembled within a session. So nodes that only have
-        // subscribers do not get it.
+        // A body that needs several envelopes can only be reassembled within a session. So a node that has subscribers
+        // of the topic, but no members of the room, does not get such a broadcast.
         if is_large && together.is_empty() {
             return missed;
         }
@@ -216,8 +216,8 @@ impl Wire {
         }
         let before = session.sent;
         let is_sent = self.split(message, body, |head, body| self.transmit_next(id, session, head, body));
-        // If nothing of a join or a call was sent, its sequence number is used again. The caller learns of the failure,
-        // so there is no need for a missing number that would end the session.
+        // If no part of a join or a call was sent, its sequence number is used again. The caller gets the failure as
+        // the result, so the session need not end, as it would after a missing number.
         if !is_sent && matches!(message, WireMessage::Join { .. } | WireMessage::Call { .. }) {
             session.sent -= u64::from(session.sent == before + 1);
         }
@@ -393,7 +393,7 @@ impl Wire {
     }
 }
 
-/// The methods that receive messages.
+/// The methods that receive messages from other nodes.
 impl Wire {
     /// Decodes an envelope, checks its sequence numbers, and reassembles a split body.
     pub(crate) fn receive(&self, envelope: &Envelope) -> DecodedEnvelope {

@@ -27,7 +27,7 @@ enum NotOpened {
     /// The callers may try again. This holds the name of the owner, if the broker has named one.
     Elsewhere(Option<Arc<str>>),
     Refused(Refusal),
-    /// No request has needed the room.
+    /// No waiting request has needed the room to be loaded, for example because all of them come from `call_if_loaded`.
     NotNeeded,
 }
 
@@ -38,7 +38,8 @@ impl From<ServerRefusal> for NotOpened {
 }
 
 impl Runner {
-    /// Claims and loads the room. If that fails, answers `first` and all other requests that wait.
+    /// Claims and loads the room, and returns `first`, the work that has started it. If that fails, this answers
+    /// `first` and all other waiting requests, and returns `None`.
     pub(super) async fn open(&mut self, mut first: Work) -> Option<Work> {
         let Err(failure) = self.try_open(&mut first).await else { return Some(first) };
         self.node.remove(&self.slot);
@@ -107,8 +108,8 @@ impl Runner {
                 NotGranted::NotYet => NotOpened::Elsewhere(None),
                 NotGranted::BrokerAway => ServerRefusal::Unavailable.into(),
             })?;
-        // The order matters. Once the generation is stored, this node admits no more members to another node's room of
-        // this topic. So the next line ends the last of those members.
+        // Store the generation first: from then on, this node lets no client join this topic's room on another node.
+        // `end_mirror` then ends the channels of the clients that have already joined there, and misses none.
         self.slot.generation.store(tenure.generation, Ordering::Relaxed);
         cluster.guest.end_mirror(&self.slot.topic, |_| true);
         let audience = self.instance.audience();
@@ -247,8 +248,8 @@ impl Drop for Runner {
         // their loss is logged.
         self.note_change();
         self.instance.audience().agenda = None;
-        // Drop the application's room before the node removes its slot. The room may hold a file that its next load
-        // needs.
+        // Drop the application's room before the node removes its `RoomSlot`, which allows the topic to be loaded
+        // again. The room may hold a file that the next load needs.
         if catch_unwind(AssertUnwindSafe(|| self.instance.unload())).is_err() {
             tracing::error!(room = self.slot.kind.type_name, "a Drop panicked");
         }

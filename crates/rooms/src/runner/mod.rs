@@ -61,7 +61,7 @@ enum RunnerPhase {
     Claiming,
     /// From this phase on, the room counts towards `max_rooms`.
     Loading,
-    /// The room is loaded. The value is the cause of its end that is reported if the runner is dropped now.
+    /// The room is loaded. If the runner is dropped now, it reports this value as the cause of the room's end.
     Loaded(RoomEnd),
 }
 
@@ -184,7 +184,7 @@ impl Runner {
         self.instance.audience().agenda.is_some()
     }
 
-    /// Whether the timer is due, or `load` has ended the room.
+    /// Whether the room's timer is due, or `load` has called `RoomContext::end`.
     fn has_due_agenda(&mut self) -> bool {
         self.instance.audience().agenda.as_ref().is_some_and(|agenda| agenda.is_finished || agenda.is_timer_due(now()))
     }
@@ -217,7 +217,8 @@ impl Runner {
         Ok(())
     }
 
-    /// Carries out the kicks and the end that the last callback has requested. Drops the agenda if it is then empty.
+    /// Carries out what the last callback has requested: runs `handle_leave` for the kicked members, and ends the room
+    /// if it has called `end`. Then drops the [`Agenda`](crate::agenda::Agenda) if it is empty.
     async fn follow_agenda(&mut self) -> Result<(), RoomEnd> {
         while let Some(attendee) = self.instance.audience().agenda().kicked.pop() {
             self.handle_leave(&attendee.member).await?;

@@ -44,7 +44,7 @@ impl Runner {
     async fn handle_call(&mut self, from: Option<u64>, call: Call, caller: WaitingCaller) -> Result<(), RoomEnd> {
         let attendee = from.and_then(|id| self.instance.audience().attendee(id).cloned());
         if from.is_some() && attendee.is_none() {
-            // The member has entered an earlier generation, or was removed.
+            // The caller is no member of this room: it has joined an earlier generation of the room, or was removed.
             caller.answer(ServerRefusal::Unavailable);
             return Ok(());
         }

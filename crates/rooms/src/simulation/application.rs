@@ -85,13 +85,14 @@ pub(super) struct Board {
     unanswered: Vec<CallId>,
     /// When the timer is due.
     deadline: Option<Instant>,
-    /// `handle_timer` has set the timer without a delay, so the requests that wait go first.
+    /// Whether `handle_timer` has set the timer again without a delay. Waiting joins and calls may then run although
+    /// the timer is due.
     is_timer_repeated: bool,
     has_failed_save: bool,
 }
 
 impl Board {
-    /// Delays a callback now and then. During an outage of callbacks, the callback may also hang or panic.
+    /// Delays a callback now and then. During an `OutageKind::Callbacks`, the callback may also hang or panic.
     async fn stumble(&self, node: NodeId) {
         let time = world(|world| {
             if !world.is_hit(OutageKind::Callbacks) {
@@ -264,8 +265,8 @@ impl Room for Board {
         }
     }
 
-    /// Broadcasts only while faults last. A later broadcast would reveal each lost one, so the loss of a room's last
-    /// broadcast would never be tested.
+    /// Broadcasts at each tick, but only until the simulated faults end. If the ticks went on, the next broadcast would
+    /// reveal each lost one, and the loss of a room's last broadcast would never be tested.
     async fn handle_tick(&mut self, _: Duration, cx: &mut RoomContext<Self>) {
         cx.skip_save();
         if world(|world| world.now < world.faults_until) {
@@ -324,7 +325,8 @@ impl Channel for BoardChannel {
     type Socket = BoardSocket;
     type In = Edit;
 
-    /// Sometimes waits after it has entered the room. During an outage of callbacks, it may then refuse the join.
+    /// Enters the room, and sometimes waits before it replies. During an `OutageKind::Callbacks`, it may then refuse
+    /// the join.
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let (membership, snapshot) = enter(cx, Payload::empty()).await?;
         if let Some(time) = world(|world| world.random.chance(25).then(|| world.random.within(1..600))) {

@@ -18,9 +18,9 @@ pub(super) struct LeaseBroker {
     /// When the broker last lost its data.
     forgot_at: Option<Millis>,
     has_kept_epoch: bool,
-    /// The node of each lease, and its end.
+    /// For each lease: its node, and the time at which it expires.
     leases: BTreeMap<u64, (NodeId, Millis)>,
-    /// The lease and the generation of each topic.
+    /// For each topic: the lease that owns its room, and the room's generation.
     owners: BTreeMap<String, (u64, u64)>,
     generation: u64,
 }
@@ -33,7 +33,7 @@ impl LeaseBroker {
         *self = Self { epoch, forgot_at, has_kept_epoch: keeps_epoch, generation, ..Self::default() };
     }
 
-    /// Whether a lease that has not ended still has the topic of this generation.
+    /// Whether the room with this generation is still owned by a lease that has not ended.
     pub(super) fn is_owned(&self, generation: u64, now: Millis) -> bool {
         self.owners.values().any(|(lease, granted)| *granted == generation && self.holder(*lease, now).is_some())
     }

@@ -21,7 +21,7 @@ pub(super) struct BoardClient {
     pub(super) view: Option<BoardView>,
     /// When the client sends its next join. `None` while it is a member.
     pub(super) join_at: Option<Millis>,
-    /// The last call that was confirmed.
+    /// The last call for which the client got an `ok` reply.
     pub(super) confirmed: Option<CallId>,
     /// The number of joins that the client has sent. It is also the `join_ref` of the last join.
     joins: u64,
@@ -38,7 +38,8 @@ pub(super) struct BoardView {
     pub(super) room: RoomId,
     pub(super) member: u64,
     join_ref: u64,
-    /// The index of the first broadcast or push of the room that is neither in the snapshot nor received.
+    /// The index in `RoomRecord::sent` of the room's first message that this member has not seen, either in its
+    /// snapshot or as a message.
     next: usize,
     changes: Vec<CallId>,
 }
@@ -66,7 +67,7 @@ impl BoardView {
     }
 }
 
-/// The methods that send messages.
+/// The methods with which the simulated client sends messages to the server.
 impl BoardClient {
     pub(super) fn new(topic: usize, join_at: Millis) -> Self {
         Self { topic, join_at: Some(join_at), ..Self::default() }
@@ -123,7 +124,7 @@ impl BoardClient {
     }
 }
 
-/// The methods that receive messages.
+/// The methods with which the simulated client receives and checks the server's messages.
 impl BoardClient {
     /// Handles all messages that have arrived.
     pub(super) fn receive(&mut self) {

@@ -24,7 +24,8 @@ pub(crate) use world::seeded_id;
 
 const SCHEDULES: u64 = 10_000;
 
-/// If at least this many schedules run, each of the `PARTS` tests must reach all [`CASES`].
+/// If at least this many schedules (random sequences of events) run, each of the `PARTS` tests must reach all
+/// [`CASES`].
 const ENOUGH_SCHEDULES: u64 = 2_000;
 
 /// The schedules are divided among this many tests.
@@ -90,7 +91,7 @@ pub(crate) enum PlantedBug {
     ConfirmsRetryAtOnce,
     /// The snapshot for a member on another node does not wait for the save.
     SendsUnsavedSnapshot,
-    /// The changes of a callback that is cancelled do not count.
+    /// The changes that a cancelled callback has made are not saved.
     ForgetsCancelledCallback,
     /// A timer that is due runs only when its alarm has rung.
     WaitsForAlarm,
@@ -102,9 +103,9 @@ pub(crate) enum PlantedBug {
     DeniesUnansweredCall,
     /// The members of a session stay in their rooms when it ends.
     KeepsGhosts,
-    /// Rooms keep their changes for the usual time, although renewals fail.
+    /// Rooms delay their saves for the usual time, although renewals of the lease fail.
     NoSaveInDoubt,
-    /// A release that fails is not repeated.
+    /// If the broker fails to release a room, the node does not try again.
     GivesUpRelease,
     /// A callback may wait for ever.
     WaitsForCallback,

@@ -23,7 +23,8 @@ impl BoardStore {
     }
 }
 
-/// Stores the generation, and returns the changes.
+/// Loads a room: writes `generation` into the topic's row, and returns the changes that are saved there. Fails if the
+/// row has a newer generation.
 pub(super) async fn load(node: NodeId, topic: usize, generation: u64) -> Result<Vec<CallId>, RoomError> {
     request(node, move |world| {
         tracing::debug!(now = world.now, topic, generation, "store: load");

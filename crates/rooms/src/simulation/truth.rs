@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::DefaultHasher;
 
-/// Clients join the first topic, or the first two. Only routes call the last topic.
+/// The topics of the simulated rooms. Clients join the first topic, or the first two. The room of the last topic has no
+/// members: only simulated HTTP routes call it.
 pub(super) const TOPICS: [&str; 3] = ["board:0", "board:1", "board:2"];
 
 /// The index of a node in `World::links`. A node that starts under an old name gets a new index.
 pub(super) type NodeId = usize;
 
-/// An index of [`ScheduleRecord::calls`]. A change is named after the call that has made it.
+/// An index of [`ScheduleRecord::calls`]. It also identifies the change that this call has made to its room.
 pub(super) type CallId = usize;
 
 /// An index of [`ScheduleRecord::rooms`].
@@ -104,7 +105,8 @@ pub(super) struct CallRecord {
     pub(super) ran_in: Option<RoomId>,
     /// Whether a newer generation of the room had begun to load when the call's answer was due.
     pub(super) is_outdated: bool,
-    /// The number of changes that the room had when the call ended. The reply counts as reporting all of them.
+    /// The number of changes that the room had when the call ended. For the rule `Saved`, the call's reply counts as a
+    /// confirmation of all these changes.
     pub(super) changes: usize,
     /// Whether the caller got a refusal that means that the call has not run.
     is_denied: bool,

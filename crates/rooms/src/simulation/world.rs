@@ -20,7 +20,8 @@ pub(super) type Millis = u64;
 /// For this long after a fault of the store, a slow callback or a pause, a room may still end without a save.
 const AFTERMATH: Millis = 2_000;
 
-/// The time within which a change is saved while renewals fail: 2.5 s, and the delay of two timers.
+/// The time within which a room must save a change while renewals of the lease fail. It allows for the 2.5 s until the
+/// node doubts its lease, and for two timers that fire late.
 const URGENT_SAVE: Millis = 4_000;
 
 thread_local! {
@@ -31,7 +32,7 @@ thread_local! {
 pub(super) struct World {
     pub(super) random: SeededRandom,
     pub(super) now: Millis,
-    /// How many percent of the bodies need several envelopes.
+    /// The percentage of payloads that are padded so much that they need several envelopes between nodes.
     pub(super) large_percent: u64,
     pub(super) routes_by_topic: bool,
     /// Whether sessions use acknowledgements. If not, the nodes talk to each other as they do to an earlier release.
@@ -53,7 +54,7 @@ pub(super) struct World {
 
 type PlannedEvent = Box<dyn FnOnce(&mut World)>;
 
-/// A time in which one kind of operation often fails, on all nodes.
+/// The kinds of simulated outages. During an outage, one kind of operation often fails, on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OutageKind {
     Loss,

@@ -35,7 +35,7 @@ const CALLS: &str = "wingbeat_webhook_calls_total";
 
 type WebhookError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Posts a signed request to the backend's URL for each user who comes online or goes offline. See the [module](self).
+/// Posts a signed request to the backend's URL for each user who comes online or goes offline.
 pub(crate) struct Webhook {
     origin: String,
     /// The path and the query.

@@ -3,19 +3,21 @@
 
 use std::time::Duration;
 
-/// The initial size of the window. It grows beyond this only if the backend keeps its connections open, because a
-/// simple HTTP server queues only five new connections.
+/// The initial limit of concurrent requests. The limit grows beyond this only if the backend keeps its connections
+/// open, because a simple HTTP server queues only five new connections.
 const START: usize = 4;
 
-/// The bounds of [`Reporter::max_calls`](wingbeat::online::Reporter::max_calls).
+/// The lowest and the highest limit of concurrent requests, which the webhook returns as
+/// [`Reporter::max_calls`](wingbeat::online::Reporter::max_calls).
 const MIN: usize = 2;
 const MAX: usize = 64;
 
-/// The window grows only after answers that take less than this. The value is far below the timeout, because the window
-/// can double in this time, and so can the wait for the next answers.
+/// The limit of concurrent requests grows only after answers that take less than this. The value is far below the
+/// timeout, because the limit can double in this time, and so can the wait for the next answers.
 const FAST: Duration = Duration::from_secs(5);
 
-/// How many requests the backend may get at a time, and how many are running. See the [module](self).
+/// How many requests the backend may get at a time, and how many are running. The limit adapts to the speed of the
+/// backend's answers.
 pub(super) struct ConcurrencyLimit {
     size: usize,
     running: usize,
@@ -38,8 +40,8 @@ impl ConcurrencyLimit {
         self.running -= 1;
     }
 
-    /// Adjusts the size after an answer. Call this before [`handle_end`](Self::handle_end), so that the request still
-    /// counts as running. The window grows only while more than half of it is in use: otherwise a fast answer does not
+    /// Adjusts the limit after an answer. Call this before [`handle_end`](Self::handle_end), so that the request still
+    /// counts as running. The limit grows only while more than half of it is in use: otherwise a fast answer does not
     /// show that the backend can take more.
     pub(super) fn handle_answer(&mut self, after: Duration, is_connection_reused: bool) {
         if after >= FAST {
@@ -96,8 +98,8 @@ mod tests {
             (8, 2_000, true, 0, 8..=40),
             (100, 1_000, true, 0, 64..=64),
             (100, 8_000, true, 0, 4..=4),
-            // The first four requests overload this backend. Each later pair times out until the backend has worked off
-            // its backlog, which shrinks by 3 s with each pair.
+            // The first four requests overload this backend, so the limit falls to two. Each later pair of requests
+            // times out until the backend has worked off its backlog, which shrinks by 3 s with each pair.
             (1, 6_000, false, 10, 2..=2),
         ] {
             let (timeouts, size) = run(threads, millis, keeps_alive);

@@ -21,7 +21,7 @@ pub(super) fn text(term: &Term, module: &str) -> Result<String, BridgeError> {
     }
 }
 
-/// The keys and values of an ordered object.
+/// The keys and values of a `Jason.OrderedObject`.
 pub(super) fn ordered(term: &Term) -> Result<Vec<(&Term, &Term)>, BridgeError> {
     field(term, "values", |values| if let Term::List(pairs) = values { pairs.iter().map(pair).collect() } else { None })
 }

@@ -12,7 +12,7 @@ const MAX_ATOM_BYTES: usize = 255;
 /// struct. The other two are atoms that the node adds to metas itself.
 const RESERVED: [&str; 3] = ["__struct__", PHX_REF, PHX_REF_PREV];
 
-/// The keys of a meta that the application wants Phoenix to get as atoms. See the [module](self).
+/// The keys of a meta that the application wants Phoenix to get as atoms.
 #[derive(Clone, Debug, Default)]
 pub(in crate::phoenix) struct AtomKeys(Vec<String>);
 

@@ -14,28 +14,31 @@ use super::own::OwnReplica;
 use super::peer::{RemotePresences, RemoteReplica};
 use crate::phoenix::format::StructFields;
 
-/// The shortest time between two deltas of this node, as in Phoenix, and between two answers with its whole state. For
-/// each of these messages, Phoenix reads all its entries.
+/// The shortest time between two deltas (messages with the changes of this node's presences), as in Phoenix. It is also
+/// the shortest time between two answers with this node's whole state. For each of these messages, Phoenix reads all
+/// its entries.
 const PERIOD: Duration = Duration::from_millis(1_500);
-/// The longest time between two heartbeats. By default, Phoenix waits 30 s for one.
+/// The longest time between two heartbeats that this node sends to the Trackers of Phoenix. By default, a Tracker waits
+/// 30 s for a heartbeat.
 const IDLE_PERIOD: Duration = Duration::from_secs(5);
-/// A new node waits `MIN_GREETING` for the Trackers of Phoenix to answer its probe, and at most `MAX_GREETING` for
-/// their presences.
+/// A new node sends a probe, a request that makes each Tracker of Phoenix answer at once. It waits `MIN_GREETING` for
+/// these answers, and at most `MAX_GREETING` for the presences of those Trackers.
 const MIN_GREETING: Duration = Duration::from_secs(1);
 const MAX_GREETING: Duration = Duration::from_secs(10);
 /// If no Tracker has sent anything for this long after the node has connected to Redis, the node logs a warning: the
 /// name of the presence module is probably wrong.
 const LONELY_AFTER: Duration = Duration::from_secs(30);
-/// After this number of unanswered requests for a replica's state, the node logs a warning that names the replica.
+/// If another node's Tracker leaves this many requests for its state unanswered, this node logs a warning that names
+/// the other node.
 const MAX_UNANSWERED: u32 = 4;
-/// The most other replicas of the Tracker that this node keeps. It ignores further replicas, with a warning.
+/// The most Trackers of other nodes whose presences this node keeps. It ignores further Trackers, with a warning.
 pub(super) const MAX_PEERS: usize = 256;
 
 /// The names of Wingbeat nodes begin with this.
 const WINGBEAT: &str = "wingbeat:";
 
-/// The state machine of this node's replica of `Phoenix.Tracker`. All its times are durations since the same starting
-/// point. See the [module](self).
+/// The state machine with which this node takes part in the protocol of `Phoenix.Tracker`. It does no IO. All its times
+/// are durations since the same starting point.
 #[derive(Debug)]
 pub(super) struct TrackerMachine {
     own: OwnReplica,
@@ -45,7 +48,8 @@ pub(super) struct TrackerMachine {
     heartbeat_at: Duration,
     last_heartbeat_at: Duration,
     connected_at: Option<Duration>,
-    /// The queued answer with this node's whole state: its receivers, and the reference of the latest request.
+    /// The answer with all of this node's presences that waits to be sent: its receivers, and the reference term of the
+    /// latest request, which the answer repeats.
     answer: Option<(TrackerDestination, Term)>,
     answer_at: Duration,
     loneliness: NoTrackerTimer,
@@ -65,7 +69,8 @@ enum NoTrackerTimer {
 pub(super) enum TrackerDestination {
     All,
     Node(Term),
-    /// The second shard of all Trackers. Only a Tracker with a `pool_size` above 1 has one.
+    /// The second process (shard) of the Tracker on all nodes. Only a Tracker with a `pool_size` above 1 has a second
+    /// process.
     SecondShard,
 }
 
@@ -75,7 +80,7 @@ pub(super) enum TrackerDestination {
 pub(super) struct TrackerOutput {
     /// The messages to send, in this order. The protocol tolerates their loss.
     pub(super) messages: Vec<(TrackerDestination, Term)>,
-    /// Changes of the other replicas' presences.
+    /// The joins and leaves that the Trackers of other nodes have reported.
     pub(super) changes: SharedChanges,
     pub(super) warnings: Vec<TrackerWarning>,
 }
@@ -120,13 +125,15 @@ impl TrackerMachine {
         self.is_off
     }
 
-    /// Whether this node has the presences of all replicas that have answered its probe, or has waited long enough.
+    /// Whether the wait after connecting is over: this node has the presences of all Trackers that have answered it, or
+    /// has waited for `MAX_GREETING`.
     pub(super) fn has_greeted(&self, now: Duration) -> bool {
         let wait = if self.peers.iter().all(RemoteReplica::is_up_to_date) { MIN_GREETING } else { MAX_GREETING };
         self.connected_at.is_some_and(|at| now >= at + wait)
     }
 
-    /// Call this for each new connection to Redis.
+    /// Handles a new connection to Redis: asks all Trackers to answer, and requests the state of the known Trackers
+    /// again.
     pub(super) fn handle_connected(&mut self, now: Duration) -> TrackerOutput {
         self.run(now, |machine| {
             machine.peers.iter_mut().for_each(RemoteReplica::handle_outage);
@@ -141,7 +148,8 @@ impl TrackerMachine {
         })
     }
 
-    /// Call this several times a second. It calls `own_changes` if it is time for a delta.
+    /// Runs the timers; call this several times a second. If it is time to send the changes of this node's presences,
+    /// it gets them from `own_changes`.
     pub(super) fn handle_tick(&mut self, now: Duration, own_changes: impl FnOnce() -> SharedChanges) -> TrackerOutput {
         self.run(now, |machine| {
             machine.send_delta(now, own_changes);
@@ -153,14 +161,15 @@ impl TrackerMachine {
         })
     }
 
-    /// Handles a message for a shard of this node's Tracker. The caller filters out the messages from nodes of the same
-    /// Wingbeat cluster, whose presences arrive by the cluster's own replication.
+    /// Handles a message of another node's Tracker. `shard` is the number of the process in that Tracker's pool. The
+    /// caller filters out the messages from nodes of the same Wingbeat cluster, whose presences arrive by the cluster's
+    /// own replication.
     pub(super) fn handle_message(&mut self, shard: u32, message: &[u8], now: Duration) -> TrackerOutput {
         self.run(now, |machine| match TrackerMessage::read(message, machine.own.replica()) {
             Err(error) => machine.switch_off(format!("a message of its Tracker has an unknown format: {error}")),
             Ok(message) if shard == 0 => machine.handle(message, now),
-            // A node of another Wingbeat cluster is probing for a second shard. That does not mean that a Tracker has
-            // one.
+            // A node of another Wingbeat cluster sends this message only to test whether any Tracker has a `pool_size`
+            // above 1. So the message does not show that such a Tracker exists.
             Ok(message) if message.from.node().starts_with(WINGBEAT) => {}
             Ok(message) => {
                 let node = message.from.node();
@@ -169,7 +178,8 @@ impl TrackerMachine {
         })
     }
 
-    /// Runs `step`, and then sends what is due.
+    /// Runs `step`, and returns its output together with the messages that are now due. Skips both if sharing presences
+    /// has stopped.
     fn run(&mut self, now: Duration, step: impl FnOnce(&mut Self)) -> TrackerOutput {
         if !self.is_off {
             step(self);
@@ -230,8 +240,9 @@ impl TrackerMachine {
                 known.handle_heard(now);
                 return Some(index);
             }
-            // The node has restarted, or the message is from an earlier run. The higher incarnation wins. A lower one
-            // is accepted only after the known run has gone silent, in case the node's clock was set back.
+            // The sender has a known name but another incarnation: it has restarted, or the message is from before a
+            // restart. The higher incarnation wins. A lower one is accepted only after the known incarnation has gone
+            // silent, in case the sender's clock was set back.
             if from.incarnation < known.replica.incarnation && !known.is_overdue(now) {
                 return None;
             }
@@ -266,8 +277,8 @@ impl TrackerMachine {
         let mut left_out = Vec::new();
         if let Some(heartbeat) = self.own.change(own_changes(), &mut left_out) {
             self.output.messages.push((TrackerDestination::All, heartbeat));
-            // The next heartbeat follows after one `PERIOD`, so that the other replicas soon notice if this delta is
-            // lost.
+            // The next Tracker heartbeat follows after one `PERIOD`. It carries this node's counter of changes, so the
+            // other Trackers soon notice if the message with these changes is lost.
             (self.delta_at, self.heartbeat_at) = (now + PERIOD, now + PERIOD);
             self.last_heartbeat_at = now;
         }

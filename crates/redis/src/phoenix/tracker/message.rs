@@ -26,7 +26,7 @@ pub(super) struct TrackerReplica {
     pub(super) incarnation: i128,
 }
 
-/// A message of another replica.
+/// A message from the Tracker of another node.
 #[derive(Debug, PartialEq)]
 pub(super) struct TrackerMessage<'a> {
     pub(super) from: TrackerReplica,
@@ -37,24 +37,24 @@ pub(super) struct TrackerMessage<'a> {
 pub(super) enum TrackerBody<'a> {
     /// The sender's counter, which grows with each of its changes, and the changes since its last heartbeat.
     Heartbeat { counter: u64, changes: Option<ReplicaChanges<'a>> },
-    /// The sender asks for the entries of some replicas. `names_receiver` says whether this node is one of them.
+    /// The sender asks for the presences of some nodes. `names_receiver` is whether this node is one of them.
     Request { reference: Term, names_receiver: bool },
-    /// The answer to a request. It has no changes if the request did not ask for the entries of the replica that
-    /// answers.
+    /// The answer to a `Request`. It is `None` if the request did not ask for the presences of the node that answers.
     Answer(Option<ReplicaChanges<'a>>),
-    /// The sender has ended.
+    /// The sender's Tracker has shut down (`graceful_permdown`).
     Goodbye,
 }
 
-/// The changes of the sender's own entries, while its counter went from `from` to `to`. With `from` 0, `entries` has
-/// all entries that exist.
+/// The changes of the sender's own presences, while its counter of changes went from `from` to `to`. If `from` is 0,
+/// `entries` has all of the sender's presences.
 #[derive(Debug, PartialEq)]
 pub(super) struct ReplicaChanges<'a> {
     pub(super) from: u64,
     pub(super) to: u64,
-    /// The counter values of removed entries, and those that never had an entry.
+    /// The presences that were removed, each identified by the value of the sender's counter when it was added. The
+    /// list can also have values that never belonged to a presence.
     pub(super) removed: Vec<u64>,
-    /// The added entries, in ascending order of their counters.
+    /// The added presences, in ascending order of their field `counter`.
     pub(super) entries: Vec<TrackerEntry<'a>>,
 }
 
@@ -62,7 +62,7 @@ pub(super) struct ReplicaChanges<'a> {
 /// decode must not make the whole message invalid.
 #[derive(Debug, PartialEq)]
 pub(super) struct TrackerEntry<'a> {
-    /// The value of the sender's counter when this presence was tracked.
+    /// The value that the sender's counter of changes had when this presence was tracked. It identifies the presence.
     pub(super) counter: u64,
     pub(super) topic: &'a [u8],
     pub(super) key: &'a [u8],

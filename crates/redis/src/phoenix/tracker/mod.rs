@@ -72,7 +72,8 @@ struct QueuedTrackerMessage {
 }
 
 impl TrackerHandle {
-    /// `module` is the atom of the module, `name` the name of this node.
+    /// Creates the handle, without starting the thread. `module` is the atom of the `Phoenix.Presence` module, and
+    /// `name` is the name of this node.
     pub(super) fn new(module: &str, name: Term, atom_keys: AtomKeys) -> Self {
         let (inbox, receiver) = mpsc::sync_channel(MAX_WAITING);
         let topic = format!("{TOPIC_PREFIX}{module}_shard");
@@ -92,7 +93,7 @@ impl TrackerHandle {
         Some(Box::new(runner::start(self.shared.clone(), link, structs, receiver, presences)))
     }
 
-    /// Call this when a new connection has subscribed to the channel of Phoenix.
+    /// Tells the Tracker's thread that a new connection has subscribed to the Redis channel of Phoenix.
     pub(super) fn handle_subscribed(&self) {
         self.shared.is_newly_connected.store(true, Ordering::Relaxed);
     }

@@ -26,7 +26,8 @@ const NEW_PID_TAG: u8 = 88;
 /// with its whole state.
 const HIGHEST_COUNTER: u64 = 1 << 62;
 
-/// This node's replica of the Tracker: its entries, from which it builds its messages. See the [module](self).
+/// This node's presences in the form of Phoenix's Tracker. It builds the messages that this node sends to the Trackers
+/// of other nodes.
 #[derive(Debug)]
 pub(super) struct OwnReplica {
     replica: TrackerReplica,
@@ -34,9 +35,9 @@ pub(super) struct OwnReplica {
     /// Distinguishes the pids of this replica from those of other Wingbeat nodes.
     creation: u32,
     counter: u64,
-    /// The encoded value of each entry, by its counter.
+    /// Each presence as an encoded term, by the value that `counter` had when the presence was added.
     values: BTreeMap<u64, Vec<u8>>,
-    /// The counter of each entry, by the id of its presence.
+    /// For the id of each presence, its key in `values`.
     counters: HashMap<u64, u64>,
     tag_bytes: usize,
     bytes: usize,
@@ -54,20 +55,21 @@ impl OwnReplica {
         &self.replica
     }
 
-    /// Whether this replica has ever had an entry.
+    /// Whether this node has ever had a presence to share.
     pub(super) fn has_changed(&self) -> bool {
         self.counter > 0
     }
 
-    /// Applies changes, and returns the heartbeat with their delta. `None` if nothing has changed for Phoenix.
+    /// Applies joins and leaves of this node, and returns the Tracker heartbeat that carries them to Phoenix. `None` if
+    /// nothing has changed for Phoenix.
     pub(super) fn change(&mut self, changes: SharedChanges, left_out: &mut Vec<SkippedPresence>) -> Option<Term> {
         let from = self.counter;
         let removed: Vec<u64> = changes.leaves.iter().filter_map(|id| self.counters.remove(id)).collect();
         for counter in &removed {
             self.bytes -= self.values.remove(counter).map_or(0, |value| self.tag_bytes + value.len());
         }
-        // Removals advance the counter by one value that no entry has. A replica that misses them then notices that its
-        // counter is behind, and asks for this node's state.
+        // If presences were removed, the counter advances by one, although no presence gets that value. A Tracker that
+        // misses this message then notices that its copy of the counter is behind, and asks for this node's state.
         self.counter += u64::from(!removed.is_empty());
         for (id, presence) in changes.joins {
             if let Err(reason) = self.join(id, &presence) {
@@ -120,7 +122,7 @@ impl OwnReplica {
         Term::Opaque(pid)
     }
 
-    /// A heartbeat without changes.
+    /// Builds a Tracker heartbeat that carries no changes of presences.
     pub(super) fn heartbeat(&self) -> Term {
         self.heartbeat_with(Term::atom("empty"))
     }
@@ -145,12 +147,12 @@ impl OwnReplica {
         message("transfer_req", [Term::Integer(0), replica(&self.replica), self.clocks(context)])
     }
 
-    /// An answer with all entries of this replica.
+    /// Builds the answer to the request with this `reference`, with all presences of this node.
     pub(super) fn answer(&self, reference: Term) -> Term {
         self.answer_with(reference, context(&self.replica, self.counter), self.values_after(0))
     }
 
-    /// The answer to a request that does not ask for the entries of this replica.
+    /// Builds the answer to a request that does not ask for this node's presences.
     pub(super) fn empty_answer(&self, reference: Term) -> Term {
         self.answer_with(reference, Term::Map(Vec::new()), Term::Map(Vec::new()))
     }

@@ -1,4 +1,5 @@
-//! Another replica: which of its entries this node lists, and when to ask it for its state.
+//! The Tracker of another node, called a replica: which of its presences this node lists, and when to ask it for its
+//! state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +10,14 @@ use super::convert::{self, SkippedPresence};
 use super::message::{ReplicaChanges, TrackerEntry, TrackerReplica};
 use crate::phoenix::format::StructFields;
 
-/// After this long without a message from a replica, this node sends it probes, which a Tracker answers at once. An
-/// idle Tracker sends a heartbeat every 16.5 s, so by then one is missing.
+/// After this long without a message from another node's Tracker, this node sends it probes: requests that a Tracker
+/// answers at once. An idle Tracker sends a heartbeat every 16.5 s, so by then a heartbeat is missing.
 const PROBE_AFTER: Duration = Duration::from_secs(20);
 const PROBE_EVERY: Duration = Duration::from_secs(3);
-/// A replica counts as down after this long without a message, as in Phoenix.
+/// Another node's Tracker counts as down after this long without a message, as in Phoenix.
 const DOWN_AFTER: Duration = Duration::from_secs(30);
-/// A replica counts as down only if it has also left this many probes unanswered. Silence alone is no proof, because
-/// this node may have been paused itself.
+/// Another node's Tracker counts as down only if it has also left this many probes (requests for an immediate answer)
+/// unanswered. Silence alone is no proof, because this node may have been paused itself.
 const MIN_PROBES: u32 = 3;
 
 /// The time until a request for a replica's state is repeated. The time doubles with each repetition, because a state
@@ -29,15 +30,15 @@ const MAX_LISTED_BYTES: usize = 256 << 20;
 /// The estimated bytes of memory that a presence takes in addition to its topic, key and meta.
 const ENTRY_BYTES: usize = 300;
 
-/// Another replica of the Tracker: its entries that this node lists, and the timers for requests and probes to it. See
-/// the [module](self).
+/// The Tracker of another node: its presences that this node lists, and the timers for asking it for its state or for a
+/// sign of life.
 #[derive(Debug)]
 pub(super) struct RemoteReplica {
     pub(super) replica: TrackerReplica,
-    /// This node has all changes up to this value of the replica's counter.
+    /// The other Tracker numbers its changes. This node has applied all changes up to this number.
     seen: u64,
     entries: BTreeMap<u64, ListedEntry>,
-    /// `Some` while this node needs the replica's state.
+    /// The timer for repeating the request for the other Tracker's whole state. `None` while this node is up to date.
     repair: Option<RetryTimer>,
     heard_at: Duration,
     last_heartbeat_at: Duration,
@@ -56,7 +57,7 @@ struct RetryTimer {
     next_at: Duration,
 }
 
-/// The presences of all other replicas, as far as they are listed on this node.
+/// The presences that the Trackers of all other nodes have reported, and that this node lists.
 #[derive(Debug)]
 pub(super) struct RemotePresences {
     structs: StructFields,
@@ -74,7 +75,7 @@ impl RemoteReplica {
         Self { replica, seen: 0, entries: BTreeMap::new(), repair, heard_at: now, last_heartbeat_at: now, probes }
     }
 
-    /// Records that the replica is alive.
+    /// Records that a message from this Tracker has arrived, so that it counts as alive.
     pub(super) fn handle_heard(&mut self, now: Duration) {
         (self.heard_at, self.probes) = (now, RetryTimer::default());
     }
@@ -100,7 +101,8 @@ impl RemoteReplica {
         self.repair = Some(RetryTimer::default());
     }
 
-    /// Applies changes, unless earlier ones are missing or later ones were applied. Returns whether it did.
+    /// Applies changes of the other Tracker's presences, and returns `true`. Returns `false` instead if this node lacks
+    /// earlier changes, or has already applied later ones.
     pub(super) fn apply(&mut self, changes: ReplicaChanges<'_>, listing: &mut RemotePresences) -> bool {
         let ReplicaChanges { from, to, mut removed, entries } = changes;
         if !(from..=to).contains(&self.seen) {
@@ -129,12 +131,12 @@ impl RemoteReplica {
         repair.poll(now, (FIRST_RETRY * (1 << repair.count.min(8))).min(LAST_RETRY))
     }
 
-    /// Whether a probe is due.
+    /// Whether it is time to ask this silent Tracker for a sign of life. If so, this counts the request.
     pub(super) fn poll_probe(&mut self, now: Duration) -> bool {
         self.is_overdue(now) && self.probes.poll(now, PROBE_EVERY).is_some()
     }
 
-    /// Whether the replica has missed a heartbeat.
+    /// Whether this Tracker has been silent for `PROBE_AFTER`, and so has missed a heartbeat.
     pub(super) fn is_overdue(&self, now: Duration) -> bool {
         now >= self.heard_at + PROBE_AFTER
     }

@@ -134,8 +134,9 @@ impl Script {
             let time = self.random.within(0..longest);
             self.pass(time);
         }
-        // Only some schedules go on calling until the faults end. Without further calls, a lost message can be a room's
-        // last one. With further calls, an owner that is cut off still has work.
+        // In only some schedules do the calls go on until the faults end, because both cases need a test. Without
+        // further calls, a lost message can be a room's last one. With further calls, an owner that is cut off still
+        // has work.
         if self.random.chance(60) {
             let end = world(|world| world.faults_until);
             while now() < end && world(|world| world.truth.broken.is_none()) {

@@ -11,7 +11,7 @@ const RECOVERY: Millis = 30_000;
 
 impl Script {
     pub(super) fn recover(&mut self) {
-        // A fault can cause a later one, such as a slow save.
+        // The loop reads `faults_until` again at each step, because a fault can cause a later one, such as a slow save.
         while world(|world| world.now < world.faults_until && world.truth.broken.is_none())
             || self.nodes.iter().any(BoardNode::is_draining)
         {

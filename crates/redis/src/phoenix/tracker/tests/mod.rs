@@ -1,4 +1,4 @@
-//! Tests of the machine: with packets that real Phoenix nodes have sent, and with a model of their Tracker.
+//! Tests of `TrackerMachine`: with packets that real Phoenix nodes have sent, and with a model of their Tracker.
 
 mod model;
 mod pace;

@@ -21,7 +21,8 @@ type ReplicaCounters = BTreeMap<ModelReplica, i128>;
 pub(super) struct ModelTracker {
     own: ModelReplica,
     context: ReplicaCounters,
-    /// The tags that this Tracker has seen beyond the counters in `context`.
+    /// The tags (`{replica, counter}`, the ids of presences) that this Tracker has seen, and whose counters are higher
+    /// than those in `context`.
     cloud: BTreeSet<Tag>,
     values: BTreeMap<Tag, Term>,
     heard_at: BTreeMap<ModelReplica, Duration>,

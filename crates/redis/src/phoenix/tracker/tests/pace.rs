@@ -1,4 +1,4 @@
-//! How long the machine waits for Phoenix at its start, and how often it sends heartbeats.
+//! Tests how long `TrackerMachine` waits for Phoenix at its start, and how often it sends heartbeats to other Trackers.
 
 use std::time::Duration;
 

@@ -103,7 +103,8 @@ fn this_node_sends_the_terms_that_phoenix_sends_for_the_same_changes() {
         let joins = phoenix.listed.values().map(|presence| (id, presence.clone())).collect();
         let ours = own.change(SharedChanges { joins, leaves: vec![id - 1] }, &mut Vec::new()).unwrap();
         let (ours, theirs) = (decode(&encode(&ours)[1..]), decode(recorded(name)));
-        // Only the deltas are compared. The clocks differ, because those of Phoenix also name the second Phoenix node.
+        // Compares only the part of the two heartbeats that has the changes of presences. Their vector clocks differ,
+        // because the recorded one also names the second Phoenix node.
         assert_eq!(normal(&items(&ours)[3]), normal(&items(&theirs)[3]), "{name}");
     }
 }

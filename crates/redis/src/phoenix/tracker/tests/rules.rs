@@ -1,4 +1,4 @@
-//! One test for each rule of the machine.
+//! One test for each rule of `TrackerMachine`.
 
 use std::mem::take;
 use std::time::Duration;

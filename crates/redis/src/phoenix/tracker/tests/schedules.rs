@@ -20,9 +20,9 @@ enum Step {
     Untrack,
     /// The node ends and starts again. With `true`, it first sends `graceful_permdown`.
     Restart(bool),
-    /// The node neither sends nor receives for this number of periods.
+    /// The node neither sends nor receives for this number of the Tracker's periods (`PERIOD`).
     Cut(u32),
-    /// This number of periods passes.
+    /// Time advances by this number of the Tracker's periods (`PERIOD`).
     Wait(u32),
 }
 
