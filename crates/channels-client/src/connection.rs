@@ -46,8 +46,8 @@ impl Connection {
         })
     }
 
-    /// Whether the session must send heartbeats to detect a dead server. Long poll detects it without heartbeats,
-    /// because its requests fail.
+    /// Whether the client must send heartbeats to detect a dead server. Long poll detects a dead server without
+    /// heartbeats, because its requests fail.
     pub(crate) const fn needs_heartbeat(&self) -> bool {
         matches!(self, Self::WebSocket(_))
     }
@@ -91,7 +91,8 @@ impl Connection {
         }
     }
 
-    /// Appends a message to the output. This method has no limit; the driver limits the size of the output.
+    /// Appends a message to the output, however large the output is. `SocketDriver::send` checks the limit before it
+    /// calls this method.
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         match self {
             Self::WebSocket(socket) => socket.feed(message),

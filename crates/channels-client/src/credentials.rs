@@ -1,5 +1,6 @@
-//! The params and the auth token. The application gives them anew for each attempt to connect, and for each renewal of
-//! a socket that expires (`docs/guide/protocol.md`).
+//! The credentials of a socket: its params and its auth token. The client gets them from the application for each
+//! attempt to connect, and when the server asks for fresh ones because the login is about to expire
+//! (`docs/guide/protocol.md`).
 
 use std::sync::Arc;
 

@@ -67,8 +67,10 @@ impl Delays {
     }
 
     /// Sets the jitter as a fraction of the delay, from 0 (none) to 1 (from no delay to twice the delay). Values
-    /// outside are clamped. For [`reconnect`](Self::reconnect), this replaces its own jitter, and varies its mean
-    /// delays.
+    /// outside are clamped.
+    ///
+    /// The delays of [`reconnect`](Self::reconnect) are already random within a range. For them, the jitter applies to
+    /// the middle of each range instead.
     #[must_use]
     pub fn with_jitter(self, jitter: f64) -> Self {
         let source = match self.source {

@@ -23,10 +23,11 @@ use crate::session::{ChannelId, ProtocolSession, SessionAction};
 use crate::state::{ChannelState, StateCell};
 use crate::system::{Instant, now};
 
-/// The capacity, in bytes, that a buffer keeps after a large message.
+/// After a large message, the reused buffers for encoding and decoding shrink to this capacity, in bytes.
 pub(crate) const MAX_KEPT_BYTES: usize = 64 << 10;
 
-/// The session and everything that listens to its messages.
+/// Decodes the received messages of a socket, passes them to the protocol's state machine (`ProtocolSession`), and
+/// calls the application's callbacks. It owns the state machine and the callbacks.
 pub(crate) struct Dispatcher {
     pub(crate) serializer: Arc<dyn ClientSerializer>,
     recent: RecentEvent,
@@ -34,15 +35,16 @@ pub(crate) struct Dispatcher {
     pub(crate) channels: BTreeMap<ChannelId, ChannelEntry>,
     pub(crate) listeners: SocketListeners,
     pub(crate) has_hooks: bool,
-    /// Queues of events that the latest message has filled. The driver takes them, and waits for their readers.
+    /// The queues of `Events` streams that the latest message has filled. The socket's task takes this list, and stops
+    /// reading until the application has made space in these queues.
     pub(crate) full_queues: Vec<Arc<EventStreamQueue>>,
     pub(crate) handlers: RunningHandlers,
     scratch: Vec<u8>,
 }
 
-/// The last event, to dispatch equal ones faster. If the next message begins with the same bytes, it is the same event
-/// of the same channel, and only its payload differs. Then the serializer need not read it, and the channel need not be
-/// looked up.
+/// A cache of the last received event, to dispatch a series of similar messages faster. If the next message has the
+/// same text before its payload, it has the same channel and the same event name. Then the serializer need not decode
+/// it, and the channel need not be looked up.
 #[derive(Default)]
 struct RecentEvent {
     /// The channel that received the recent event. `None` if there was no event yet, or if a command or another message
@@ -65,7 +67,8 @@ impl RecentEvent {
     }
 }
 
-/// The parts of a channel that belong to the application; the session has the protocol state.
+/// The parts of a channel that belong to the application: its callbacks, its join payload, and the state that its
+/// handles read. `ProtocolSession` has the channel's protocol state.
 pub(crate) struct ChannelEntry {
     pub(crate) listeners: ChannelListeners,
     pub(crate) payload: ParamSource<Payload>,
@@ -147,7 +150,7 @@ impl Dispatcher {
         self.scratch = scratch;
     }
 
-    /// Lets the channel's hook change the payload, then handles the message.
+    /// Lets the channel's `on_message` hook change the payload, then handles the message.
     fn handle_with_hook(&mut self, incoming: Incoming<'_>, now: Instant) {
         let channel = self.session.channel_for(&incoming);
         let entry = channel.and_then(|channel| self.channels.get_mut(&channel));
@@ -159,7 +162,8 @@ impl Dispatcher {
         self.handle_message(&incoming, now);
     }
 
-    /// Returns the channel whose listeners got the message.
+    /// Passes a decoded message to the protocol's state machine, and then to the application's callbacks and event
+    /// queues. Returns the channel whose callbacks and queues got the message, if any.
     fn handle_message(&mut self, incoming: &Incoming<'_>, now: Instant) -> Option<ChannelId> {
         let channel = self.session.handle_message(incoming, now);
         let channel =
@@ -180,9 +184,10 @@ impl Dispatcher {
         channel
     }
 
-    /// Passes a question to its handler, and returns whether there is a handler. Without a handler, the listeners get
-    /// the question as an ordinary event. The server then gets an error as the answer, unless the application has a
-    /// callback for `phx_ask` and so answers by itself.
+    /// Passes a question of the server (`phx_ask`) to the handler that `Channel::answer` has set, and returns whether
+    /// there is such a handler. Without a handler, the channel's callbacks get the question as an ordinary event. The
+    /// server then gets an error as the answer, unless the application has a callback for `phx_ask` and so answers by
+    /// itself.
     #[cold]
     fn take_question(&mut self, channel: ChannelId, incoming: &Incoming<'_>) -> bool {
         let (Some(question), Some(join_ref), Some(entry)) = (

@@ -1,7 +1,7 @@
-//! The socket's background task. It connects the application's commands, the network connection and the session: the
-//! session decides, and the driver does the IO. It carries out the actions for each command and message before it takes
-//! the next one, so that the application sees everything in order. All futures in [`SocketDriver::run`] must be
-//! cancel-safe, because `select!` drops those that are not ready.
+//! The socket's background task. It passes the application's commands and the received messages to `ProtocolSession`, a
+//! state machine without IO, and carries out the actions that the state machine returns. It finishes the actions for
+//! one command or message before it takes the next, so that the application sees everything in order. All futures in
+//! [`SocketDriver::run`] must be cancel-safe, because `select!` drops those that are not ready.
 
 use std::mem;
 use std::sync::Arc;
@@ -31,14 +31,15 @@ use crate::session::{ChannelId, Fallback, OutgoingMessage, ProtocolSession, Sess
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 
-/// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
+/// How many closing connections may still send their output in the background after a new connection has replaced them.
+/// Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
 /// How many renewals of the login may wait for the application's params and token at the same time. At the limit, the
 /// client ignores the server's further requests for a renewal.
 const MAX_RENEWING: usize = 4;
-/// How many bytes may be added to the output after it is full. Only messages other than pushes are added then: joins,
-/// leaves, renewals, heartbeats and refusals of questions. Above this limit the client drops the connection, because
-/// the server causes messages and does not read them.
+/// How many bytes may be added to the output after it is full. Pushes fail then, but the client still adds joins,
+/// leaves, fresh credentials, heartbeats and errors for the server's questions. Above this limit the client drops the
+/// connection, because the server makes the client send messages and does not read them.
 const MAX_EXCESS_BYTES: usize = 16 << 20;
 /// How often the driver checks whether the output has space again for answers to questions. The driver must poll for
 /// this, because a browser has no event for it.
@@ -50,7 +51,8 @@ pub(crate) struct SocketDriver {
     inbox: Arc<Inbox>,
     states: watch::Sender<SocketState>,
     connection: DriverConnection,
-    /// The wait for the readers of full event queues. The driver does not poll the connection meanwhile.
+    /// Set while the queue of an `Events` stream is full; resolves when the application has made space, or after a
+    /// timeout. The task does not poll the connection meanwhile.
     pause: Option<BoxFuture<'static, ()>>,
     /// The total number of bytes that ever had to wait in the output. Subtracting the bytes that still wait gives the
     /// number that were sent.
@@ -58,7 +60,7 @@ pub(crate) struct SocketDriver {
     /// How many bytes were added to the output since it became full; see `MAX_EXCESS_BYTES`.
     excess_bytes: usize,
     dispatcher: Dispatcher,
-    /// Calls to the application's functions for join payloads.
+    /// The running calls to the application's functions that provide the payload of a join.
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<ResolvedJoinPayload>>>,
     /// The running calls that get fresh credentials from the application, to renew the current connection. They run
     /// concurrently, because the driver cannot tell a call that hangs from a call that is slow.
@@ -248,8 +250,8 @@ impl SocketDriver {
         }
     }
 
-    /// Passes to the session the signs of a live server that cause no event: output that the server has read, and parts
-    /// of a long-poll response.
+    /// Tells `ProtocolSession` about the signs of a live server other than complete messages: how much output the
+    /// server has read, and when a part of a long-poll response last arrived.
     fn report_connection(&mut self) {
         let session = &mut self.dispatcher.session;
         // While the client has paused reading, it cannot receive anything. Count the pause as input, so that the server
@@ -264,9 +266,11 @@ impl SocketDriver {
         }
     }
 
-    /// Whether the handlers of questions must pause until the server has read more. They pause when the output is half
-    /// full, which leaves space for pushes: a push cannot wait, and its failure makes the channel join again. They
-    /// do not pause while the driver waits for a reader of events, because that reader may wait for a handler.
+    /// Whether the handlers that answer the server's questions must pause until the server has read more output.
+    ///
+    /// They pause when the output is half full, which leaves space for pushes: a push cannot wait, and its failure
+    /// makes the channel join again. They do not pause while the task waits for the application to read a full `Events`
+    /// stream, because the code that reads the stream may itself wait for a handler.
     fn must_answers_wait(&self) -> bool {
         let (DriverConnection::Open(connection), None) = (&self.connection, &self.pause) else { return false };
         !self.dispatcher.handlers.is_empty() && connection.waiting_bytes() > self.options.max_buffered_bytes / 2
@@ -275,8 +279,8 @@ impl SocketDriver {
     fn handle_answer(&mut self, answer: HandlerAnswer) {
         self.dispatcher.send_answer(answer);
         self.run_actions();
-        // An answer has already waited for space in the output, so it does not count against `MAX_EXCESS_BYTES`,
-        // however large it is.
+        // Do not count the answer to a question against `MAX_EXCESS_BYTES`, however large it is: its handler has
+        // already waited for space in the output.
         self.excess_bytes = 0;
     }
 
@@ -298,7 +302,7 @@ impl SocketDriver {
         self.dispatcher.listeners.handle_close(&closed);
     }
 
-    /// Carries out the session's actions.
+    /// Carries out all actions that `ProtocolSession` has queued, such as sending a message or calling a callback.
     fn run_actions(&mut self) {
         while let Some(action) = self.dispatcher.session.take_action() {
             match action {
@@ -356,7 +360,8 @@ impl SocketDriver {
         }
     }
 
-    /// Whether there is no connection and none is wanted.
+    /// Whether the socket has no connection, does not want to reconnect, and no replaced connection still sends its
+    /// output.
     fn is_idle(&self) -> bool {
         self.dispatcher.session.is_idle() && self.released.is_empty()
     }
@@ -458,7 +463,8 @@ impl SocketDriver {
             DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
             DriverCommand::Connect => {
                 session.connect(now);
-                // Ends waiting calls to `disconnect`: the connection will not stay closed.
+                // Let the waiting calls of `disconnect` return now. They wait until there is no connection, and the
+                // socket is about to connect again.
                 self.disconnect_waiters.clear();
             }
             DriverCommand::Disconnect { code, reason, done } => {
@@ -466,7 +472,7 @@ impl SocketDriver {
                 self.disconnect_waiters.push(done);
             }
         }
-        // The next command must see all effects of this one.
+        // Carry out the actions of this command now, so that the next command sees all its effects.
         self.run_actions();
     }
 }

@@ -1,6 +1,8 @@
-//! A channel's events as a stream, for code that awaits events instead of using callbacks. The stream's position in the
-//! history is the one after the last event that the application has taken, not the last that has arrived: applications
-//! store it and continue there after a restart.
+//! A channel's events as a stream, for code that awaits events instead of using callbacks.
+//!
+//! The stream's position in the history follows the last event that the application has taken, and not the last event
+//! that has arrived. An application that stores the position and continues there after a restart would otherwise miss
+//! the queued events.
 
 use std::fmt;
 use std::future::poll_fn;

@@ -43,7 +43,8 @@ pub(crate) enum DriverCommand {
         message: PushMessage,
         answer: Responder,
     },
-    /// The inbox had no space for a push of this channel.
+    /// A push of this channel has failed because the inbox was full. The channel must then refuse later pushes until it
+    /// has joined again.
     Overflow(ChannelId),
     Leave {
         channel: ChannelId,
@@ -55,7 +56,8 @@ pub(crate) enum DriverCommand {
         listener: ChannelListener,
     },
     ListenToSocket(SocketListener),
-    /// Removes the callback with this ref, or all callbacks of this event.
+    /// Removes the callback whose `CallbackRef` is `callback`, or all callbacks of `event`. Without a `channel`, the
+    /// callback belongs to the socket.
     Forget {
         channel: Option<ChannelId>,
         callback: Option<u64>,
@@ -123,8 +125,9 @@ impl Inbox {
             if let DriverCommand::Push { channel, message, .. } = &command {
                 let bytes = message.payload.borrow().len() + message.event.len() + OVERHEAD_BYTES;
                 if waiting.bytes > 0 && waiting.bytes + bytes > self.max_bytes {
-                    // Queue an `Overflow` for the channel, unless one is already at the end of the queue. The task
-                    // needs no wake-up for it: the waiting commands have already woken the task.
+                    // Tell the task that a push of this channel has failed: queue an `Overflow`, unless the queue
+                    // already ends with one for the channel. The task needs no wake-up, because the waiting commands
+                    // have already woken it.
                     let mut latest = waiting.commands.iter().rev().map_while(DriverCommand::overflowed);
                     if !latest.any(|other| other == *channel) {
                         waiting.commands.push(DriverCommand::Overflow(*channel));
@@ -141,7 +144,8 @@ impl Inbox {
             Some((DriverCommand::Push { answer, .. } | DriverCommand::Join { answer, .. }, error)) => {
                 answer.respond(Err(error), now());
             }
-            // Dropping the other commands drops their senders, which ends the calls that wait for them.
+            // Other refused commands are simply dropped. That drops their reply senders, which ends the calls that wait
+            // for a reply.
             Some(_) => {}
         }
     }

@@ -60,7 +60,7 @@ impl ChannelListeners {
         }
     }
 
-    /// Removes the callback with this ref, or all callbacks of this event.
+    /// Removes the callback whose `CallbackRef` is `callback`, or all callbacks of `event`.
     pub(crate) fn forget(&mut self, callback: Option<u64>, event: Option<&str>) {
         self.listeners.retain(|listener| match listener {
             ChannelListener::Event(CallbackRef(it), name, _) => callback != Some(*it) && event != Some(&**name),
@@ -73,7 +73,7 @@ impl ChannelListeners {
         });
     }
 
-    /// The handler of the question `event`.
+    /// The handler that `Channel::answer` has set for the server's question `event`.
     pub(crate) fn handler(&mut self, event: &str) -> Option<&mut QuestionHandler> {
         self.listeners.iter_mut().find_map(|listener| match listener {
             ChannelListener::Question(_, name, handler) if **name == *event => Some(handler),
@@ -89,7 +89,8 @@ impl ChannelListeners {
         self.hook.is_some()
     }
 
-    /// Lets the hook replace the payload. Returns `None` if there is no hook or if it leaves the payload unchanged.
+    /// Lets the hook of `Channel::on_message` replace the payload. Returns `None` if there is no hook or if it leaves
+    /// the payload unchanged.
     pub(crate) fn apply_hook(&mut self, event: &str, payload: RawPayload<'_>) -> Option<Payload> {
         let hook = self.hook.as_mut()?;
         let mut changed = None;
@@ -204,7 +205,7 @@ impl SocketListeners {
         }
     }
 
-    /// Whether a callback wants every message.
+    /// Whether the application has set a callback with `Socket::on_message`, which must get every received message.
     pub(crate) fn want_messages(&self) -> bool {
         self.0.iter().any(|listener| matches!(listener, SocketListener::Message(..)))
     }

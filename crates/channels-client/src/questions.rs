@@ -1,4 +1,5 @@
-//! The questions of the server, and the handlers that work on their answers (protocol.md, "Questions").
+//! A question is a request from the server (`phx_ask`) that the client must answer. This module runs the application's
+//! handlers that compute the answers (`docs/guide/protocol.md`, "Questions").
 
 use std::mem;
 use std::pin::Pin;
@@ -42,7 +43,8 @@ impl<'a> ServerQuestion<'a> {
     }
 }
 
-/// The answer to a question of the join `join_ref`.
+/// The result of a handler for the server's question `id`. The client sends it only if the channel's current join is
+/// still `join_ref`.
 pub(crate) struct HandlerAnswer {
     pub(crate) channel: ChannelId,
     pub(crate) join_ref: u64,
@@ -78,7 +80,7 @@ impl HandlerAnswer {
     }
 }
 
-/// A handler that works on a question of `channel`.
+/// The running future of the application's handler for one question that the server has asked on `channel`.
 struct RunningHandler {
     channel: ChannelId,
     question_bytes: usize,
@@ -93,7 +95,8 @@ impl Future for RunningHandler {
     }
 }
 
-/// The handlers that have not returned yet. They run side by side, because one may wait for a user.
+/// The application's handlers for the server's questions that have not returned yet. They run concurrently, because a
+/// handler may wait for a user.
 #[derive(Default)]
 pub(crate) struct RunningHandlers {
     handlers: FuturesUnordered<RunningHandler>,
@@ -124,15 +127,16 @@ impl RunningHandlers {
         None
     }
 
-    /// Drops the handlers of `channel`, whose join has ended. Otherwise those that never return would use up the
-    /// limits.
+    /// Drops the running question handlers of `channel`, whose join has ended. Otherwise handlers that never return
+    /// would use up `MAX_RUNNING` and `MAX_RUNNING_BYTES`.
     pub(crate) fn cancel(&mut self, channel: ChannelId) {
         if self.handlers.iter().all(|running| running.channel != channel) {
             return;
         }
         for running in mem::take(&mut self.handlers) {
             if running.channel == channel {
-                // Drop the handler's future within `call`, because the application's destructors may panic.
+                // Drop the handler's future inside `call`, which catches panics, because the application's destructors
+                // may panic.
                 call(|| drop(running));
             } else {
                 self.handlers.push(running);

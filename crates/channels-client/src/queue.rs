@@ -17,12 +17,14 @@ use crate::history::{HistoryState, NO_POSITION};
 use crate::lock::lock;
 use crate::system::timeout;
 
-/// With this many events the queue is full. Together with `MAX_BYTES` it holds the largest burst of a Wingbeat server,
-/// so that one burst neither delays replies nor loses events, however slow the reader is.
+/// The largest number of events in the queue. This limit and `MAX_BYTES` hold the largest burst of a Wingbeat server:
+/// the broadcasts that it holds back during a join, and then sends at once. So one burst neither delays replies nor
+/// loses events, however slowly the application reads.
 const MAX_EVENTS: usize = 16_384;
 /// With this many bytes of event names and payloads the queue is full. The last event may exceed the limit.
 const MAX_BYTES: usize = 20 << 20;
-/// A reader counts as fast enough if it frees 1/64 of a full queue within `MAX_READER_WAIT`: 256 events, or 320 KiB.
+/// When the queue is full, the socket's task waits until the application has freed 1/64 of it: 256 events, or 320 KiB.
+/// If that takes longer than `MAX_READER_WAIT`, the task continues and the queue drops events.
 const FREED_PART: usize = 64;
 /// How long the socket's task waits for the reader of a full queue. It is short compared with the timeout of a push,
 /// because the reply to a push may wait behind the events.
@@ -97,7 +99,8 @@ struct QueueContents {
     bytes: usize,
     lost: u64,
     is_closed: bool,
-    /// Whether the reader did not keep up, and has not emptied the queue since. The task does not wait for it.
+    /// Whether the application has read too slowly, and has not emptied the queue since. While this is true, the
+    /// socket's task does not wait for space, and a full queue drops its oldest events.
     is_lagging: bool,
     waker: Option<Waker>,
     /// Wakes the socket's task, if it waits for space.

@@ -9,7 +9,7 @@ use crate::long_poll::NoSession;
 use crate::state::ConnectionEnd;
 use crate::system;
 
-/// The longest time that a server can ask for. A wrong header must not keep clients away for days.
+/// The longest delay before a retry that a server can ask for. A wrong header must not keep clients away for days.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// The delay that the server asked for when it refused an attempt to connect.

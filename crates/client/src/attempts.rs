@@ -1,4 +1,5 @@
-//! Applies the rule of [`Backoff`] to one client, with tokio's clock and random numbers from the system.
+//! Counts a client's attempts to connect, and computes the delay before the next attempt with [`Backoff`]. This module
+//! supplies what `Backoff` lacks: tokio's clock, and random numbers from the system.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use wingbeat_base::random_fraction;
 use crate::backoff::Backoff;
 use crate::error::ConnectError;
 
-/// Counts the attempts to connect since the last healthy connection.
+/// Counts the attempts to connect. The count starts again after a connection that lasted 5 s.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ConnectAttempts {
     count: u32,

@@ -34,7 +34,8 @@ const TOO_BIG: &str = "message too big: long poll takes 8,000,000 bytes";
 /// The delays before repeating a failed poll, in milliseconds. Polls are repeated only if the server numbers its
 /// messages: then it can send lost ones again. After the last delay the session ends.
 const RETRY_MILLIS: [u64; 3] = [100, 500, 2000];
-/// The close code when the server no longer has the session. Unanswered messages are lost.
+/// The close code that the client reports when the server no longer has the long-poll session. Messages without a reply
+/// are lost.
 const SESSION_GONE: CloseCode = match CloseCode::new(3410) {
     Some(code) => code,
     None => CloseCode::ABNORMAL,
@@ -57,7 +58,7 @@ pub(crate) struct LongPoll {
     posting: Option<BoxFuture<'static, Option<LongPollResponse>>>,
     /// The number of POSTs so far.
     posts: u64,
-    /// Messages that wait to be sent, and their size.
+    /// The messages that wait to be sent. `waiting_bytes` is their total size.
     lines: VecDeque<BatchLine>,
     waiting_bytes: usize,
     /// The size of the request that is being sent.
@@ -138,8 +139,8 @@ impl LongPoll {
                 match answer.map(|answer| answer.status) {
                     Some(200) => {}
                     Some(410) => self.end(SESSION_GONE, "session_gone"),
-                    // The body was probably too large. No response counts as a refusal, too, because a server that
-                    // refuses a body may close the connection before the client has read the status.
+                    // The request's body was probably too large. This includes the case without a response, because a
+                    // server that refuses a body may close the connection before the client has read the status.
                     None | Some(400 | 413) if posted_bytes > USUAL_BODY_LIMIT_BYTES => {
                         tracing::warn!(bytes = posted_bytes, "{TOO_BIG}");
                         self.end(CloseCode::TOO_BIG, TOO_BIG);
@@ -282,7 +283,8 @@ fn frame(message: PolledMessage, marks_bytes: bool) -> Received<'static> {
     }
 }
 
-/// Requests the messages after `cursor`. `after` is the delay of a repeated poll.
+/// Sends a poll for the messages that follow the first `cursor` messages of the session. The retry of a failed poll
+/// first waits for `after`.
 fn poll(
     requester: &Arc<Requester>,
     token: &str,

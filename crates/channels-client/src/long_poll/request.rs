@@ -13,8 +13,8 @@ use crate::lock::lock;
 use crate::options::ClientSocketOptions;
 use crate::system::{HttpClient, HttpPost, HttpResponse, Instant, now};
 
-/// The query param with the number of received messages. The application owns the other params, so ours carry the name
-/// of the project.
+/// The query param that tells the server how many messages the client has received. Its prefix avoids a clash with the
+/// application's params.
 const CURSOR: &str = "_wingbeat_cursor";
 /// Tells a Wingbeat server that this client expects binary messages as `{"binary": "<base64>"}`. Without it, the server
 /// uses the older format, in which text and base64 look alike.
@@ -39,7 +39,7 @@ pub(super) fn numbered_post(number: u64, content_type: &'static str, body: Strin
     HttpPost { content_type, accept: format!("application/json; post={number}"), body, upload_time }
 }
 
-/// The server's response to a poll or a batch.
+/// The server's response to a poll, or to a POST with the client's messages.
 #[derive(Default, Deserialize)]
 pub(super) struct LongPollResponse {
     pub(super) status: u16,
@@ -47,9 +47,10 @@ pub(super) struct LongPollResponse {
     pub(super) token: Option<String>,
     #[serde(default)]
     pub(super) messages: Vec<PolledMessage>,
-    /// The number of messages that the session has delivered. Phoenix servers send none.
+    /// The number of messages that the server has sent in this long-poll session. Phoenix servers leave this field out.
     pub(super) cursor: Option<u64>,
-    /// Whether the server marks binary messages, so that each plain string is text.
+    /// Whether the server sends binary messages as `{"binary": ..}`. If so, each plain string in `messages` is a text
+    /// message.
     #[serde(default, rename = "binary", deserialize_with = "is_present")]
     pub(super) marks_bytes: bool,
     /// The delay in the response's `Retry-After` header.

@@ -31,7 +31,7 @@ pub struct Entry {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[non_exhaustive]
 pub struct Meta {
-    /// Identifies this meta. Each update gives it a new ref.
+    /// Identifies this meta. The value changes with each update of the meta.
     pub phx_ref: String,
     /// The fields that the server tracks.
     #[serde(flatten)]
@@ -79,26 +79,28 @@ pub(super) enum KeyChange {
 #[derive(Debug, Default)]
 pub(super) struct PresenceMirror {
     pub(super) presences: Arc<Presences>,
-    /// The ref of the join that the latest state belongs to.
+    /// The ref of the join after which the latest `presence_state` arrived.
     join_ref: Option<u64>,
     /// Diffs that arrived before the state of their join, with the ref of that join.
     early: VecDeque<(Option<u64>, DiffPayload)>,
 }
 
 impl PresenceMirror {
-    /// Replaces everything with the complete state that follows the join `join_ref`.
+    /// Replaces the presence list with `state`, the complete list that the server sends after the join `join_ref`. Then
+    /// applies the diffs that have waited for this list, and returns all changes.
     pub(super) fn handle_state(&mut self, state: Presences, join_ref: Option<u64>) -> Vec<KeyChange> {
         self.join_ref = join_ref;
         let presences = Arc::make_mut(&mut self.presences);
         let mut changes = sync_state(presences, state);
-        // Drops early diffs of older joins: the new state includes them.
+        // Apply only the waiting diffs of this join. The new list already includes the diffs of older joins.
         for (_, diff) in std::mem::take(&mut self.early).into_iter().filter(|(early, _)| *early == join_ref) {
             changes.extend(sync_diff(presences, diff));
         }
         changes
     }
 
-    /// Applies a diff. Returns `None` if it must wait for the state of its join.
+    /// Applies a diff, and returns the changes. If the `presence_state` of the join `join_ref` has not arrived yet,
+    /// keeps the diff for later and returns `None`.
     pub(super) fn handle_diff(&mut self, diff: DiffPayload, join_ref: Option<u64>) -> Option<Vec<KeyChange>> {
         if self.join_ref.is_some() && self.join_ref == join_ref {
             return Some(sync_diff(Arc::make_mut(&mut self.presences), diff));

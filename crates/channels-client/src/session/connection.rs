@@ -26,8 +26,9 @@ impl<A> ProtocolSession<A> {
         self.open(now);
     }
 
-    /// Disconnects without reconnecting. The channels stay, and rejoin after the next [`connect`](Self::connect).
-    /// The connection stays until [`finish_disconnect`](Self::finish_disconnect) finds no earlier pushes.
+    /// Disconnects without reconnecting. The channels stay, and rejoin after the next [`connect`](Self::connect). If
+    /// earlier pushes still wait for a join, [`finish_disconnect`](Self::finish_disconnect) closes the connection
+    /// later.
     pub(crate) fn disconnect(&mut self, code: CloseCode, reason: String, now: Instant) {
         self.is_wanted = false;
         Self::reset(&mut self.timers, &mut self.reconnect);
@@ -36,8 +37,8 @@ impl<A> ProtocolSession<A> {
     }
 
     /// Closes the connection after a `disconnect`, unless pushes wait for a join that has no reply yet. A server drops
-    /// such a join when the connection ends, and the pushes would be lost. Call this whenever there are no more
-    /// actions.
+    /// such a join when the connection ends, and the pushes would be lost. Call this each time that all queued
+    /// `SessionAction`s are carried out.
     pub(crate) fn finish_disconnect(&mut self, now: Instant) {
         if self.pending_close.is_none() {
             return;
@@ -152,7 +153,8 @@ impl<A> ProtocolSession<A> {
 
     fn open(&mut self, now: Instant) {
         if self.connection == ConnectionState::Closing {
-            // The old connection still sends the messages in its output buffer.
+            // A new connection replaces the closing one. Let the closing connection send its remaining output in the
+            // background.
             self.actions.push_back(SessionAction::Release);
             self.handle_closed(CloseCode::ABNORMAL, now);
             // The application has closed the old connection, so its end does not count as a failed attempt.
@@ -214,7 +216,7 @@ impl<A> ProtocolSession<A> {
         self.handle_down(CloseCode::ABNORMAL, &ChannelError::HeartbeatTimeout, now);
     }
 
-    /// Sends a heartbeat for the application. The receiver `answer` measures the time until the reply.
+    /// Sends a heartbeat for `Socket::ping`. `answer` gets the reply, and computes the round-trip time from it.
     pub(crate) fn ping(&mut self, answer: A) {
         if self.is_open() {
             self.send_heartbeat(Some(Purpose::Ping(answer)));
@@ -228,7 +230,8 @@ impl<A> ProtocolSession<A> {
     pub(crate) fn reauth(&mut self, payload: Payload) {
         if self.is_open() {
             let (message_ref, topic, event) = (self.next_ref(), Topic::from(events::PHOENIX), events::REAUTH.into());
-            // Only the latest renewal waits for its reply, so unanswered ones cannot pile up.
+            // Stop waiting for the replies to earlier `reauth` messages. They have no timeout, so they would pile up if
+            // the server never replied.
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth));
             let pending = PendingMessage { channel: None, purpose: Purpose::Reauth, unsent: None, overdue: None };
             self.messages.insert(message_ref, pending);
@@ -242,7 +245,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Sends a heartbeat. If `purpose` is `None`, the session ignores the reply.
+    /// Sends a heartbeat. `purpose` decides what happens when the reply arrives; with `None`, the reply is ignored.
     pub(super) fn send_heartbeat(&mut self, purpose: Option<Purpose<A>>) {
         let message_ref = self.next_ref();
         if let Some(purpose) = purpose {

@@ -15,7 +15,8 @@ pub(super) struct HistoryCursor {
     /// The newest known position.
     #[serde(skip_serializing_if = "Option::is_none")]
     at: Option<String>,
-    /// The server's id for this client. With it the server leaves out the client's own messages.
+    /// The id that the server has given to this client. The client sends it back in each rejoin, so that the server can
+    /// leave out the client's own messages from the missed ones.
     #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
     pub(super) client: Option<Box<str>>,
     /// Whether the server has sent the position at which the current join starts. Until then, the session ignores the

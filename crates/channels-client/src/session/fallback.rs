@@ -28,7 +28,8 @@ pub(crate) struct Fallback {
     memory: FallbackMemory,
     /// Whether to use long poll for the next connection.
     is_active: bool,
-    /// Whether the current attempt has reached the network. Before that, only the application's functions can fail.
+    /// Whether the current attempt has started to open a connection. Before that, only the application's functions for
+    /// the params and the token can fail, which is no reason to switch the transport.
     has_dialed: bool,
     /// Whether the current connection is a WebSocket under test, on which the server has not replied to a heartbeat
     /// yet.
@@ -77,7 +78,8 @@ impl Fallback {
         self.is_on_trial
     }
 
-    /// Call this when the connection is open. Returns whether the session must send a heartbeat to test it.
+    /// Call this when the connection is open. Returns whether it is a WebSocket that the client must test with a
+    /// heartbeat.
     pub(super) fn handle_open(&mut self) -> bool {
         if self.is_active {
             self.has_opened = true;

@@ -32,7 +32,7 @@ struct HeartbeatResponse {
 }
 
 impl<A> ProtocolSession<A> {
-    /// Requests the missed messages, from the next join on.
+    /// Turns on recovery for `channel`: each later join asks the server for the messages that the channel has missed.
     pub(crate) fn request_history(&mut self, channel: ChannelId, options: HistoryOptions) {
         if let Some(record) = self.channels.get_mut(&channel) {
             record.cursor = Some(HistoryCursor::new(options));
@@ -68,8 +68,9 @@ impl<A> ProtocolSession<A> {
         None
     }
 
-    /// Moves the position for an event of `channel`. Returns whether the listeners must get the event: not if it will
-    /// arrive again after the join.
+    /// Stores the history position of an event that has arrived for `channel`. Returns whether to deliver the event to
+    /// the application. Returns false if the event arrives before the current join has got its starting position,
+    /// because the server will send the event again.
     pub(super) fn handle_position(&mut self, channel: ChannelId, incoming: &Incoming<'_>) -> bool {
         let Some(at) = &incoming.message_ref else { return true };
         let Some(record) = self.channels.get_mut(&channel) else { return true };

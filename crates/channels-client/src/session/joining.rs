@@ -61,14 +61,15 @@ impl<A> ProtocolSession<A> {
             record.timeout = timeout;
             self.begin_join(channel, now);
         }
-        // Set the caller's timer after the timer of the join itself. If both are due at the same time, the join then
-        // times out first, and the caller sees the channel as errored.
+        // Start the timeout of this call only after `begin_join` has started the timeout of the join. If both are due
+        // at the same time, the join then times out first, so the channel is already errored when the caller gets its
+        // timeout.
         if let Some(record) = self.channels.get_mut(&channel) {
             record.joiners.push((answer, self.timers.set_timeout(now, timeout, Deadline::JoinerOverdue(channel))));
         }
     }
 
-    /// Handles the payload that [`Action::RequestPayload`] requested, and sends the join.
+    /// Sends the join, with the payload that [`SessionAction::RequestPayload`] has requested from the application.
     pub(crate) fn handle_join_payload(
         &mut self,
         channel: ChannelId,
@@ -163,7 +164,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Call this when the connection is open.
+    /// Call this for each channel when the connection has opened. Starts the channel's join or rejoin, if it needs one.
     pub(super) fn handle_channel_open(&mut self, channel: ChannelId, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         Self::reset(&mut self.timers, &mut record.rejoin);
@@ -174,7 +175,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Call this when the connection is lost.
+    /// Call this for each channel when the connection is lost. A leaving channel closes; a joining or joined channel
+    /// becomes errored.
     pub(super) fn handle_channel_down(&mut self, channel: ChannelId, reason: &ChannelError, now: Instant) {
         match self.channels.get(&channel).map(|record| record.state) {
             Some(ChannelState::Leaving) => self.close(channel),
@@ -183,7 +185,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Call this when the channel is lost. It rejoins later.
+    /// Call this when the channel has crashed on the server, or has lost its connection. The channel becomes errored
+    /// and rejoins later; a leaving channel closes instead.
     pub(super) fn fail(&mut self, channel: ChannelId, reason: ChannelError, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if record.state == ChannelState::Leaving {
@@ -240,7 +243,8 @@ impl<A> ProtocolSession<A> {
         }
         self.timers.cancel(&mut record.overdue);
         record.overdue = self.timers.set_timeout(now, timeout, Deadline::JoinOverdue(channel));
-        // The server allows one channel per topic and socket, so an older channel leaves.
+        // If another channel of this socket has the same topic, make that older channel leave. The server allows only
+        // one channel per topic and socket.
         if let Some(older) = self.topics.insert(topic, channel)
             && older != channel
         {
@@ -250,8 +254,9 @@ impl<A> ProtocolSession<A> {
         self.request_payload(channel);
     }
 
-    /// Requests the payload of the join if the connection is open. Otherwise
-    /// [`handle_channel_open`](Self::handle_channel_open) does it: a payload from before the connect could be outdated.
+    /// Asks the application for the payload of the join, if the connection is open. Otherwise
+    /// [`handle_channel_open`](Self::handle_channel_open) asks later, because a payload from before the connect could
+    /// be outdated.
     pub(super) fn request_payload(&mut self, channel: ChannelId) {
         let earlier = self.channels.get(&channel).and_then(|record| self.first_unsent_leave(&record.topic));
         let can_send = self.is_open() && earlier.is_none_or(|earlier| earlier == channel);

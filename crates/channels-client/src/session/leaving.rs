@@ -65,8 +65,9 @@ impl<A> ProtocolSession<A> {
         of_topic.filter_map(|(channel, record)| Some((record.unsent_leave?, *channel))).min().map(|(_, first)| first)
     }
 
-    /// Lets the next channel of a topic join. That channel had to wait until an earlier channel of the topic had sent
-    /// its join, pushes and leave. Otherwise the earlier channel's join would have replaced it on the server.
+    /// Starts the join of the next channel that waits for `topic`. Call this when an earlier channel of the topic has
+    /// sent its join, pushes and leave, or has closed. The next channel must wait for that, because on the server a
+    /// later join of a topic replaces the earlier one.
     pub(super) fn start_next_join(&mut self, topic: &Topic) {
         let latest = self.topics.get(topic).copied().filter(|channel| self.is_joining(*channel));
         if let Some(next) = self.first_unsent_leave(topic).or(latest) {

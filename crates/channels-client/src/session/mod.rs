@@ -4,8 +4,8 @@
 //! - **A ref belongs to one message**, from the command until the reply, the timeout or the loss of the connection.
 //! - **A join is sent only while the connection is open.** It is never queued, because its payload could be outdated by
 //!   then.
-//! - **A channel is errored only if the server has ended it, or a leave is on its way.** Otherwise the client would
-//!   forget a channel that the server keeps.
+//! - **A channel is errored only if the server does not have it, or the client has sent a leave for it.** Otherwise the
+//!   server would keep a channel that the client has forgotten.
 //! - **Everything that waits has a limit**, and its wait ends at a deadline or when the connection opens or ends.
 //!
 //! Call a command or `handle_*`, then carry out what [`ProtocolSession::take_action`] returns, in this order, until it
@@ -55,12 +55,13 @@ pub(crate) struct SessionPolicy {
     pub(crate) reconnects_after_normal_close: bool,
     pub(crate) rejoin: Delays,
     pub(crate) max_buffered_pushes: usize,
-    /// The shortest grace period after a timeout; see `timers`.
+    /// The shortest extra time that each timeout gets, so that a paused process can still read a reply that arrived in
+    /// time; see the module `timers`.
     pub(crate) min_grace: Duration,
 }
 
-/// Something that the driver must do. The driver carries out actions in the order in which the session returns them.
-/// `A` is the receiver of a reply.
+/// An instruction from `ProtocolSession`, which does no IO, to the socket's task. The task carries out the actions in
+/// the order in which it gets them. `A` is the handle through which a caller receives its reply.
 #[derive(Debug)]
 pub(crate) enum SessionAction<A> {
     /// Get the params from the application, call [`ProtocolSession::handle_dialing`], and open a connection.
@@ -121,7 +122,8 @@ pub(crate) struct ProtocolSession<A> {
     random: SeededRandom,
     /// The ref of the newest message. Refs count from 1.
     refs: u64,
-    /// Whether to connect and reconnect. False after `disconnect`, and after a close with 1000 if the policy says so.
+    /// Whether to connect and reconnect. False after `disconnect`, and after a close with 1000 if
+    /// `reconnects_after_normal_close` is off.
     is_wanted: bool,
     connection: ConnectionState,
     /// The close code and reason of a `disconnect` that still waits for earlier pushes.
@@ -146,7 +148,8 @@ pub(crate) struct ProtocolSession<A> {
     /// The deadline for a new WebSocket to open, and then for the server to reply to a heartbeat on it; see
     /// [`Fallback`].
     trial: Option<DeadlineKey>,
-    /// Whether anything has arrived since `trial` was set.
+    /// Whether any input has arrived since the deadline `trial` was set. If so, the new WebSocket gets more time before
+    /// the client falls back to long poll.
     has_received_in_trial: bool,
     channels: BTreeMap<ChannelId, ChannelRecord<A>>,
     /// The channel that receives the events of a topic: the one that joined last.
@@ -163,7 +166,8 @@ enum ConnectionState {
     Down,
     Opening,
     Open,
-    /// The client has sent a Close frame. The connection limits how long this may take.
+    /// The client has sent a Close frame, and waits for the connection to end. This state has no timer here, because
+    /// the transport has its own close timeout.
     Closing,
 }
 
@@ -198,15 +202,15 @@ struct ChannelRecord<A> {
     joins: u64,
     /// The ref of the latest join that was sent.
     join_ref: Option<u64>,
-    /// The ref of the previous join, while the channel joins again after a full output; see `overflow`. The server
-    /// keeps the previous join until the new join replaces it.
+    /// The ref of the previous join, while the channel joins again because a push did not fit into the output; see the
+    /// module `overflow`. The server keeps the previous join until the new join replaces it.
     replaced_ref: Option<u64>,
     /// The response to the current join.
     response: Option<Payload>,
     /// The callers that wait for the next reply to a join. Each has its own timeout, because a lost connection cancels
     /// the join's timer `overdue`, and the callers must still time out.
     joiners: Vec<(A, Option<DeadlineKey>)>,
-    /// The receivers that wait until the channel is closed.
+    /// The callers of `leave` that wait until the channel is closed.
     leavers: Vec<A>,
     overdue: Option<DeadlineKey>,
     rejoin: RetryCounter,
@@ -214,7 +218,8 @@ struct ChannelRecord<A> {
     buffer: VecDeque<u64>,
     /// The ref of a leave that is not sent yet, because the join and the pushes in `buffer` must be sent first.
     unsent_leave: Option<u64>,
-    /// Whether the channel refuses pushes, because an earlier one found no space; see `overflow`.
+    /// Whether the channel refuses pushes, because an earlier push did not fit into the inbox or the output; see the
+    /// module `overflow`.
     has_overflowed: bool,
     /// The position in the topic's history, if the application requested it.
     cursor: Option<HistoryCursor>,

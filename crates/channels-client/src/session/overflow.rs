@@ -8,7 +8,8 @@ use crate::state::ChannelState;
 use crate::system::Instant;
 
 impl<A> ProtocolSession<A> {
-    /// Call this when a push of `channel` was refused before it reached the session.
+    /// Call this when a push of `channel` has failed because the inbox or the output was full. The channel then refuses
+    /// pushes until its earlier pushes have a result.
     pub(crate) fn handle_overflow(&mut self, channel: ChannelId, now: Instant) {
         if let Some(record) = self.channels.get_mut(&channel) {
             record.has_overflowed = true;
@@ -16,8 +17,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Fails a push that the driver could not send. Also fails the later pushes of its channel whose `Action::Send` is
-    /// still queued.
+    /// Fails a push that did not fit into the output. Also fails the later pushes of its channel whose
+    /// `SessionAction::Send` is still queued.
     pub(super) fn refuse_from(&mut self, message_ref: u64, channel: ChannelId, now: Instant) {
         let mut refused = vec![message_ref];
         self.actions.retain(|action| match action {
@@ -35,7 +36,7 @@ impl<A> ProtocolSession<A> {
         self.handle_overflow(channel, now);
     }
 
-    /// Lets a channel accept pushes again after a full output, once all pushes from before the failed push have a
+    /// Lets a channel accept pushes again after a push has failed with `BufferFull`, once all earlier pushes have a
     /// result. A joined channel then joins again.
     pub(super) fn end_overflow(&mut self, channel: ChannelId, now: Instant) {
         let is_over = self.channels.get(&channel).is_some_and(|it| it.has_overflowed) && !self.has_pushes(channel);
@@ -49,9 +50,9 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Sends a leave for the previous join, if a new join after a full output was meant to replace it. Call this when
-    /// the new join has failed or is given up. The server may then still run the previous channel, for example if a
-    /// rate limit refused the new join.
+    /// Sends a leave for the channel's previous join, if the channel was joining again after a `BufferFull`. Call this
+    /// when the new join has failed or is given up. The new join has then not replaced the previous one, which may
+    /// still run on the server, for example if a rate limit refused the new join.
     pub(super) fn leave_replaced(&mut self, channel: ChannelId) {
         if let Some(join_ref) = self.channels.get_mut(&channel).and_then(|record| record.replaced_ref.take())
             && self.is_open()
@@ -61,7 +62,7 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Whether `message_ref` is a push. Only pushes count against the limit of the output.
+    /// Whether `message_ref` is the ref of a push. When the output is full, only pushes are refused.
     pub(crate) fn is_push(&self, message_ref: u64) -> bool {
         self.messages.get(&message_ref).is_some_and(|pending| matches!(pending.purpose, Purpose::Push(_)))
     }

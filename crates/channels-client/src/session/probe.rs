@@ -11,7 +11,7 @@ use super::{Deadline, ProtocolSession};
 use crate::long_poll::upload_time;
 use crate::system::Instant;
 
-/// The shortest time that a probe waits for input.
+/// The shortest time that the client waits for input after a probe, the extra heartbeat that tests the connection.
 const MIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
@@ -21,8 +21,8 @@ pub(super) struct Probe {
     overdue: Option<DeadlineKey>,
     /// When the latest input arrived.
     heard_at: Option<Instant>,
-    /// A time, and the extra timeout for a probe that begins at that time. The extra timeout shrinks by the time that
-    /// passes afterwards.
+    /// Extra time for the timeout of a probe, because a slow network may still be carrying earlier output. Holds when
+    /// the extra time was computed, and its length then. It shrinks as time passes.
     extra: Option<(Instant, Duration)>,
 }
 
@@ -33,7 +33,8 @@ impl Probe {
 }
 
 impl<A> ProtocolSession<A> {
-    /// Tests the connection, unless a test is running.
+    /// Sends a probe: an extra heartbeat that ends the connection if no input follows within a short timeout. Does
+    /// nothing if a probe is running, or the connection is not open.
     pub(crate) fn probe(&mut self, now: Instant) {
         if !self.is_open() || self.probe.begun_at.is_some() {
             return;
@@ -53,8 +54,9 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Call this for each message that is sent. Extends the timeout of probes by the time that the message needs on the
-    /// slowest supported network, because the kernel does not show how much of it has arrived.
+    /// Call this for each message that is sent. Extends the timeout of later probes by the time that the message needs
+    /// on the slowest supported network. The time is an estimate, because the kernel does not show how much of the
+    /// message has reached the server.
     pub(crate) fn note_output(&mut self, bytes: usize, now: Instant) {
         let extra = self.probe.extra_at(now).saturating_add(upload_time(bytes));
         self.probe.extra = Some((now, extra.min(self.heartbeat_cycle())));

@@ -46,8 +46,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Sends the answer to a question of the join `join_ref`, unless that join has ended. The server's reply is
-    /// ignored.
+    /// Sends the answer to a question that the server asked during the join `join_ref`, unless that join has ended. The
+    /// server's reply to the answer is ignored.
     pub(crate) fn answer(&mut self, channel: ChannelId, join_ref: u64, payload: Payload) {
         let is_current = self.is_open() && self.accepted_join(channel) == Some(join_ref);
         let Some(topic) = self.channels.get(&channel).filter(|_| is_current).map(|record| record.topic.clone()) else {
@@ -87,8 +87,8 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Call this when the driver could not send a message. An unsent heartbeat is ignored here: its deadline ends the
-    /// connection.
+    /// Call this when a message could not be added to the output. The message fails with `error`. A regular or test
+    /// heartbeat does not fail: it gets no reply, so its timeout ends the connection.
     pub(crate) fn handle_unsent(&mut self, message_ref: u64, error: PushError, now: Instant) {
         let Some(pending) = self.messages.get(&message_ref) else { return };
         match (&pending.purpose, pending.channel, error) {
@@ -118,7 +118,8 @@ impl<A> ProtocolSession<A> {
         self.settle(message_ref, answer, now);
     }
 
-    /// Ends the wait for a message with its reply or an error.
+    /// Ends the wait for the reply to the message `message_ref`. `answer` is the server's reply, or an error such as a
+    /// timeout.
     pub(super) fn settle(&mut self, message_ref: u64, answer: Result<Payload, PushError>, now: Instant) {
         let Some(mut pending) = self.messages.remove(&message_ref) else { return };
         self.timers.cancel(&mut pending.overdue);

@@ -16,18 +16,21 @@ pub(super) type DeadlineKey = (Instant, u64);
 /// All deadlines in order, each with the value to return when it is due.
 #[derive(Debug)]
 pub(super) struct Timers<T> {
-    /// Deadlines at which the client acts.
+    /// The deadlines that end a delay, such as the delay before a reconnect or a heartbeat. They get no grace period.
     delays: BTreeMap<DeadlineKey, T>,
     /// Deadlines at which the client stops waiting for the server.
     timeouts: BTreeMap<DeadlineKey, T>,
     /// How many deadlines were added. Tells apart deadlines at the same time.
     added: u64,
     min_grace: Duration,
-    /// The latest grace period.
+    /// The latest grace period: extra time for overdue timeouts, in which the process can read replies that have
+    /// already arrived.
     grace: Option<RunningGrace>,
 }
 
-/// The grace period of all timeouts that had passed when it began.
+/// Extra time, from `begin` to `end`, before overdue timeouts fire, so that a process that was paused can first read
+/// its input. All timeouts that were overdue at `begin` share this period. `number` counts the periods that these
+/// timeouts have had.
 #[derive(Clone, Copy, Debug)]
 struct RunningGrace {
     begin: Instant,
@@ -49,7 +52,8 @@ impl<T> Timers<T> {
         Some(timer)
     }
 
-    /// The same as [`set`](Self::set), with a grace period after the deadline.
+    /// The same as [`set`](Self::set), but the deadline fires only after a grace period, in which the process can read
+    /// a reply that has already arrived.
     pub(super) fn set_timeout(&mut self, now: Instant, wait: Duration, what: T) -> Option<DeadlineKey> {
         let timer = self.new_timer(now, wait)?;
         self.timeouts.insert(timer, what);
@@ -80,7 +84,7 @@ impl<T> Timers<T> {
         delay.into_iter().chain(self.next_timeout()).min().map(|(at, _)| at)
     }
 
-    /// The first timeout, delayed until the end of the latest grace period.
+    /// When the earliest timeout is due: at its deadline, or at the end of the latest grace period if that is later.
     fn next_timeout(&self) -> Option<DeadlineKey> {
         let (at, added) = *self.timeouts.keys().next()?;
         Some((self.grace.map_or(at, |grace| grace.end.max(at)), added))
@@ -97,7 +101,8 @@ impl<T> Timers<T> {
         }
     }
 
-    /// Begins a grace period if the first timeout is due and needs one.
+    /// If the earliest timeout is due, gives it extra time in which the process can read its input. A timeout always
+    /// gets one such grace period, and further ones only if the process was paused again.
     fn begin_grace(&mut self, now: Instant) {
         let Some(late) = self.next_timeout().and_then(|(at, _)| now.checked_duration_since(at)) else { return };
         let covers_first = |grace: &RunningGrace| self.timeouts.keys().next().is_some_and(|(at, _)| *at <= grace.begin);
@@ -123,7 +128,8 @@ mod tests {
 
     #[test]
     fn a_timeout_waits_as_long_as_the_process_was_late_and_a_delay_does_not() {
-        // Each case has how late each wake-up is, and the expected grace periods, in milliseconds.
+        // Each case has two lists, in milliseconds: how late the process wakes up at each deadline, and the lengths of
+        // the grace periods that the timeout must get.
         for (lates, periods) in [
             (&[0, 0][..], &[10][..]),
             (&[700, 2], &[700]),

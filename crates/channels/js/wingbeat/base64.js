@@ -11,17 +11,17 @@ export function encodeBase64(bytes) {
   return btoa(toLetters(bytes));
 }
 
-/** @param {string} text base64; throws if it is invalid */
+/** Decodes base64, and throws if it is invalid. @param {string} text */
 export function decodeBase64(text) {
   return toBytes(atob(text));
 }
 
-/** @param {string} text half of a surrogate pair becomes U+FFFD */
+/** Encodes text as UTF-8. A lone half of a surrogate pair becomes U+FFFD. @param {string} text */
 export function encodeUtf8(text) {
   return toBytes(unescape(encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd"))));
 }
 
-/** @param {Uint8Array} bytes throws if they are not UTF-8 */
+/** Decodes UTF-8, and throws if the bytes are invalid. @param {Uint8Array} bytes */
 export function decodeUtf8(bytes) {
   return decodeURIComponent(escape(toLetters(bytes)));
 }

@@ -131,7 +131,7 @@ export class Channel {
   /** @internal */ _rejoinTimer;
 
   /**
-   * Call `socket.channel(topic, params)` instead.
+   * Applications call `socket.channel(topic, params)` instead of this constructor.
    * @param {string} topic
    * @param {Given<any>} params the payload of the join
    * @param {Socket} socket
@@ -214,7 +214,7 @@ export class Channel {
    * @template {keyof Events<T> & string} E
    * @param {E} event
    * @param {(payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void} callback
-   * @returns {number} the ref for `off`
+   * @returns {number} the number that `off` takes to remove this callback
    */
   on(event, callback) {
     return this._callbacks.add(event, callback);
@@ -298,7 +298,8 @@ export class Channel {
       if (payload && !changed) throw new Error("onMessage must return the payload");
       payload = changed;
     };
-    // Catch errors of `onMessage` for these two events. Otherwise a channel that has ended would stay joined.
+    // For `phx_error` and `phx_close`, catch exceptions of the application's `onMessage`. Otherwise the state would not
+    // change below, and a channel that has ended would stay joined.
     if (event === "phx_error" || event === "phx_close") callSafely(transform);
     else transform();
     if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
@@ -330,17 +331,17 @@ export class Channel {
     return this.state === "leaving";
   }
 
-  /** Whether a push is sent at once. */
+  /** Whether the channel is joined and connected, so that a new push is sent at once and not buffered. */
   canPush() {
     return this.isJoined() && this.socket.isConnected();
   }
 
-  /** The ref of the latest join that was sent. It is part of every message of this instance. */
+  /** The ref of the latest join that was sent. Every message that this channel sends carries it as `join_ref`. */
   joinRef() {
     return this._joinPush.ref;
   }
 
-  // Called by the socket and by the pushes of this channel.
+  // The methods below are called by the socket and by the pushes of this channel.
 
   /** @internal */
   handleOpen() {
@@ -395,8 +396,8 @@ export class Channel {
   }
 
   /**
-   * Stores this client's position in the history, as the server has sent it. This is ignored unless the channel has
-   * joined: messages that come before the reply to a join come again after it.
+   * Stores this client's position in the history, as the server has sent it. Ignores the position unless the channel is
+   * joined, because the server sends the messages that arrive before the reply to a join again after that reply.
    * @internal
    * @param {History} place
    * @returns whether the position was stored
@@ -428,7 +429,7 @@ export class Channel {
 
   /**
    * @internal
-   * @param {Push<any>} push has got its reply, or was cancelled
+   * @param {Push<any>} push a push that the channel stops tracking, because it has its reply or was cancelled
    */
   forget(push) {
     this._pending.delete(push.ref);
@@ -467,7 +468,7 @@ export class Channel {
     return !!handler;
   }
 
-  // Joining.
+  // The methods below join and rejoin the topic.
 
   /** @internal */
   _rejoin() {
@@ -480,7 +481,8 @@ export class Channel {
   }
 
   /**
-   * Sends the join now. Without a connection, `handleOpen` sends it later: a buffered join would be outdated.
+   * Sends the join if there is a connection; otherwise `handleOpen` sends it later. A join is never buffered, because
+   * its payload could be outdated when the connection opens.
    * @internal
    */
   _sendJoin() {
@@ -552,7 +554,7 @@ export class Channel {
     this._retryLater();
   }
 
-  // Closing.
+  // The methods below close the channel.
 
   /** Whether the channel is closed for good. The state is also "closed" before the first join. @internal */
   _hasEnded() {

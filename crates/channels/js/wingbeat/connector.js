@@ -59,8 +59,8 @@ export class Connector {
   /** Connects, and stays connected until `stop`. */
   start() {
     const { endPoint } = this._socket;
-    // A path without a page occurs in server-side rendering. Do not try to connect: no attempt could succeed, and the
-    // timers for retries would keep the process running.
+    // In server-side rendering, the endpoint may be a path although there is no page to give it a host. Do not try to
+    // connect: no attempt could succeed, and the timers for retries would keep the process running.
     if (endPoint.startsWith("/") && !globalThis.location) {
       this._socket._report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
       return;
@@ -99,9 +99,9 @@ export class Connector {
     return this.needsParams || /** @type {number} */ (this._socket.conn?.readyState) <= OPEN;
   }
 
-  // Connecting.
+  // The methods below open a connection, and handle its events.
 
-  /** Whether the page may reconnect by itself. @internal */
+  /** Whether the socket may reconnect now: the page is visible, or `reconnectWhenHidden` is set. @internal */
   _isVisible() {
     return this._socket.reconnectWhenHidden || !isHidden();
   }
@@ -124,7 +124,7 @@ export class Connector {
     const attempt = ++this._attempt;
     this.needsParams = this._isDown = true;
     this.abandon();
-    // A callback for the old connection may have disconnected.
+    // `abandon` has run the application's callbacks for the old connection. Stop if one of them called `disconnect`.
     if (attempt !== this._attempt) return;
     this._isDown = false;
     this._timer.cancel();
@@ -172,7 +172,11 @@ export class Connector {
     this._await("the connection to open");
   }
 
-  /** Limits the time that the attempt waits. @param {string} awaited what it waits for @internal */
+  /**
+   * Fails the attempt to connect if it still waits after `connectTimeoutMs`.
+   * @internal
+   * @param {string} awaited what the attempt waits for, for the error's message
+   */
   _await(awaited) {
     const ms = this._socket.connectTimeoutMs;
     this._deadline.start(ms, () => {
@@ -206,7 +210,7 @@ export class Connector {
   _handleError(cause) {
     const attempt = this._attempt;
     this._socket._report("connection_error", cause);
-    // A callback may have replaced the connection.
+    // Notify the channels only if no `onError` callback of the application has replaced the connection.
     if (attempt === this._attempt) this._down("connection_error");
   }
 
@@ -222,9 +226,11 @@ export class Connector {
     this._socket._heartbeat.stop();
     this._detach();
     if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
-    // Update everything before the callbacks run, because they may connect or disconnect.
+    // Update the fallback and the reconnect timer before the application's callbacks run, because a callback may
+    // connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-    // Do not fall back to long polling if the server has asked for a later retry: the WebSocket has reached it.
+    // Do not fall back to long polling if the server has asked for a later retry: its answer shows that WebSockets are
+    // not blocked.
     const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
     this._down(reason);
@@ -245,13 +251,14 @@ export class Connector {
     );
     this._isDown = !this._socket.isConnected();
     for (const channel of affected) {
-      // A callback may have started the next connection, and a join that has not been sent waits for that one.
+      // A callback of an earlier channel may have started a new connection. Then skip the channels whose join has not
+      // been sent: they wait for the new connection.
       if (channel.joinRef() || attempt === this._attempt) channel.handleDown({ source: "transport", reason });
     }
     this._socket._disconnect();
   }
 
-  // Disconnecting.
+  // The methods below close the connection.
 
   /**
    * @internal

@@ -20,7 +20,7 @@ export class Deadline {
    */
   start(ms, expire, expectsMessage = () => true) {
     this.cancel();
-    // Unlike `performance.now`, this clock runs while the computer is suspended.
+    // Use `Date.now` because, unlike `performance.now`, it keeps running while the computer is suspended.
     const due = Date.now() + ms;
     this._timer = setTimeout(() => {
       const late = Date.now() - due;

@@ -19,10 +19,11 @@ export class Fallback {
   /** @internal */ _handleOverdue;
   /** @type {boolean | undefined} whether connections use long polling; undefined before the first one @internal */
   _active;
-  /** Whether the current connection uses the first transport and has got no message yet. @internal */
+  /** Whether the current connection uses the application's chosen transport and has got no message yet. @internal */
   _onTrial = false;
   /**
-   * Whether the first transport has worked once. Then it is not blocked, even if a later connection fails.
+   * Whether the application's chosen transport has worked once. Then the network does not block that transport, even if
+   * a later connection fails.
    * @internal
    */
   _proven = false;
@@ -56,7 +57,7 @@ export class Fallback {
     return first;
   }
 
-  /** The connection is open. Only a message from the server shows that it works, so a ping asks for one. */
+  /** Called when the connection opens. Tests a new WebSocket with a heartbeat, or records that long polling works. */
   handleOpen() {
     if (this._onTrial) {
       this._startDeadline();
@@ -76,26 +77,26 @@ export class Fallback {
   }
 
   /**
-   * The connection has closed.
+   * Called when the connection has closed. Decides which transport the next connection uses.
    * @returns {boolean} whether to connect with long polling at once
    */
   handleClose() {
     const now = this._onTrial;
     this.cancel();
-    // Go back to the first transport if long polling has never opened, because then blocked WebSockets are not the
-    // problem. Also go back if the first transport has worked once, because it may work again.
+    // Go back to the application's chosen transport if long polling has never opened, because then blocked WebSockets
+    // are not the problem. Also go back if the chosen transport has worked once, because it may work again.
     if (this._active && !this._opened) this._memory("removeItem");
     this._active = now || (this._active && this._opened && !this._proven);
     return now;
   }
 
-  /** Ends the time limit of the current connection. */
+  /** Stops testing the current connection, so that its time limit no longer causes a switch to long polling. */
   cancel() {
     this._deadline.cancel();
     this._onTrial = false;
   }
 
-  /** The application has chosen another first transport, which must be tried, too. */
+  /** Called when the application sets a new transport, which the next connection tries before long polling. */
   reset() {
     this._active &&= false;
   }

@@ -9,9 +9,12 @@ import { Deadline } from "./deadline.js";
 
 /** @typedef {import("./socket.js").Socket} Socket */
 
-/** The shortest time that a probe waits for a message, in milliseconds. */
+/** The shortest wait for a message after a probe, the extra heartbeat that tests the connection, in milliseconds. */
 const MIN_PROBE_MS = 3000;
-/** The slowest link that a probe allows for. A page cannot see how much of its output has reached the server. */
+/**
+ * The upload speed of the slowest supported link. The timeout of an extra heartbeat grows by the time that earlier
+ * output needs at this speed, because a page cannot see how much of its output has reached the server.
+ */
 const BYTES_PER_MS = 2;
 
 export class Heartbeat {
@@ -27,7 +30,7 @@ export class Heartbeat {
   _queued = 0;
   /** When the latest message came, by `Date.now`. @internal */
   _heardAt = 0;
-  /** Until this time, the server may be silent because the link is slow. @internal */
+  /** Until this time, a slow link may still carry earlier output, so probes wait that much longer. @internal */
   _busyAt = 0;
   /** @type {Deadline | undefined} the timeout of the running probe @internal */
   _probe;
@@ -133,12 +136,21 @@ export class Heartbeat {
     this._send(this._ref);
   }
 
-  /** The base timeout of a probe. A long timeout of heartbeats suggests a slow network, so it raises this. @internal */
+  /**
+   * The base timeout of a probe, in milliseconds. It grows with `heartbeatTimeoutMs`, because an application that has
+   * raised that option expects a slow network.
+   * @internal
+   */
   _probeMs() {
     return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
   }
 
-  /** Lets probes wait longer, at most as long as the regular heartbeats do. @param {number} ms @internal */
+  /**
+   * Adds `ms` to the extra time that later probes wait for a message. The extra time is at most the interval plus the
+   * timeout of the regular heartbeats.
+   * @internal
+   * @param {number} ms
+   */
   _wait(ms) {
     const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
     this._busyAt = Math.min(Math.max(this._busyAt, Date.now()) + ms, Date.now() + heartbeatIntervalMs + heartbeatTimeoutMs);

@@ -8,7 +8,7 @@ import { request } from "./request.js";
 import { bytesOf } from "./serializer.js";
 import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
-/** A server accepts this many lines in one request, and ignores the rest. */
+/** A server accepts this many messages, one per line, in the body of a POST, and ignores the rest. */
 const MAX_BATCH_LINES = 100;
 /** The length of a POST body, in characters, that even a slow link sends in time. A single message may be longer. */
 const SAFE_BATCH_LENGTH = 128 * 1024;
@@ -25,8 +25,8 @@ const USUAL_BODY_LIMIT = 8_000_000;
  */
 const MAX_KEPT_ALIVE = 60_000;
 /**
- * The upload time that a POST gets for each character: three bytes at 2,000 bytes per second. It is an estimate,
- * because a page cannot see how much of a body has reached the server.
+ * The extra timeout of a POST for each character of its body. It assumes three bytes per character, and 2,000 bytes per
+ * second. The client must estimate, because a page cannot see how much of a body has reached the server.
  */
 const MS_PER_CHARACTER = 1.5;
 /** Wingbeat servers wait this long for a whole body. */
@@ -35,7 +35,10 @@ const MAX_UPLOAD_MS = 300_000;
 const RETRY_DELAYS = [100, 500, 2000];
 /** The query param with the number of messages received. Its prefix avoids a clash with the application's params. */
 const CURSOR = "_wingbeat_cursor";
-/** The query param that asks the server to mark binary messages. This client's first version expected plain base64. */
+/**
+ * The query param that asks the server to send binary messages as `{binary: base64}`. Without it, the server sends
+ * plain base64 strings, which this client's first version expects.
+ */
 const BINARY = "_wingbeat_binary";
 
 /** @typedef {{text: string, alone: boolean}} Line one frame, and whether it needs a separate request */
@@ -124,7 +127,8 @@ export class LongPoll {
     if (this.readyState < OPEN) throw new Error("still connecting");
     const bytes = bytesOf(frame);
     const text = bytes ? encodeBase64(bytes) : String(frame);
-    // In a request with several lines, text must begin with a bracket. Other text needs a separate request.
+    // In a POST with several messages, the server reads a line as text only if it begins with `[`, and otherwise as
+    // base64. So any other text must be the only message of its POST.
     const alone = !bytes && !text.startsWith("[");
     this.bufferedAmount += text.length;
     if (this._lines.push({ text, alone }) === 1) setTimeout(() => this._flush(), 0);
@@ -157,8 +161,8 @@ export class LongPoll {
 
   /** @param {Answer} answer to a poll @internal */
   _handleAnswer({ status, token, messages, cursor, binary }) {
-    // With a session, 403 also means that the session is gone, not that the login is wrong: a server that does not know
-    // the session passes the session's token to `connect`, which may refuse it.
+    // Once a long-poll session is open, 403 means the same as 410: the session is gone. A server that does not know the
+    // session treats the poll as a new connection, and its `connect` callback may refuse the session's token.
     if ((status === 410 || status === 403) && this._token !== null) return this._fail(410, 3410, "session_gone");
     if (status === 403) return this._fail(status, 1008, "forbidden");
     if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
@@ -186,7 +190,7 @@ export class LongPoll {
     if (this.readyState === OPEN) this.onmessage?.({ data: isText ? text : bytesFrom(text) });
   }
 
-  /** Sends all lines, one request at a time, so that the server gets them in order. @internal */
+  /** Sends all queued messages, one POST at a time, so that the server gets them in order. @internal */
   _flush() {
     return (this._flushing ??= this._post().finally(() => (this._flushing = null)));
   }
@@ -204,14 +208,15 @@ export class LongPoll {
       maxLength = Math.min((body.length * BATCH_MS) / (Date.now() - begun + 1), 8 * SAFE_BATCH_LENGTH);
       if (status === 200) continue;
       this._lines = [];
-      // A server that refuses a body answers without JSON, or closes the connection.
+      // Report a large body without a status as too big: a server that refuses such a body answers without JSON, or
+      // closes the connection.
       if (!status && new Blob([body]).size > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
       else this._fail(status);
     }
   }
 
   /**
-   * Removes as many lines as fit into one request, at least one.
+   * Takes as many messages from the queue as fit into one POST, at least one.
    * @internal
    * @param {number} maxLength in characters
    */
@@ -238,13 +243,14 @@ export class LongPoll {
       this._waiting = controller;
     } else {
       this._posting = controller;
-      // By its number, a Wingbeat server recognizes a POST that the browser or a proxy has sent again.
+      // Number each POST in its `Accept` header, so that a Wingbeat server can recognize a POST that the browser or a
+      // proxy has sent again.
       Object.assign(headers, { Accept: `application/json; post=${++this._posts}`, "Content-Type": contentType });
     }
     const deadline = new Deadline();
     const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
     wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
-    // The last messages must arrive even if they are sent because the page is being closed.
+    // While closing, send with `keepalive`, so that the browser finishes the request even if the user closes the page.
     const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
     try {
       const init = { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
@@ -273,7 +279,7 @@ export class LongPoll {
     if (this._token === null) return this._address;
     // The session's token replaces the application's own param `token`, if there is one.
     const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
-    // With the cursor, the server sends only new messages.
+    // A poll tells the server how many messages the client has received, so that the server sends only the later ones.
     const cursor = isPoll && this._cursor !== undefined ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
     return `${address}${address.includes("?") ? "&" : "?"}token=${encodeURIComponent(this._token)}${cursor}`;
   }
@@ -308,7 +314,10 @@ export class LongPoll {
   }
 }
 
-/** @param {string} message is returned unchanged if it is not base64; decoding the frame then reports the error */
+/**
+ * Decodes a binary message from base64. Returns invalid base64 unchanged, so that the serializer reports the error.
+ * @param {string} message
+ */
 function bytesFrom(message) {
   try {
     return decodeBase64(message).buffer;

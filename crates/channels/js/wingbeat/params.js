@@ -22,7 +22,7 @@ export function callable(params) {
   return new Proxy(read, {
     get(_, key) {
       if (key in object) return object[key];
-      // Without `toJSON`, `JSON.stringify` skips a function.
+      // Provide a `toJSON` that returns the params, because `JSON.stringify` would otherwise skip this function.
       if (key === "toJSON") return read;
       // Keep the methods of a function, because compilers turn `params?.()` into `params.call(..)`.
       return key === "call" || key === "apply" || key === "bind" ? read[key] : undefined;
@@ -33,7 +33,8 @@ export function callable(params) {
     ownKeys: () => Reflect.ownKeys(object),
     getOwnPropertyDescriptor(_, key) {
       const descriptor = Reflect.getOwnPropertyDescriptor(object, key);
-      // A Proxy may report a property that its target lacks only as configurable, even if the object is frozen.
+      // Report each property as configurable, even if the params are frozen. The Proxy's target is a function that
+      // lacks these properties, and a Proxy throws if it reports such a property as not configurable.
       return descriptor && { ...descriptor, configurable: true };
     },
   });

@@ -132,7 +132,8 @@ export class Presence {
       const joined = before ? metasBeyond(entry, before) : entry.metas;
       const gone = before ? metasBeyond(before, entry) : [];
       if (!before || joined.length > 0) joins[key] = { ...entry, metas: joined };
-      // As in phoenix.js, `onLeave` is called first for the keys that are gone completely.
+      // Delete the key before setting it again, which moves it to the end of `leaves`. As in phoenix.js, `onLeave` is
+      // then called first for the keys that have lost all their metas.
       delete leaves[key];
       if (gone.length > 0) leaves[key] = { ...before, metas: gone };
     }
@@ -178,7 +179,7 @@ export class Presence {
   _handleState(state) {
     this.joinRef = this.channel.joinRef();
     this.state = Presence.syncState(this.state, state, this._onJoin, this._onLeave);
-    // Diffs of an earlier join that never got its state are already part of this state.
+    // Apply only the waiting diffs of the current join. The new state already includes the diffs of earlier joins.
     for (const [joinRef, diff] of this._early.splice(0)) {
       if (joinRef === this.joinRef) this._apply(diff);
     }

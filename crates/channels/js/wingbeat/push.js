@@ -28,7 +28,7 @@ export class Push {
   /** @internal */ _deadline = new Deadline();
 
   /**
-   * Applications call `channel.push`, `join` or `leave` instead.
+   * Applications call `channel.push`, `join` or `leave` instead of this constructor.
    * @param {Channel} channel
    * @param {string} event
    * @param {any} payload
@@ -104,7 +104,7 @@ export class Push {
     this.settle(status, response);
   }
 
-  // Called by the channel.
+  // The methods below are called by the channel.
 
   /**
    * Calls back with every reply, whatever its status. If the reply is there already, calls back at once.
@@ -127,8 +127,9 @@ export class Push {
     this.timeout = timeout;
     this.received = null;
     this.ref = null;
-    // A late timer gives no extra time to a buffered push, which must not be sent after its timeout. A join gets the
-    // extra time even before it is sent, because its connection may have opened during the pause.
+    // If the page was paused and the timer fires late, `Deadline` waits a little longer for a reply. A buffered push
+    // gets no such extra time, because it must not be sent after its timeout. A join gets the extra time even before it
+    // is sent, because its connection may have opened during the pause.
     const expectsMessage = () => this.ref !== null || this.event === "phx_join";
     const expire = () => {
       if (this.ref) this.channel.socket._heartbeat.handleTimeout();
@@ -137,7 +138,7 @@ export class Push {
     this._deadline.start(timeout, expire, expectsMessage);
   }
 
-  /** Stops waiting. A late reply is ignored. @internal */
+  /** Cancels the timeout, and stops waiting for the reply. A reply that still arrives is ignored. @internal */
   cancel() {
     this._deadline.cancel();
     this.channel.forget(this);

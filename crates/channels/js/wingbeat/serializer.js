@@ -71,7 +71,7 @@ export const SerializerV1 = {
    */
   decode(frame, callback) {
     const { join_ref, ref, topic, event, payload } = JSON.parse(String(frame));
-    // In this version, the message that ends a channel carries the join's ref as its own.
+    // In version 1, a `phx_close` carries the ref of the channel's join in `ref`, and not in `join_ref`.
     return callback(messageOf([event === "phx_close" ? ref : join_ref, ref, topic, event, payload]));
   },
 };
@@ -115,13 +115,16 @@ function encodePush({ join_ref, ref, topic, event }, payload) {
 }
 
 /**
- * Decodes a binary message of the server into its five items.
+ * Decodes a binary message of the server into `[join_ref, ref, topic, event, payload]`.
  * @param {ArrayBuffer} frame
  * @returns {any[]}
  */
 function decodeBinary(frame) {
   const bytes = new Uint8Array(frame);
-  /** After the kind come `count` lengths of one byte each, then the fields with these lengths, then the payload. */
+  /**
+   * Splits the frame into `count` text fields and the payload. The first byte is the kind of message. It is followed by
+   * one byte for the length of each field, then the fields, then the payload.
+   */
   const split = (/** @type {number} */ count) => {
     let at = 1 + count;
     const fields = Array.from(bytes.slice(1, at), (length) => decodeUtf8(bytes.subarray(at, (at += length))));

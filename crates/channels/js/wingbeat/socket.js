@@ -171,7 +171,7 @@ export class Socket {
   /**
    * Sends a message, or buffers it until the connection opens.
    * @param {Message} message
-   * @param {Channel} [_channel] the sender, for a function that wraps this one
+   * @param {Channel} [_channel] the sending channel; only passed for applications that wrap this method
    * @returns {boolean} false if the buffer is full
    */
   push(message, _channel) {
@@ -244,12 +244,12 @@ export class Socket {
     return STATES[this.conn?.readyState ?? (this._connector.needsParams ? CONNECTING : CLOSED)] ?? "closed";
   }
 
-  /** The URL of the latest connection. Before the first one, params from a function are missing. */
+  /** The URL of the latest connection. Before the first connection, it lacks params that come from a function. */
   endPointURL() {
     return endPointURL(this.endPoint, { ...(this._connector.params ?? this.params), vsn: this.vsn });
   }
 
-  /** "ws" or "wss" */
+  /** The scheme of the connection's URL: "ws" or "wss". */
   protocol() {
     return /** @type {string} */ (this.endPointURL().split(":")[0]);
   }
@@ -310,7 +310,7 @@ export class Socket {
     for (const disconnect of this._disconnects.splice(0)) disconnect();
   }
 
-  // Called by the connector.
+  // The methods below are called by the `Connector`, which opens and closes the connections.
 
   /** @internal */
   _handleOpen() {
@@ -343,7 +343,7 @@ export class Socket {
     }
   }
 
-  // Receiving.
+  // The methods below handle received messages.
 
   /** @param {Message} message @internal */
   _handleMessage(message) {

@@ -1,6 +1,6 @@
 // A timer for retries, which counts them. Used to reconnect and to rejoin.
 
-/** A connection or a join that lasted this many milliseconds was healthy. */
+/** After a connection or a join that lasted this many milliseconds, the count of retries starts again. */
 const MIN_HEALTHY_MS = 5000;
 
 /** The longest retry delay that a server can ask for, in milliseconds. A wrong value must not stop retries for days. */

@@ -16,8 +16,8 @@ thread_local! {
     static RUNNING: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// The connection, as a callback sees it. The client sends messages in the order of the calls, after those that are
-/// already queued.
+/// A callback's access to the connection, to send messages or to close it. The client sends messages in the order of
+/// the calls, after the messages that are already queued.
 pub struct ClientContext<'a> {
     pub(super) state: &'a mut ProtocolState,
 }

@@ -37,7 +37,8 @@ struct CallbackDriver<C: Client> {
     infos: mpsc::Receiver<C::Info>,
     /// Notified when the first connection is open.
     connected: Option<oneshot::Sender<()>>,
-    /// Whether the client connects again after a failed attempt.
+    /// Whether the client may connect again after a failure. If this starts as false, it becomes true with the first
+    /// open connection, so only a failure of the first attempt ends the client.
     may_retry: bool,
     /// Whether the application has stopped the client.
     is_stopped: bool,
@@ -85,8 +86,8 @@ impl<C: Client> CallbackDriver<C> {
         if terminated.is_err() {
             tracing::error!(client = std::any::type_name::<C>(), "terminate panicked");
         }
-        // Drop the receivers of commands and infos before publishing the end. Callers that wait for an answer get an
-        // error, and can then ask how the client ended.
+        // Drop `self`, and with it the receivers of commands and infos, before sending `end` to the handles. A handle
+        // that waits for the result of a command then gets an error, and can ask how the client ended.
         drop(self);
         ended.send_replace(Some(end));
     }
@@ -196,7 +197,7 @@ impl<C: Client> CallbackDriver<C> {
             if let Some(info) = next {
                 self.client.handle_info(info, &mut ClientContext { state });
             }
-            // Infos that arrive after a Close wait for the next connection.
+            // Once the connection is closing, leave the remaining infos in the queue for the next connection.
             if more == 0 || !state.can_send() {
                 return;
             }
@@ -262,7 +263,8 @@ struct StopRequest {
     is_final: bool,
 }
 
-/// Refuses to send while there is no connection. Returns when the application closes or stops the client.
+/// Takes the handles' commands while there is no connection, and fails each `Send` and `Ping` with `Opening`. Returns
+/// when the application closes or stops the client.
 async fn wait_for_stop(commands: &mut mpsc::Receiver<HandleCommand>) -> StopRequest {
     let stop =
         |is_final| StopRequest { closed: WebSocketEnd::new(EndCause::Local, None, CloseCode::ABNORMAL), is_final };

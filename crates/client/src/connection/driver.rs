@@ -1,6 +1,6 @@
-//! The background task of a `Connection`. It connects, runs an HTTP/1.1 or HTTP/2 session on each new stream, and
-//! reconnects. Only this task sets the `DriverPhase`. The last phase must be `DriverPhase::Over`, even after a panic,
-//! because callers wait for that phase.
+//! The background task of a `Connection`. It connects, runs HTTP/1.1 or HTTP/2 on each new byte stream, and reconnects.
+//! Only this task sets the state of the connection (`DriverPhase`). The last state must be `DriverPhase::Over`, even
+//! after a panic, because callers wait for that state.
 
 use std::io;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(super) struct ConnectionDriver {
     attempts: ConnectAttempts,
     /// The number of failures since the last success. The driver gives up when it exceeds `Retry::max_retries`.
     failures: u32,
-    /// The tasks of the HTTP sessions: one for the open connection, and one for each older connection that still serves
+    /// The tasks that run HTTP: one for the open connection, and one for each older HTTP/2 connection that still serves
     /// streams after GOAWAY.
     sessions: JoinSet<()>,
 }
@@ -74,7 +74,8 @@ impl ConnectionDriver {
         inner.notify(&ObserverEvent::Over);
     }
 
-    /// Returns when no attempt is left, with the error of the last one if it failed.
+    /// Connects, and reconnects after each loss. Returns when no further attempt is allowed, with the error of the last
+    /// attempt if that attempt failed.
     async fn reconnect(&mut self) -> Option<Arc<ConnectError>> {
         loop {
             match open(&self.inner).await {
@@ -148,7 +149,8 @@ impl ConnectionDriver {
     fn next_delay(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
         let retry = &self.inner.options.retry;
         let delay = self.attempts.handle_end(retry.backoff, error);
-        // `attempts` restarts its count after a connection that lasted 5 s. The `min` then restarts `failures`, too.
+        // Cap `failures` at the count of `attempts`. That count starts again after a connection that lasted 5 s, so the
+        // cap makes `failures` start again, too.
         self.failures = self.failures.saturating_add(1).min(self.attempts.count());
         retry.delay(self.failures, error, delay)
     }

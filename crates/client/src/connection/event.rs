@@ -1,4 +1,5 @@
-//! Events of a connection: a few for its owner, all details for an observer.
+//! The events of a connection. The application receives the main changes as `Event`s. An observer, which is an optional
+//! callback, gets all details as `ObserverEvent`s.
 
 use std::fmt;
 use std::sync::Arc;

@@ -42,10 +42,11 @@ pub struct Exchange {
 #[derive(Debug)]
 enum ResponseStage {
     Receiving,
-    /// The last part has arrived. The end is reported once the body of the request is written.
+    /// The last part of the response has arrived. `Exchange::recv` returns `None` only once the body of the request is
+    /// written.
     Uploading,
     Ended,
-    /// The request has failed or was cancelled before the end of its response was reported.
+    /// The request has failed or was cancelled before `Exchange::recv` reached the end of the response.
     Failed(RequestError),
 }
 
@@ -220,8 +221,9 @@ impl Exchange {
         self.pieces.take_if(|_| is_end);
         let sent = match self.ticket.error().map_or(sent, Err) {
             Ok(true) => Ok(()),
-            // The connection has dropped the receiver of the pieces. hyper does so when the body has reached its
-            // `Content-Length`, and when the connection ends. `written` tells these two cases apart.
+            // The connection no longer takes pieces of the body. hyper drops their receiver when the body has reached
+            // its `Content-Length`, and when the connection ends. `written` succeeds in the first case, and fails in
+            // the second.
             Ok(false) => self.ticket.written().await,
             Err(error) => Err(error),
         };

@@ -9,7 +9,8 @@ use super::error::RequestError;
 use super::event::Protocol;
 use super::upload::Upload;
 
-/// A server needs these fields before the body (RFC 9110 §6.5.1), and hyper does not send them as trailers.
+/// The header fields that must not be trailers. A server needs them before the body (RFC 9110 §6.5.1), and hyper would
+/// drop them from the trailers.
 const HEADER_ONLY: [HeaderName; 12] = [
     header::AUTHORIZATION,
     header::CACHE_CONTROL,
@@ -60,7 +61,7 @@ impl BodyFraming {
         Ok(())
     }
 
-    /// Whether the pieces so far add up to a `Content-Length`.
+    /// Whether the request has a `Content-Length`, and the body's pieces so far have reached that length.
     pub(super) fn is_complete(&self) -> bool {
         self.length_bytes == Some(self.sent_bytes)
     }

@@ -1,4 +1,5 @@
-//! The head of a request. It gets its final form when it is sent, because that depends on the version of HTTP.
+//! The method, URI and headers of a request. The client completes them only when it sends the request, because their
+//! final form depends on the connection's version of HTTP.
 
 use h2::ext::Protocol as ProtocolName;
 use http::header::{COOKIE, HOST};

@@ -57,7 +57,8 @@ impl Http1Session {
         let mut builder = Builder::new();
         // hyper panics if the buffer size is below 8 KiB.
         builder.max_buf_size((self.inner.options.max_head_bytes as usize).max(8 << 10)).max_headers(MAX_HEADERS);
-        // Some old servers and proxies only accept headers such as `Content-Length` in this form.
+        // Write header names in title case, as in `Content-Length`. Some old servers and proxies accept only that
+        // spelling.
         builder.title_case_headers(true);
         let (sender, connection) = match builder.handshake(TokioIo::new(self.socket.clone())).await {
             Ok(opened) => opened,
@@ -262,7 +263,8 @@ async fn transfer(
     socket: SharedStream,
 ) -> hyper::Result<Bytes> {
     let result = poll_fn(|cx| {
-        // `SharedStream::was_reset` needs a socket that is not shut down.
+        // Do not let hyper shut the socket down: `SharedStream::was_reset` may still have to write to it, to detect a
+        // TCP reset.
         ready!(connection.poll_without_shutdown(cx))?;
         // After a response with `Connection: close`, hyper reports that it has finished even if its buffer still holds
         // part of the request's body. hyper writes more of the body at each poll, so keep polling while the socket is

@@ -18,8 +18,8 @@ use super::upload::{Upload, UploadPiece};
 pub(super) struct Http1Body {
     pub(super) upload: Upload,
     framing: BodyFraming,
-    /// The sender that reports when the whole body is written. At the end of the body it moves to the socket, which
-    /// uses it after the next flush.
+    /// Gets `()` when the whole body is written. At the end of the body, this sender is passed to the `SharedStream`
+    /// through `receipts`, and the stream sends `()` after its next flush.
     receipt: Option<oneshot::Sender<()>>,
     receipts: Receipts,
 }

@@ -1,5 +1,5 @@
-//! The state that a connection's handles, sessions and background task share: its phase, and the queue of waiting
-//! requests.
+//! The data that the handles of a `Connection` share with its tasks: whether it is connecting, open or closed, and the
+//! queue of waiting requests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,9 +33,9 @@ pub(super) struct ConnectionInner {
 /// The state of the connection.
 #[derive(Clone)]
 pub(super) enum DriverPhase {
-    /// Connecting; this is the current step.
+    /// The client is connecting, and has reached this step, such as the DNS lookup or the TLS handshake.
     Step(Step),
-    /// Waiting for the next attempt.
+    /// The client waits for its next attempt to connect.
     Waiting,
     Up(Arc<HttpLink>),
     /// Closed by the application; running requests may finish.

@@ -20,8 +20,8 @@ use super::upload::Upload;
 use crate::dial::Io;
 use crate::websocket::end::WebSocketEnd;
 
-/// The capacity of the channel from the connection to the caller of a request. When it is full, further interim
-/// responses are dropped, and pieces of the body wait for space.
+/// The capacity of the mpsc channel that carries the parts of a response to the caller. When it is full, further
+/// interim responses are dropped, and pieces of the response's body wait for space.
 const MAX_REPLIES: usize = 17;
 
 /// A message from the connection to the caller of a request.
@@ -116,8 +116,8 @@ impl RequestJob {
     }
 }
 
-/// Passes an interim response to the caller, or drops it if it would take the last free slot of the channel. That slot
-/// is reserved for the final response.
+/// Passes an interim response to the caller, or drops it if it would take the last free slot of `replies`. That slot is
+/// reserved for the final response.
 pub(super) fn send_interim(replies: &mpsc::Sender<JobReply>, response: Response<()>) {
     if replies.capacity() > 1 {
         let _ = replies.try_send(JobReply::Part(Part::Interim(response)));
@@ -170,7 +170,8 @@ impl RequestTicket {
         }
     }
 
-    /// Waits until a connection has the request, or it has failed.
+    /// Waits until a connection has taken the request from the queue and started to send it, or until the request has
+    /// failed.
     pub(super) async fn left_queue(&self) {
         let mut status = self.status.subscribe();
         let _ = self.run(async { _ = status.wait_for(|status| status.is_sent).await }).await;
@@ -203,7 +204,8 @@ impl RequestTicket {
         self.status.borrow().is_sent
     }
 
-    /// Waits for the next reply. Those that arrived before a failure come first. Cancel-safe.
+    /// Waits for the next `JobReply` from the connection, such as a part of the response. If the request has failed,
+    /// the replies that arrived earlier are returned before the error. Cancel-safe.
     pub(super) async fn recv(&mut self) -> Result<JobReply, RequestError> {
         tokio::select! {
             biased;

@@ -1,4 +1,5 @@
-//! One open connection to the server, as the handles and the driver see it, with the list of its streams.
+//! The state of one open HTTP connection, such as its protocol and the IDs of its running requests. The handles and the
+//! background task of a `Connection` share this state. Each reconnect creates a new `HttpLink`.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -34,8 +35,8 @@ pub(super) struct HttpLink {
 #[derive(Default)]
 pub(super) struct HttpLinkState {
     pub(super) streams: BTreeSet<StreamId>,
-    /// The streams that failed because the connection was lost. They may leave `streams` before the driver reports the
-    /// loss, and must still appear in that report.
+    /// The streams that failed because the connection was lost. `Event::Down` must list them, but they may be removed
+    /// from `streams` before the background task sends that event.
     lost: BTreeSet<StreamId>,
     /// Whether a WebSocket or tunnel has taken over this HTTP/1.1 connection.
     pub(super) is_taken: bool,
@@ -66,7 +67,7 @@ impl HttpLink {
         Arc::new(ListedStream { id, link: self.clone() })
     }
 
-    /// The streams that end with the connection, the oldest first.
+    /// The IDs of the requests and WebSockets that the loss of this connection has ended, the oldest first.
     pub(super) fn killed(&self) -> Vec<StreamId> {
         let state = self.lock();
         state.streams.union(&state.lost).copied().collect()

@@ -75,7 +75,8 @@ use crate::websocket::WebSocket;
 use crate::websocket::end::WebSocketEnd;
 use crate::websocket::options::WebSocketOptions;
 
-// This old name is a re-export, because `use` cannot import an enum's variants through a type alias.
+// `Moment` is the old name of `ObserverEvent`. It is a re-export, because `use` cannot import an enum's variants
+// through a type alias.
 #[deprecated(note = "use `ObserverEvent`")]
 #[doc(hidden)]
 pub use self::event::ObserverEvent as Moment;

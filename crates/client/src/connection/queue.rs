@@ -19,9 +19,10 @@ pub(super) struct WaitingRequests(Mutex<WaitingRequestsState>);
 struct WaitingRequestsState {
     /// The waiting requests, sorted by ID, which puts the oldest first.
     jobs: VecDeque<RequestJob>,
-    /// Whether a request was added to the empty queue since the last `poll_next`, which then yields once.
+    /// Whether a request was added to the empty queue since the last `poll_next`. If so, the next `poll_next` first
+    /// yields to the runtime, so that the task can notice a closed connection before it sends the request.
     is_new: bool,
-    /// The one task that waits for a request.
+    /// Wakes the task that waits for a request. Only one task takes requests at a time.
     waker: Option<Waker>,
     /// The error for all requests after the connection was closed permanently.
     closed: Option<RequestError>,

@@ -31,7 +31,8 @@ pub struct ReconnectingWebSocket {
     socket: WebSocket,
     reopening: Option<Reopening>,
     attempts: ConnectAttempts,
-    /// Failures since the last received message.
+    /// The number of lost WebSockets and failed attempts to reopen since the last received message.
+    /// `Retry::max_retries` limits this number.
     failures: u32,
     error: Option<ConnectError>,
     /// Whether the application has called `close`. The `WebSocketEnd` of the last WebSocket does not show this if that
@@ -161,10 +162,11 @@ async fn reopen(
             backoff.max = backoff.max.min(backoff.first);
         }
         let delay = attempts.handle_end(backoff, error.as_ref());
-        // `attempts` restarts its count after a WebSocket that lasted 5 s. The `min` then restarts `failures`, too.
+        // Cap `failures` at the count of `attempts`. That count starts again after a WebSocket that lasted 5 s, so the
+        // cap makes `failures` start again, too.
         failures = failures.saturating_add(1).min(attempts.count());
         match retry.delay(failures, error.as_ref(), delay) {
-            // If the connection is closed meanwhile, the attempt fails at once.
+            // Stop waiting if the application closes the HTTP connection. The attempt below then fails at once.
             Some(delay) => _ = inner.closing.run_until_cancelled(sleep(delay)).await,
             None => break Err(error.unwrap_or_else(|| super::RequestError::Over(None).into())),
         }

@@ -17,12 +17,13 @@ use wingbeat_base::grace::{Grace, deadline_after, idle_timeout, timeout};
 use super::inner::ConnectionInner;
 use crate::dial::Io;
 
-/// Clones share the stream, which closes with the last of them.
+/// The byte stream to the server, with the times of its last read and write. Clones share the stream, which closes when
+/// the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct SharedStream(Arc<Mutex<SharedStreamState>>);
 
-/// A channel for callers that want to know when their output is written. After its next flush, the socket sends `()` to
-/// each oneshot sender in the channel. If the socket closes first, it drops these senders.
+/// A queue for callers that want to know when their output is written. A caller adds a oneshot sender, and the
+/// `SharedStream` sends `()` to it after the next flush. If the stream closes first, it drops the sender.
 pub(super) type Receipts = mpsc::UnboundedSender<oneshot::Sender<()>>;
 
 struct SharedStreamState {
@@ -75,17 +76,17 @@ impl SharedStream {
         self.lock().blocked_since.is_some()
     }
 
-    /// Drops the senders in `Receipts`. Call this when no flush will follow, so that no caller waits forever for a
-    /// flush.
+    /// Drops the oneshot senders that wait for the next flush, so that their receivers get an error. Call this when no
+    /// flush will follow, or the receivers would wait forever.
     pub(super) fn drop_receipts(&self) {
         let receipts = &mut self.lock().receipts;
         receipts.close();
         while receipts.try_recv().is_ok() {}
     }
 
-    /// Runs `session`. After the application has closed the connection, the session may continue until no byte is
-    /// transferred for `close_timeout`, or until `delivery_timeout` is over. Then the stream is closed, even if a
-    /// WebSocket or tunnel still uses it.
+    /// Runs `session`, the future that speaks HTTP on this stream. After the application has closed the connection, the
+    /// future may continue until no byte is transferred for `close_timeout`, or until `delivery_timeout` is over. Then
+    /// the stream is closed, even if a WebSocket or tunnel still uses it.
     pub(super) async fn run(self, inner: Arc<ConnectionInner>, session: impl Future<Output = ()>) {
         let mut session = pin!(session);
         if inner.closing.run_until_cancelled(&mut session).await.is_some() {
@@ -107,7 +108,8 @@ impl SharedStream {
     pub(super) async fn stalled(&self, limit: Duration) {
         loop {
             let since = self.lock().blocked_since;
-            // Nothing wakes this task when the stream blocks, so it looks again after each `limit`.
+            // Nothing wakes this task when the stream stops accepting output. So while the stream is not blocked, check
+            // `blocked_since` again after each `limit`.
             let deadline = deadline_after(since.unwrap_or_else(Instant::now), limit);
             Grace::default().until(Some(deadline)).await;
             if since.is_some() && since == self.lock().blocked_since {

@@ -29,7 +29,7 @@ use crate::websocket::end::EndCause;
 use crate::websocket::options::WebSocketOptions;
 use crate::websocket::shared_connection::SharedConnection;
 
-/// The largest body of a refusal that is kept, in bytes.
+/// When the server refuses a WebSocket or tunnel, the error keeps at most this many bytes of the response's body.
 const MAX_BODY_BYTES: usize = 64 << 10;
 
 impl ConnectionInner {
@@ -86,8 +86,8 @@ impl ConnectionInner {
                 // If both the wait timeout and the handshake timeout have expired, report the handshake timeout.
                 Ok(Some(Err(RequestError::NotUp(_)))) if Instant::now() >= deadline && self.is_up(&link) => None,
                 Ok(reply) => Some(reply.ok_or(RequestError::Over(None))??),
-                // The connection for which the timeout started has ended without sending the request. Restart the
-                // timeout on the next connection.
+                // The handshake timeout has expired, but the connection on which it started was lost before it sent the
+                // request. Wait for the next connection, and start the timeout again.
                 Err(_) if !ticket.is_sent() && !self.is_up(&link) => {
                     (link, deadline) = self.connected(&ticket, limit).await;
                     continue;
@@ -133,7 +133,8 @@ impl ConnectionInner {
         self.link().is_some_and(|current| link.ptr_eq(&Arc::downgrade(&current)))
     }
 
-    /// Creates the WebSocket, and ties it to the connection.
+    /// Creates a WebSocket on the upgraded stream. The WebSocket closes when the application closes the HTTP
+    /// connection, and reports its own end to that connection.
     fn new_websocket(
         &self,
         ticket: RequestTicket,

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use http::HeaderMap;
 use tokio::sync::{mpsc, oneshot};
 
-/// How many bytes of a body in pieces are kept for sending the request again. If the server refuses a stream, flow
-/// control stops the upload long before this size.
+/// How many bytes of a streamed request body the client keeps, so that it can send the request again. This is enough
+/// for a stream that an HTTP/2 server refuses, because flow control stops its upload long before this size.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
 pub(super) enum Upload {
@@ -80,7 +80,8 @@ impl UploadPieces {
         Poll::Ready(Some(piece))
     }
 
-    /// Drops the receipt of the latest piece, which lets the caller's `send` return.
+    /// Call this when hyper or h2 has taken the latest piece. Drops the oneshot sender that came with the piece, which
+    /// lets the caller's `Exchange::send` return.
     pub(super) fn handle_passed_on(&mut self) {
         self.receipt = None;
     }

@@ -24,7 +24,8 @@ const MAX_UNUSED_LOCKS: usize = 64;
 #[derive(Debug, Default)]
 struct AddressQueue {
     lock: Arc<AsyncMutex<()>>,
-    /// The number of attempts that the server has answered.
+    /// The number of handshakes that the server at this address has answered. Waiting tasks do not time out while this
+    /// number grows.
     answered: AtomicU64,
 }
 

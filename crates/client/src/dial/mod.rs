@@ -198,8 +198,8 @@ pub(crate) struct Dialed {
     pub(crate) peer_addr: Option<SocketAddr>,
     /// The protocol that ALPN selected.
     pub(crate) protocol: Option<Vec<u8>>,
-    /// The lock for `takes_turns`. Release it when the opening handshake is over, so that the next handshake with this
-    /// address can start.
+    /// The lock that makes other handshakes with this address wait, if the option `takes_turns` is set. Release it when
+    /// the opening handshake is over.
     pub(crate) address_lock: Option<AddressLock>,
 }
 
@@ -285,7 +285,8 @@ async fn first_hop(
     on_step(Step::Connect);
     let connect = io_step(Step::Connect, addresses::connect(addresses));
     let stream: TcpStream = within(Step::Connect, options.connect_timeout, connect).await?;
-    // Output is already collected into large writes, so the kernel must not delay it.
+    // Turn off Nagle's algorithm: the client already collects its output into large writes, so the kernel need not
+    // delay it.
     let _ = stream.set_nodelay(true);
     system::limit_unsent(&stream);
     let peer_addr = stream.peer_addr().ok();

@@ -27,9 +27,9 @@ pub struct Proxy {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProxyKind {
-    /// CONNECT over plain TCP.
+    /// An `http://` proxy, which gets its CONNECT request over plain TCP.
     Http,
-    /// CONNECT within TLS.
+    /// An `https://` proxy, which gets its CONNECT request over TLS.
     Https,
     Socks5,
 }

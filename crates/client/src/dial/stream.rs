@@ -1,4 +1,4 @@
-//! The trait of byte streams under a connection.
+//! The trait for the byte streams on which WebSockets and HTTP connections run.
 
 use tokio::io::{AsyncRead, AsyncWrite};
 

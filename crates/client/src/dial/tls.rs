@@ -120,7 +120,8 @@ impl TlsOptions {
         Ok(Self { server_name: Some(name), ..self })
     }
 
-    /// Uses the host of the connection as the server name.
+    /// Removes the name that `with_server_name` has set, so that the TLS handshake uses the name of the host that it
+    /// connects to.
     pub(super) fn without_server_name(self) -> Self {
         Self { server_name: None, ..self }
     }
@@ -230,7 +231,8 @@ fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, rustls::Error> {
     keep_success(&VERIFIER, load)
 }
 
-/// The value of `cell`, or else the result of `make`, which `cell` keeps unless it is an error.
+/// Returns the value in `cell`. If `cell` is empty, calls `make` and stores a successful result. An error is not
+/// stored, so the next call tries again.
 fn keep_success<T: Clone, E>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
     match cell.get() {
         Some(value) => Ok(value.clone()),

@@ -6,7 +6,7 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use super::tls::TlsOptionsError;
 
-/// Errors that say how to fix a common mistake. They replace the errors of rustls, whose texts do not.
+/// TLS errors whose texts explain how to fix a common mistake. They replace errors of rustls that give no such advice.
 #[derive(Debug, thiserror::Error)]
 enum Hint {
     #[error("the server does not speak TLS: connect by ws:// instead of wss://, or http:// instead of https://")]

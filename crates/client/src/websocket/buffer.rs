@@ -71,8 +71,8 @@ pub(super) struct OutputBuffer {
     pub(super) messages_until: u64,
     /// How many of the waiting bytes are automatic answers to the server's frames: Pongs and Close frames.
     pub(super) answer_bytes: usize,
-    /// The position up to which the operating system has the output. A stream with a buffer, such as TLS or HTTP/2,
-    /// accepts bytes earlier.
+    /// The position up to which the output has reached the operating system. It can be behind the bytes that the stream
+    /// has accepted, because TLS and HTTP/2 have buffers of their own.
     flushed_until: u64,
     /// The error that ended writing.
     write_error: Option<ErrorKind>,

@@ -1,4 +1,5 @@
-//! The way from a URL to an open WebSocket: dial, then the opening handshake, with a report of each step.
+//! Opens a WebSocket from a URL: connects to the server, then runs the opening handshake. An optional callback is
+//! called before each step.
 
 use std::fmt;
 

@@ -34,9 +34,10 @@ pub(super) struct Deadlines {
     /// Whether the stream has accepted all output, but has not finished flushing it.
     is_flushing: bool,
     write_timeout: Duration,
-    /// The longest time for which the socket accepted no output, since the server last caught up with the output. It
-    /// estimates how slowly the server reads: the server needs a few times as long to read the data in the kernel's
-    /// buffers, and the client cannot observe that progress.
+    /// The longest time for which the socket accepted no output. It shows how slowly the server reads, and extends the
+    /// timeouts: the server needs a few times as long to read the data in the kernel's buffers, and the client cannot
+    /// observe that progress. It is reset by the answer to an automatic Ping, and by the first blocked write after all
+    /// earlier output was written.
     longest_block: Duration,
     /// Whether all output was written since the socket was last blocked.
     has_caught_up: bool,
@@ -52,13 +53,14 @@ struct ClosingHandshake {
     started_at: Instant,
     /// When the server last read or sent something.
     last_progress: Instant,
-    /// Whether input from the server still extends the deadline. It does not after the server's Close frame or a
+    /// Whether input from the server still restarts the close timeout. It does not after the server's Close frame or a
     /// protocol error.
     counts_input: bool,
 }
 
-/// The time that the server needs to read all data in the kernel's buffers, as a multiple of `longest_block`. One block
-/// lasts until the server has read a third of the buffer, because the kernel then reports the socket as writable again.
+/// The factor by which `longest_block` is multiplied to estimate how long a slow server needs to read all data in the
+/// kernel's buffers. A blocked socket becomes writable again when the server has read a third of the buffer, so reading
+/// all of it takes about three times as long as one blocked write.
 const BUFFERED_WAITS: u32 = 4;
 
 /// A flush counts as blocked by the server only if it takes at least this long. Over HTTP/2, every flush waits briefly
@@ -141,7 +143,8 @@ impl Deadlines {
     pub(super) fn handle_pong(&mut self, payload: &[u8]) {
         if let Some(pinged_at) = self.pinged_at.filter(|_| *payload == self.payload()) {
             self.rtt = Some(self.last_activity - pinged_at);
-            // The server has read everything that was sent before this Ping.
+            // The Pong shows that the server has read everything before the Ping, so the timeouts need no more extra
+            // time for a slow server.
             self.longest_block = Duration::ZERO;
         }
     }
@@ -155,8 +158,8 @@ impl Deadlines {
             && (!self.is_flushing || now - since >= MIN_BLOCKED_FLUSH)
         {
             (self.last_activity, self.unanswered_since) = (now, None);
-            // Cap the time at the write timeout. A longer block means that this process was paused, and says nothing
-            // about the server's speed.
+            // Record for how long the socket accepted no output, but at most the write timeout. A longer time means
+            // that this process was paused, and says nothing about the server's speed.
             self.longest_block = self.longest_block.max((now - since).min(self.write_timeout));
         }
         if let Some(closing) = &mut self.closing {
@@ -238,7 +241,8 @@ impl Deadlines {
                 timer.as_mut().reset(at);
             }
             ready!(timer.as_mut().poll(cx));
-            // The timer may have fired for a deadline that has moved since.
+            // The timer may have fired for an old deadline, because it is not reset when a deadline is postponed. So
+            // check that the current deadline has passed.
             let now = Instant::now();
             if at <= now && (due == DueDeadline::Ping || self.grace.is_over(deadline, now)) {
                 return Poll::Ready(due);
@@ -252,7 +256,8 @@ impl Deadlines {
         let stalled = self.blocked_since.map(|since| (deadline_after(since, self.write_timeout), DueDeadline::Stalled));
         let close = self.closing.as_ref().map(|closing| {
             let limit = deadline_after(closing.started_at, self.delivery_timeout);
-            // While output is blocked, the write timeout applies instead.
+            // The close timeout runs only while the socket accepts output. While output is blocked, the write timeout
+            // applies instead.
             let still = self
                 .blocked_since
                 .is_none()

@@ -36,7 +36,8 @@ impl Wake for HalfTasks {
     }
 }
 
-/// The two tasks, and a waker for both. Created on first use.
+/// A waker that wakes the tasks of both halves of a `split` WebSocket, the receiving and the sending half. Created on
+/// first use.
 pub(super) struct SplitWaker {
     tasks: Arc<HalfTasks>,
     waker: Waker,
@@ -121,7 +122,8 @@ impl Sink<OwnedMessage> for WebSocket {
             self.split_waker.get_or_insert_default().tasks.receiving.wake();
         }
         let written = ready!(self.as_mut().poll_written(cx));
-        // The server may already have answered and closed the connection.
+        // The server may already have answered the Close frame and closed the connection. After such a clean end,
+        // closing succeeds even if the flush has failed.
         let is_clean = self.outcome().is_some_and(|closed| closed.is_clean);
         Poll::Ready(if is_clean { Ok(()) } else { written })
     }

@@ -80,8 +80,8 @@ pub struct WebSocket {
     stream: Box<dyn Io>,
     pub(crate) input: InputBuffer,
     unread: UnreadMessages,
-    /// Whether the application has asked for input since the last flush. If so, its own reads answer the server's
-    /// Pings, and a flush need not read ahead.
+    /// Whether the application has asked for input since the last flush. If so, its reads already answer the server's
+    /// Pings. If not, the next flush also reads the waiting input, to answer them.
     is_reading: bool,
     /// Whether the server has closed its side after the closing handshake.
     has_input_ended: bool,
@@ -90,7 +90,8 @@ pub struct WebSocket {
     closed: Option<WebSocketEnd>,
     subprotocol: Option<String>,
     pub(crate) response: Box<Response<()>>,
-    /// `None` if the WebSocket has its own TCP connection.
+    /// The link to the `Connection` that opened this WebSocket. `None` if the WebSocket was opened without a
+    /// `Connection`, or has ended.
     shared_connection: Option<Box<SharedConnection>>,
     /// `None` until the WebSocket is used as a stream or sink.
     split_waker: Option<duplex::SplitWaker>,
@@ -164,7 +165,9 @@ impl WebSocket {
     }
 
     /// The round-trip time of the latest automatic Ping that the server answered. `None` before the first answer.
-    /// The time ends when the client reads the answer. In a program that only sends, that is at its next message.
+    ///
+    /// The time is measured until the client reads the Pong. A program that only sends reads the Pong when it sends its
+    /// next message, so the time can be longer than the network's.
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
         self.state.rtt()

@@ -12,7 +12,7 @@ use wingbeat_websocket::handshake::{Accepted, Answer, ClientHandshake, may_compl
 use crate::dial::Io;
 use crate::error::{ConnectError, Step};
 
-/// The largest body of a refusal that is kept, in bytes.
+/// When the server refuses the WebSocket, the error keeps at most this many bytes of the response's body.
 const MAX_BODY_BYTES: usize = 64 << 10;
 
 /// The first bytes of a TLS alert record (RFC 8446 §5.1).

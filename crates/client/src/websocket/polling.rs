@@ -20,8 +20,8 @@ use crate::websocket::end::EndCause;
 /// some of them are written.
 const MAX_ANSWER_BYTES: usize = 64 << 10;
 
-/// The largest number of reads at the end of a flush. Without a limit, a server that sends without a pause could keep
-/// the flush from returning.
+/// How often a flush may read, after it has written its output, to find and answer the server's Pings. Without a limit,
+/// a server that sends without a pause could keep the flush from returning.
 const MAX_READS_AHEAD: usize = 16;
 
 impl WebSocket {
@@ -105,7 +105,8 @@ impl WebSocket {
                 }
                 Progress::Closed => return Poll::Ready(Err(ClientSendError::Lost)),
                 Progress::Received if self.unread.is_full() => ready!(self.poll_deadlines(cx)),
-                // Reading can unblock a server that waits until its own output is read.
+                // Keep reading during the flush, because a server may stop reading until the client has read the
+                // server's output.
                 Progress::Received => self.keep_input(),
             }
         }
@@ -206,9 +207,9 @@ impl WebSocket {
         }
     }
 
-    /// Stops the write timeout for an unfinished flush of only Pings and Pongs. Call this before returning to the
-    /// application. It may not poll again for a long time, and until then the client cannot notice that the flush has
-    /// ended.
+    /// Stops the write timeout if the stream is still flushing, but only Pings and Pongs are left in it. Call this
+    /// before returning to the application. The application may not poll the WebSocket for a long time, and the timeout
+    /// would expire because the client cannot notice that the flush has ended.
     fn leave_flush(&mut self) {
         if self.state.output.has_written_messages() {
             self.state.deadlines.forget_flush();
@@ -238,7 +239,7 @@ impl WebSocket {
     }
 
     /// Tries once to write a Close frame, and ends the connection without waiting for the server. Discards the messages
-    /// that the owner has not received yet.
+    /// that the application has not received yet.
     pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
         self.unread = UnreadMessages::default();
         if self.closed.is_none() {
@@ -257,8 +258,8 @@ impl WebSocket {
 
     /// Ends the connection: records how, and drops the stream.
     fn end(&mut self, cause: EndCause) {
-        // Try once to shut down the client's side. After a closing handshake that may not have happened yet, if the
-        // server kept its side open until the close timeout.
+        // After a closing handshake, try once to shut down the client's side of the stream. The shutdown is still
+        // missing if the server kept its side open until the close timeout.
         if self.state.close_state.is_clean {
             let _ = self.poll_shutdown(&mut Context::from_waker(Waker::noop()));
         }

@@ -209,7 +209,8 @@ impl ProtocolState {
         let is_clean = is_clean && self.output.has_written_messages();
         let code = match (&received, first) {
             (Some(_), _) => CloseCode::NO_STATUS,
-            // The connection failed, and `sent` is the code for the reason.
+            // The server broke the protocol and sent no Close frame. Report the code that the client sent for this
+            // error.
             (None, Some(EndCause::Protocol(_))) => sent.unwrap_or(CloseCode::ABNORMAL),
             (None, _) => CloseCode::ABNORMAL,
         };

@@ -1,4 +1,5 @@
-//! The HTTP connection under a WebSocket that other requests may share. It can be closed while the WebSocket is open.
+//! Links a WebSocket to the HTTP `Connection` that opened it. The WebSocket learns when the application closes that
+//! connection, and reports its own end to the connection.
 
 use std::fmt;
 use std::pin::Pin;

@@ -106,8 +106,8 @@ fn a_heartbeat_moves_channels_that_know_their_position() {
     client.actions.clear();
     client.receive(r#"[null,"4","phoenix","phx_reply",{"response":{},"status":"ok"}]"#);
     client.expect(&[]);
-    // During a join, a heartbeat does not move the position, because the server sends the missed messages after the old
-    // position.
+    // While the channel rejoins, the reply to a heartbeat must not move its position. The join has to ask for the
+    // messages after the old position.
     client.receive(r#"["1","1","room:1","phx_error",{}]"#);
     client.session.ping("ping");
     client.record_actions();

@@ -89,7 +89,7 @@ fn retry_after(response: &Response) -> Option<Duration> {
         return Some(Duration::from_secs(value.parse().unwrap_or(u64::MAX)));
     }
     let millis = Date::parse(&value) - Date::now();
-    // The cast turns a date in the past into 0.
+    // For a date in the past, `millis` is negative, and the cast turns it into 0.
     (!millis.is_nan()).then(|| Duration::from_millis(millis as u64))
 }
 

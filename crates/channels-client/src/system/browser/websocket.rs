@@ -140,7 +140,7 @@ impl WebSocket {
 impl Drop for WebSocket {
     fn drop(&mut self) {
         self.set_listener(None);
-        // This has no effect on a connection that is closing or closed.
+        // Close the connection in any case. The call has no effect on a connection that is already closing or closed.
         let _ = self.socket.close();
     }
 }

@@ -10,7 +10,8 @@ use tokio::time::{self, Sleep};
 
 use crate::error::BoxError;
 
-/// The timer's initial deadline, which the first real one replaces.
+/// A placeholder for the deadline of a new `Timer`, because tokio's `Sleep` needs one. The first call of `until`
+/// replaces it.
 const INITIAL_DEADLINE: Duration = Duration::from_secs(86_400);
 
 pub(crate) fn now() -> Instant {

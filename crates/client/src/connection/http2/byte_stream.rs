@@ -126,7 +126,8 @@ pub(super) struct OutputChunk {
 }
 
 impl OutputChunk {
-    /// The receiver gets an answer when `bytes` are written, and an error if they never will be.
+    /// Creates a chunk and a oneshot receiver. The receiver gets `()` when `bytes` are written to the socket, and an
+    /// error if they never will be.
     pub(super) fn with_receipt(bytes: Bytes, receipts: &Receipts) -> (Self, oneshot::Receiver<()>) {
         let (receipt, written) = oneshot::channel();
         (Self { bytes, receipt: Some((receipt, receipts.clone())) }, written)
@@ -160,8 +161,9 @@ impl Buf for OutputChunk {
     }
 }
 
-/// Hands the receipt of an empty END_STREAM chunk to the socket. h2 never calls `advance` on an empty chunk, but drops
-/// the chunk once the frame is in h2's buffer.
+/// Makes an empty END_STREAM chunk report when it is written, by passing its oneshot sender to `Receipts`. Other chunks
+/// do that in `advance`. h2 never calls `advance` on an empty chunk, but drops the chunk once the frame is in h2's
+/// buffer.
 impl Drop for OutputChunk {
     fn drop(&mut self) {
         self.hand_in_receipt();

@@ -49,8 +49,8 @@ pub(super) struct Http2Session {
     socket: SharedStream,
     receipts: Receipts,
     connection: Connection<SharedStream, OutputChunk>,
-    /// h2's handle for opening streams. `None` once the session opens no more streams; h2 then closes the connection
-    /// after the last open stream.
+    /// h2's handle for opening streams. `None` once this connection opens no more streams; h2 then closes the
+    /// connection after the last open stream.
     requests: Option<SendRequest<OutputChunk>>,
     /// The requests that wait for their response, or still send their body.
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
@@ -104,8 +104,8 @@ impl Http2Session {
             ended
         })
         .await;
-        // Dropping the h2 connection ends all streams. Requests that the server has not processed return to the queue
-        // before `report` gets the reason.
+        // Drop the h2 connection, which ends all streams, and then let the streams finish. That puts the requests that
+        // the server has not processed back into the queue, before `report` tells the background task to reconnect.
         drop((self.connection, self.pings));
         self.socket.drop_receipts();
         while self.streams.next().await.is_some() {}

@@ -1,4 +1,5 @@
-//! One request over HTTP/2, from its head to the head of its response, and the body of that response.
+//! Runs one request on an HTTP/2 stream: sends its body, and passes the head of the response to the caller. The caller
+//! then reads the body of the response through `Http2Body`.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -84,7 +85,8 @@ impl Http2Stream {
 
     /// Sends the body, and passes the head of the response to the caller.
     async fn exchange(&mut self, job: &mut RequestJob, mut response: ResponseFuture) -> Result<(), StreamExit> {
-        // `report` tells the caller that the body of the request is written, and is `None` afterwards.
+        // Calling `report` tells the caller that the body of the request is written. It is called at most once, so
+        // `None` means that the body is already written.
         let mut report = Some(job.upload_reporter());
         let RequestJob { head, upload, replies, is_answered, .. } = job;
         let Self { inner, link, receipts, output, .. } = self;
@@ -123,17 +125,19 @@ impl Http2Stream {
         let _ = replies.try_send(JobReply::Http2(Response::from_parts(head, ()), Http2Body { input, open_stream }));
         let Some(report) = report else { return Ok(()) };
         sending.await.map_err(StreamExit::Failed)?;
-        // The response arrived before the body was written, so it does not prove that the server has the body. Wait for
-        // the answer to a Ping, which does. If the program exited earlier, the server's next frame would cause a TCP
-        // reset, and the bytes that the server has not read would be lost.
+        // The response arrived before the request's body was written, so it does not prove that the server has the
+        // body. Before reporting the body as written, wait for the answer to a Ping, which does prove it. Otherwise the
+        // program could exit too early: the server's next frame would then cause a TCP reset, and the bytes that the
+        // server has not read would be lost.
         inner.closing.run_until_cancelled(link.ping()).await;
         report(true);
         Ok(())
     }
 }
 
-/// Whether the stream is above the last ID of a GOAWAY, or was refused (RFC 9113 §8.7). h2 gives the server's GOAWAY
-/// only to the streams above that ID.
+/// Whether `error` guarantees that the server has not processed the request (RFC 9113 §8.7): the server refused the
+/// stream, or sent a GOAWAY whose last stream ID is lower than this stream's. h2 returns a GOAWAY as an error only for
+/// such streams.
 fn is_unprocessed(error: &h2::Error) -> bool {
     error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM))
 }
@@ -165,7 +169,8 @@ pub(super) fn failed(error: &h2::Error) -> RequestError {
     }
 }
 
-/// The body of a response. The server sends more only as it is read.
+/// The body of a response over HTTP/2. Because of flow control, the server sends more of it only when the caller has
+/// read earlier pieces.
 pub(in crate::connection) struct Http2Body {
     input: RecvStream,
     /// Keeps the stream in its connection's list of open streams. `None` if the response was already complete when its

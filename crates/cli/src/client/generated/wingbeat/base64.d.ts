@@ -1,10 +1,10 @@
 /** @param {Uint8Array} bytes */
 export declare function encodeBase64(bytes: Uint8Array): string;
-/** @param {string} text base64; throws if it is invalid */
+/** Decodes base64, and throws if it is invalid. @param {string} text */
 export declare function decodeBase64(text: string): Uint8Array<ArrayBuffer>;
-/** @param {string} text half of a surrogate pair becomes U+FFFD */
+/** Encodes text as UTF-8. A lone half of a surrogate pair becomes U+FFFD. @param {string} text */
 export declare function encodeUtf8(text: string): Uint8Array<ArrayBuffer>;
-/** @param {Uint8Array} bytes throws if they are not UTF-8 */
+/** Decodes UTF-8, and throws if the bytes are invalid. @param {Uint8Array} bytes */
 export declare function decodeUtf8(bytes: Uint8Array): string;
 /**
  * Encodes a token for a subprotocol. Phoenix accepts only the standard alphabet of base64. But a subprotocol must not

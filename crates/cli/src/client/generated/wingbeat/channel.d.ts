@@ -167,7 +167,7 @@ export declare class Channel<T extends Topic = any> {
      */
     history: History | true | undefined;
     /**
-     * Call `socket.channel(topic, params)` instead.
+     * Applications call `socket.channel(topic, params)` instead of this constructor.
      * @param {string} topic
      * @param {Given<any>} params the payload of the join
      * @param {Socket} socket
@@ -200,7 +200,7 @@ export declare class Channel<T extends Topic = any> {
      * @template {keyof Events<T> & string} E
      * @param {E} event
      * @param {(payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void} callback
-     * @returns {number} the ref for `off`
+     * @returns {number} the number that `off` takes to remove this callback
      */
     on<E extends keyof Events<T> & string>(event: E, callback: (payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void): number;
     /**
@@ -259,8 +259,8 @@ export declare class Channel<T extends Topic = any> {
     isJoined(): boolean;
     isErrored(): boolean;
     isLeaving(): boolean;
-    /** Whether a push is sent at once. */
+    /** Whether the channel is joined and connected, so that a new push is sent at once and not buffered. */
     canPush(): boolean;
-    /** The ref of the latest join that was sent. It is part of every message of this instance. */
+    /** The ref of the latest join that was sent. Every message that this channel sends carries it as `join_ref`. */
     joinRef(): string | null;
 }

@@ -16,17 +16,17 @@ export declare class Fallback {
      * @returns {Transport} the transport to use
      */
     choose(first: Transport): Transport;
-    /** The connection is open. Only a message from the server shows that it works, so a ping asks for one. */
+    /** Called when the connection opens. Tests a new WebSocket with a heartbeat, or records that long polling works. */
     handleOpen(): void;
     /** Called for each received message, which shows that the transport works. */
     handleFrame(): void;
     /**
-     * The connection has closed.
+     * Called when the connection has closed. Decides which transport the next connection uses.
      * @returns {boolean} whether to connect with long polling at once
      */
     handleClose(): boolean;
-    /** Ends the time limit of the current connection. */
+    /** Stops testing the current connection, so that its time limit no longer causes a switch to long polling. */
     cancel(): void;
-    /** The application has chosen another first transport, which must be tried, too. */
+    /** Called when the application sets a new transport, which the next connection tries before long polling. */
     reset(): void;
 }

@@ -32,7 +32,7 @@ export declare class Push<E = any> {
     /** @type {Answer | null} the reply; null until it comes */
     received: Answer | null;
     /**
-     * Applications call `channel.push`, `join` or `leave` instead.
+     * Applications call `channel.push`, `join` or `leave` instead of this constructor.
      * @param {Channel} channel
      * @param {string} event
      * @param {any} payload

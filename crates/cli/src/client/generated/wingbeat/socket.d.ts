@@ -179,7 +179,7 @@ export declare class Socket<R extends Route[] = any> {
     /**
      * Sends a message, or buffers it until the connection opens.
      * @param {Message} message
-     * @param {Channel} [_channel] the sender, for a function that wraps this one
+     * @param {Channel} [_channel] the sending channel; only passed for applications that wrap this method
      * @returns {boolean} false if the buffer is full
      */
     push(message: Message, _channel?: Channel): boolean;
@@ -215,9 +215,9 @@ export declare class Socket<R extends Route[] = any> {
     isConnected(): boolean;
     /** @returns {"connecting" | "open" | "closing" | "closed"} */
     connectionState(): "connecting" | "open" | "closing" | "closed";
-    /** The URL of the latest connection. Before the first one, params from a function are missing. */
+    /** The URL of the latest connection. Before the first connection, it lacks params that come from a function. */
     endPointURL(): string;
-    /** "ws" or "wss" */
+    /** The scheme of the connection's URL: "ws" or "wss". */
     protocol(): string;
     /** Creates a unique ref for a message. */
     makeRef(): string;
