@@ -1,5 +1,5 @@
 //! A chat with a login, several topics, presence and missed messages. The programs `wingbeat-chat` and `wingbeat serve`
-//! both run it: they take the [`endpoint`], add what their settings ask for, and start a [`Server`].
+//! both run it: they create the [`endpoint`], add optional parts such as a broker to it, and start a [`Server`].
 
 mod api;
 mod character;

@@ -109,7 +109,8 @@ fn check_message(message: &str) -> Result<&str, String> {
     if message.chars().count() > MAX_MESSAGE_CHARS {
         return Err(format!("the message is longer than {MAX_MESSAGE_CHARS} characters"));
     }
-    // Right-to-left text often has the marks U+200E and U+200F, which affect only the characters beside them.
+    // Allow the invisible characters U+200E and U+200F: right-to-left text often has them, and they affect only the
+    // direction of the characters beside them.
     if message.chars().any(|letter| is_unprintable(letter) && !matches!(letter, '\n' | '\t' | '\u{200e}' | '\u{200f}'))
     {
         return Err("the message contains invisible characters".into());

@@ -12,8 +12,8 @@ use wingbeat::{CloseCode, Drain, Running};
 
 use crate::{api, login, page, typing};
 
-/// How long the drain may take after Ctrl-C or SIGTERM. A broker gets 1 s more, so the process ends within the 5 s that
-/// Windows allows after the console is closed.
+/// How long the drain may take after Ctrl-C or SIGTERM. Sending the last broadcasts to a broker may take 1 s more. Both
+/// together fit into the 5 s that Windows gives a process after its console is closed.
 const SHUTDOWN: Duration = Duration::from_secs(3);
 
 /// A chat that accepts clients.
@@ -61,8 +61,8 @@ impl Server {
         self.signals.recv().await;
     }
 
-    /// Closes all connections within 3 s, or immediately if another signal arrives. A broker gets up to 1 s more.
-    /// Clients are told to reconnect.
+    /// Closes all connections within 3 s, or immediately if another signal arrives. Clients are told to reconnect.
+    /// Sending the last broadcasts to a broker may take 1 s more.
     pub async fn stop(self) {
         let Self { mut running, mut signals } = self;
         tracing::info!(connections = running.connections(), "shutting down: closing all connections");

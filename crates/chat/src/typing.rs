@@ -1,5 +1,6 @@
-//! Tells the members of a room who is typing. A broadcast to the room would be stored in its history. So each node
-//! sends the event only to its own members, and to the other nodes through a topic that no client can join.
+//! Tells the members of a room who is typing. An ordinary broadcast would be stored in the room's history, where
+//! `typing` events do not belong. So a node uses a local broadcast for its own members, and sends the event to the
+//! other nodes through a topic that no client can join.
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
@@ -9,7 +10,7 @@ use crate::room::ChatChannel;
 
 const EVENT: &str = "typing";
 
-/// The topic for events between nodes.
+/// The topic through which nodes send `typing` events to each other.
 const TOPIC: &str = "typing";
 
 #[derive(Deserialize, Serialize)]
@@ -19,7 +20,8 @@ struct TypingEvent {
     from: Character,
 }
 
-/// Sends the event to everybody in the room except this client. Errors are ignored, because a lost event does no harm.
+/// Sends a `typing` event to everybody in the room except this client. Errors are ignored, because a lost event does no
+/// harm.
 pub(crate) fn send(from: &Character, cx: &Context<ChatChannel>) {
     let (endpoint, room) = (cx.endpoint(), cx.topic());
     let _ = endpoint.local_broadcast_from(&cx.handle(), room.clone(), EVENT, json!({ "from": from }));
@@ -31,7 +33,8 @@ fn send_to_nodes(from: &Character, room: &str, endpoint: &EndpointHandle) {
     let _ = endpoint.broadcast(TOPIC, EVENT, json!(event));
 }
 
-/// Subscribes to the events of other nodes, and forwards them to the members on this node. The future never completes.
+/// Subscribes to the `typing` events of other nodes, and forwards them to the members on this node. The future never
+/// completes.
 pub(crate) fn relay(endpoint: EndpointHandle) -> impl Future<Output = ()> + Send {
     let mut others = endpoint.subscribe(TOPIC);
     async move {

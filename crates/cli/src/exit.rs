@@ -42,7 +42,8 @@ impl Failure {
         Self { status: 2, message: message.into() }
     }
 
-    /// There is no connection. A [`ConnectError`] decides the status; other errors have status 3.
+    /// The failure to connect. If `error` is a [`ConnectError`], its kind decides the exit status. Other errors have
+    /// exit status 3.
     pub(crate) fn unconnected(error: &(dyn std::error::Error + Send + Sync + 'static)) -> Self {
         let known = error.downcast_ref::<ConnectError>();
         known.map_or_else(|| Self { status: 3, message: format!("no connection: {error}") }, Self::from)
@@ -103,7 +104,8 @@ impl From<ConnectError> for Failure {
     }
 }
 
-/// Checks how a connection ended. `said` is the close code that this side sent.
+/// Fails if a connection did not end normally. `said` is the close code that this program sent: if the connection
+/// closed with that code, it is no error.
 pub(crate) fn check_end(closed: &WebSocketEnd, said: Option<CloseCode>) -> Result<(), Failure> {
     match closed.cause {
         EndCause::Local if closed.code == CloseCode::ABNORMAL => Err(Failure::lost(

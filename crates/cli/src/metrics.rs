@@ -83,7 +83,8 @@ fn cannot_listen(address: SocketAddr, error: &io::Error) -> String {
     format!("--metrics: cannot listen on {address}: {error}")
 }
 
-/// Whether a connection could be meant for both addresses.
+/// Whether listeners on these two addresses would compete for connections: they have the same port, and the same IP
+/// address or a wildcard address.
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     one.port() == other.port() && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
 }

@@ -55,7 +55,8 @@ pub(crate) struct BrokerArgs {
 }
 
 impl BrokerArgs {
-    /// Connects `endpoint`, if there are other nodes. Fails if this build lacks the feature for their broker.
+    /// Gives `endpoint` the adapter for the configured broker, if there is one. Fails if this build lacks the cargo
+    /// feature for that broker.
     pub(crate) fn connect(self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
         self.warn_of_empty_variables();
         match (&self.nats, &self.redis, &self.postgres) {

@@ -154,8 +154,8 @@ async fn serve(
     Ok(())
 }
 
-/// Prints the lines on another thread, so that probes and signals still work if standard output blocks. It is often the
-/// same file as the log, and may be full.
+/// Prints the lines on another thread, so that probes and signals still work if standard output blocks. That can happen
+/// when the log goes to the same pipe and has filled it.
 fn announce(lines: Vec<String>) {
     std::thread::spawn(move || lines.iter().try_for_each(output::print).map_err(|error| tracing::warn!("{error}")));
 }

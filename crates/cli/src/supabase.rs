@@ -40,14 +40,14 @@ pub(crate) struct SupabaseArgs {
     supabase_secret_key: Vec<Secret>,
 }
 
-/// The Supabase server before it is mounted.
+/// The configured server for Supabase Realtime clients, which `mount` adds to the endpoint.
 pub(crate) struct Realtime {
     dialect: Dialect,
     example: ClientExample,
     jwks: Option<JwksFile>,
 }
 
-/// The file of `--supabase-jwks`, and the server that uses its keys.
+/// The file of `--supabase-jwks`, with a handle through which `reload` replaces the keys of the running server.
 pub(crate) struct JwksFile {
     path: PathBuf,
     /// The keys that come from other options than `--supabase-jwks`.
@@ -135,8 +135,8 @@ impl JwksFile {
     /// Reads the file again, and logs the result.
     pub(crate) fn reload(&self) {
         let keys = read_jwks(&self.path).and_then(|jwks| match self.others.clone().with_jwks(&jwks) {
-            // If the new file has no usable key, the keys of the old file are still withdrawn. `with_jwks` has already
-            // logged why each new key is unusable.
+            // If the new file has no usable key, still stop accepting the keys of the old file: keep only the keys from
+            // other options. `with_jwks` has already logged why each new key is unusable.
             Err(KeyError::Unusable(..) | KeyError::Short(_)) => Ok(self.others.clone()),
             keys => keys.map_err(|error| jwks_error(&self.path, error)),
         });

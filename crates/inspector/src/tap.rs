@@ -14,8 +14,8 @@ use wingbeat_websocket::{CloseCode, Message, ProtocolError, RawFrame};
 use crate::record::{Connection, Handshake, Side, Timestamp};
 use crate::{Recorder, Remote, RemoteError, Tape};
 
-/// The number of maps with connections. Each worker has its own map, unless there are more workers than maps, so
-/// workers rarely wait for each other. A power of two.
+/// The number of maps, each with its own lock, in which the tap looks up the recording of a connection. Each worker has
+/// its own map, unless there are more workers than maps, so workers rarely wait for each other. A power of two.
 const SHARDS: usize = 16;
 
 /// Records the connections of a server. Pass it to [`Server::with_observer`](wingbeat_transport::Server::with_observer)
@@ -40,8 +40,8 @@ impl Tap {
         Self(Arc::new(TapInner { recorder, own_path, shards: Default::default(), workers: OnceLock::new() }))
     }
 
-    /// Updates the recorded connections with the id of each client and its waiting output. After the first call the
-    /// inspector can also send messages to clients. Cancel-safe.
+    /// Asks `endpoint` for the socket id of each client and the size of its waiting output, and stores both with the
+    /// recorded connections. After the first call the inspector can also send messages to clients. Cancel-safe.
     pub async fn refresh(&self, endpoint: &EndpointHandle) {
         if let Some(workers) = endpoint.workers() {
             self.0.workers.get_or_init(|| workers.clone());

@@ -185,7 +185,8 @@ function showRoom(unread) {
 function showTyping() {
   const [typing, words] = [find("typing"), new DocumentFragment()];
   words.append(...(rooms?.shown?.typing.words ?? []));
-  // The event is repeated while somebody types, but screen readers must announce it only once.
+  // Change the element only if its text differs. The `typing` event is repeated while somebody types, but screen
+  // readers must announce it only once.
   if (typing.textContent !== words.textContent) typing.replaceChildren(words);
 }
 
@@ -265,13 +266,13 @@ find("composer").addEventListener("submit", async (event) => {
 
 /**
  * Puts a message that was not sent back into the field, before the text that was typed meanwhile. If another room is
- * shown now, the message appears as a note in its own room.
+ * shown now, the message appears with the reason in the message list of the room that it was meant for.
  * @param {import("./room.js").Room} room
  * @param {string} message
  * @param {string} reason
  */
 function handleUnsent(room, message, reason) {
-  // The two characters around the message give it its own direction, as `<bdi>` does.
+  // U+2068 and U+2069 keep a right-to-left message from reordering the text around it, as `<bdi>` does.
   if (room !== rooms?.shown) return room.log.note(`${reason} You wrote: \u2068${message}\u2069`);
   complain(messageField, reason);
   messageField.value = messageField.value === "" ? message : `${message}\n${messageField.value}`;

@@ -67,7 +67,7 @@ export class Log {
     this.#last = { id: from.id, at };
   }
 
-  /** Adds a remark about the room. @param {string} text */
+  /** Adds a line that no user has written, such as a notice about missing messages. @param {string} text */
   note(text) {
     const line = document.createElement("li");
     line.className = "note";
@@ -102,7 +102,8 @@ export class Log {
 }
 
 /**
- * Returns the line with the sender and the time. Within a group, only screen readers get it (`unseen`).
+ * Returns the line with a message's sender and time. With `unseen`, only screen readers get the line: that is for
+ * messages that directly follow another one of the same user.
  * @param {{id: number, name: string}} from
  * @param {number} at
  * @param {boolean} mine

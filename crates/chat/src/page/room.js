@@ -58,9 +58,9 @@ export class Room {
   /** The number of unread messages. */
   #unread = 0;
   #lostAt = 0;
-  /** The old messages that the server is sending: why it sends them, and how many are still to come. */
+  /** The `state` of the last `phx_history` event, and how many of the old messages that it announced are to come. */
   #past = { state: "", left: 0 };
-  /** Keys of the last messages, to recognise repeated ones. @type {string[]} */
+  /** Time, sender and text of each recent message, to recognise those that the server repeats. @type {string[]} */
   #shown = [];
   #entered = false;
   /** The last reason why the server refused to let the user join again. Each reason is shown once. */
@@ -192,8 +192,8 @@ export class Room {
   }
 
   /**
-   * Handles the history's status event. The server sends it after each join, before the old messages, and whenever
-   * messages are lost.
+   * Handles the event `phx_history`, which says how many old messages follow and whether there is a gap. The server
+   * sends it after each join, and whenever messages are lost.
    * @param {{state?: string, missed?: number}} history
    */
   #handleHistory({ state, missed = 0 }) {

@@ -55,7 +55,7 @@ export class Rooms {
     this.#changed();
   }
 
-  /** The page is visible again, so the shown room has no unread messages. */
+  /** Marks the messages of the shown room as read. Called when the page becomes visible again. */
   look() {
     if (!this.shown) return;
     this.shown.unread = 0;

@@ -70,13 +70,13 @@ export class Session {
     return { token: this.#token };
   }
 
-  /** A connection has opened with the token. */
+  /** Called when a connection has opened, which proves that the server accepts the token. */
   handleOpen() {
     this.#proven = true;
     this.#suspect = false;
   }
 
-  /** A connection has failed. The token may be the reason. */
+  /** Called when a connection has failed. The token may be the reason, so it is checked before the next attempt. */
   handleError() {
     this.#suspect = true;
   }

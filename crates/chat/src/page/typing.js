@@ -1,6 +1,6 @@
 // Tracks who is typing. There is no event for "stopped typing": a user has stopped when `typing` is not repeated.
 
-/** How long a user counts as typing after an event. */
+/** How long a user counts as typing after a `typing` event. */
 const LASTS_MS = 4000;
 /**
  * The interval at which the `typing` event is repeated while the user types. It must be shorter than `LASTS_MS`.
@@ -23,20 +23,20 @@ export class Typing {
     this.#changed = changed;
   }
 
-  /** A user is typing. @param {{id: number, name: string}} character */
+  /** Shows a user as typing for the next `LASTS_MS`. @param {{id: number, name: string}} character */
   begin({ id, name }) {
     clearTimeout(this.#typing.get(id)?.end);
     this.#typing.set(id, { name, end: setTimeout(() => this.end(id), LASTS_MS) });
     this.#changed();
   }
 
-  /** A user has sent the message, or has left. @param {number} id */
+  /** Stops showing a user as typing: the user has sent a message, has left, or has paused. @param {number} id */
   end(id) {
     clearTimeout(this.#typing.get(id)?.end);
     if (this.#typing.delete(id)) this.#changed();
   }
 
-  /** The parts of a sentence about who is typing. Empty if nobody is. */
+  /** The strings and elements of a text such as "Ada and Bob are typing". Empty if nobody is typing. */
   get words() {
     const who = [...this.#typing.values()].map(({ name }) => name);
     if (who.length === 0) return [];
@@ -51,7 +51,7 @@ export class Typing {
 export class Typed {
   #sentAt = 0;
 
-  /** Whether to send the event now. */
+  /** Whether to send a `typing` event now. Returns `true` at most once in `AGAIN_MS`. */
   isNews() {
     const now = Date.now();
     if (now - this.#sentAt < AGAIN_MS) return false;
@@ -59,7 +59,7 @@ export class Typed {
     return true;
   }
 
-  /** The message was sent. The next input sends the event at once. */
+  /** Called when the user has sent a message, so that the next key press sends a `typing` event at once. */
   reset() {
     this.#sentAt = 0;
   }

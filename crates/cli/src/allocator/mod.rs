@@ -23,7 +23,7 @@ pub(crate) fn keep_small() {
     let collect = || {
         loop {
             std::thread::sleep(COLLECT_INTERVAL);
-            // mimalloc collects only for a thread that has allocated.
+            // Allocate one byte first, because `mi_collect` does nothing on a thread that has never allocated.
             drop(std::hint::black_box(Box::new(0_u8)));
             mi_collect(true);
         }

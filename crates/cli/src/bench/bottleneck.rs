@@ -11,7 +11,8 @@ use super::measurements::micros;
 /// The share of the available CPU time above which this program counts as the bottleneck. Some messages then wait for
 /// this program and not for the server.
 const MAX_CPU_SHARE: f64 = 0.9;
-/// This program counts as the bottleneck if the 99th percentile of its delay before sending is above this time.
+/// This program counts as the bottleneck if it sends more than 1 % of the messages later than this after their
+/// scheduled time.
 const MAX_LAG: Duration = Duration::from_millis(1);
 
 /// How this program, and not the server, has limited the results. Do not rename the fields: they are part of the JSON
@@ -55,8 +56,8 @@ impl CpuUsage {
         Self { begin: Instant::now(), cpu: ProcessTime::now() }
     }
 
-    /// Returns the bottleneck in this program, if there is one. `lag` is the 99th percentile of the delay before
-    /// sending.
+    /// Returns how this program has limited the results, if it has. `lag` is the 99th percentile of how long after its
+    /// scheduled time a message was sent.
     pub(super) fn bottleneck(&self, threads: usize, lag: Duration) -> Option<Bottleneck> {
         find_bottleneck(self.cpu.elapsed(), self.begin.elapsed(), threads, lag)
     }

@@ -24,16 +24,17 @@ const HEARTBEAT: Duration = Duration::from_secs(30);
 pub(super) enum Trigger {
     /// The schedule of `--rate`: each value is the time when a message is due.
     Due(UnboundedReceiver<Instant>),
-    /// The next message is sent when the previous one is answered, up to the time `until`.
+    /// Each answer triggers the next message. No more messages are sent after the time `until`.
     Answered { until: Instant },
 }
 
 pub(super) struct BenchConnection {
     socket: WebSocket,
     protocol: BenchProtocol,
-    /// When each message was due, from the oldest unanswered one to the latest. `None`: answered, or not sent.
+    /// For each message from the oldest unanswered one to the latest: the time at which it should have been sent.
+    /// `None` if the message is already answered, or could not be sent.
     waiting: VecDeque<Option<Instant>>,
-    /// The number of the latest message.
+    /// The sequence number of the last message that was sent, counted from 1.
     latest: u64,
     /// Time of the last sent message or received answer.
     active: Instant,
@@ -87,7 +88,8 @@ impl BenchConnection {
                     None => is_sending = false,
                 },
                 _ = heartbeat.tick() => if let Some(message) = self.protocol.heartbeat() {
-                    // If the connection is closed, `ready` above reports it.
+                    // Ignore the error: if the connection is closed, the branch with `socket.ready()` above records
+                    // that.
                     let _ = self.socket.feed(message);
                 },
                 () = silence.until(Some(give_up)), if !is_sending || matches!(trigger, Trigger::Answered { .. }) => break,
@@ -117,7 +119,8 @@ impl BenchConnection {
                     continue;
                 }
             };
-            // A second answer to the same message is counted in `others`, like any message that is not an answer.
+            // Look up the answered message in `waiting`. If it is no longer there, this is a second answer to it, which
+            // counts like any other unexpected message (`others`).
             let oldest = self.latest + 1 - self.waiting.len() as u64;
             let index = number.checked_sub(oldest).and_then(|index| usize::try_from(index).ok());
             match index.and_then(|index| self.waiting.get_mut(index)?.take()) {

@@ -59,7 +59,7 @@ impl Measurements {
         self.lost += 1;
     }
 
-    /// The 99th percentile of the delay before sending.
+    /// The 99th percentile of how long after its scheduled time this program sent a message.
     pub(super) fn lag(&self) -> Duration {
         Duration::from_nanos(self.lag.value_at_quantile(0.99))
     }

@@ -7,8 +7,9 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Writes the `wanted` files to `folder`. `own` lists the files of an earlier run: only these may be replaced, and they
-/// are removed if they are no longer wanted. Files that already have the wanted text are not touched.
+/// Writes the `wanted` files to `folder`. `own` lists the files that `wingbeat client` wrote there earlier: only these
+/// may be replaced, and they are removed if they are no longer wanted. Files that already have the wanted text are not
+/// touched.
 pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&str, String>) -> io::Result<()> {
     let mut outdated = Vec::new();
     let mut missing = Vec::new();
@@ -81,8 +82,8 @@ impl UndoJournal {
     fn create_folder(&mut self, folder: &Path) -> io::Result<()> {
         if let Some(above) = folder.parent().filter(|_| !folder.is_dir()) {
             self.create_folder(above)?;
-            // Unlike `create_dir_all`, `create_dir` fails for a path such as `missing/..`. Such a path leads to an
-            // existing folder, whose files nobody has checked.
+            // Use `create_dir` and not `create_dir_all`, so that a path such as `missing/..` fails. That path looked
+            // like a new folder to the caller, but leads to an existing folder with files of the user.
             fs::create_dir(folder)?;
             self.0.push(FileChange::Folder(folder.to_owned()));
         }

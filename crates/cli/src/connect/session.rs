@@ -1,5 +1,5 @@
-//! Connects the console with the WebSocket: sends the input as messages and prints received messages. With
-//! `--reconnect`, a session continues over several connections.
+//! Runs `wingbeat connect`: sends the console's input as WebSocket messages, and prints received messages. With
+//! `--reconnect`, one session uses several connections, one after the other.
 
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ pub(super) struct PipeOptions {
     pub(super) is_binary: bool,
     /// Where a message ends.
     pub(super) framing: MessageDelimiter,
-    /// Reads a message only after the previous one was written, so that the next connection can continue after a loss.
-    /// Set by `--reconnect`.
+    /// Whether to read the next message from the pipe only after the previous one was written to the server. If the
+    /// connection is lost, at most one message is then unsent, and the next connection sends it. Set by `--reconnect`.
     pub(super) sends_one_by_one: bool,
 }
 
@@ -41,24 +41,26 @@ pub(super) struct ConnectSession {
     pub(super) phase: SessionPhase,
     /// Payload and time of the latest Ping that the user has sent.
     last_ping: Option<(Vec<u8>, Instant)>,
-    /// Number of messages read from the pipe. `unsent` holds the latest message until it is written.
+    /// Number of messages read from the pipe. The next field, `unsent`, keeps the last of them until it is written to
+    /// the server.
     messages: u64,
     unsent: Option<Vec<u8>>,
-    /// Whether the current connection has accepted `unsent`. If not, its output is full, or another connection is
-    /// needed.
+    /// Whether the message in `unsent` is already in the output of the current connection. If not, the message waits
+    /// for space in the output, or for the next connection.
     is_accepted: bool,
-    /// The close code that this side sent on the current connection. `is_closed` is whether the server has sent Close.
+    /// The close code that this program sent on the current connection. The next field, `is_closed`, is whether the
+    /// server has sent a Close.
     sent_code: Option<CloseCode>,
     is_closed: bool,
 }
 
-/// Whether this side wants to continue.
+/// Whether this program still sends input, or why it is ending the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SessionPhase {
     Open,
     /// The input has ended. The session waits for answers until this time, or forever if it is `None`.
     Lingering(Option<Instant>),
-    /// This side has closed the connection.
+    /// This program has closed the connection.
     Closed,
     /// The user has pressed Ctrl-C.
     Interrupted,
@@ -104,8 +106,8 @@ impl ConnectSession {
         if closed.is_clean {
             self.unsent.take_if(|_| self.is_accepted);
         }
-        // If this side closed the connection, unsent input is no error at a terminal, or when standard output has lost
-        // its reader. In both cases, nobody waits for the remaining answers.
+        // If this program closed the connection, skip the remaining checks at a terminal, or when the reader of
+        // standard output has exited. In both cases, nobody waits for the answers to unsent input.
         let is_piped = !self.console.is_terminal() && self.console.has_reader();
         if !is_piped && closed.cause == EndCause::Local {
             return Ok(());
@@ -304,8 +306,9 @@ impl ConnectSession {
                 }
                 Ok(true)
             }
-            // The message stays in `unsent` until the output has space or there is another connection. The end of this
-            // connection is reported later.
+            // Piped input is sent again later: the caller keeps the message in `unsent` until the output has space or
+            // there is a new connection. A closed connection needs no error message here, because `check_end` reports
+            // it.
             Err(ClientSendError::Closed | ClientSendError::Full) if !self.console.is_terminal() => Ok(false),
             Err(error) => {
                 self.remark(&format!("not sent: {error}"));

@@ -8,7 +8,8 @@ use wingbeat_base::text::TextReader;
 
 /// Maximum size of a message, in bytes. A longer one is an error.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
-/// Limits how far the thread reads ahead: a batch ends once its messages have this many bytes in total.
+/// Limits how much of standard input is read ahead: the reading thread hands over a batch of messages once they have
+/// this many bytes in total.
 const MAX_AHEAD_BYTES: usize = 64 << 10;
 
 /// Where a message ends.
@@ -68,7 +69,8 @@ impl<R: Read> StdinReader<R> {
         }
     }
 
-    /// Reads a message, and those behind it that are already buffered. Returns whether more may follow.
+    /// Reads one message into `batch`, and then further messages that are already in the input buffer. Returns `false`
+    /// at the end of the input.
     fn read_batch(&mut self, batch: &mut Vec<Vec<u8>>) -> io::Result<bool> {
         let mut bytes = 0;
         loop {

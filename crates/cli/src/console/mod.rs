@@ -49,8 +49,8 @@ impl Console {
         matches!(self, Self::Terminal(_))
     }
 
-    /// Waits for the next input. A pipe only returns lines if the caller `wants_lines`; a terminal always does. A
-    /// terminal also shows printed lines only while this function runs. Cancel-safe.
+    /// Waits for the next input. Lines from a pipe are returned only if `wants_lines` is true; lines from a terminal
+    /// always are. At a terminal, the output of `print` appears only while this function runs. Cancel-safe.
     pub(crate) async fn next(&mut self, wants_lines: bool) -> Result<ConsoleInput, Failure> {
         match self {
             Self::Terminal(terminal) => terminal.next().await,
@@ -67,7 +67,7 @@ impl Console {
         }
     }
 
-    /// Whether lines of a pipe have arrived, and wait for the caller.
+    /// Whether lines were read from a pipe that `next` has not returned yet.
     pub(crate) fn has_waiting_input(&self) -> bool {
         matches!(self, Self::Pipes(pipes) if pipes.has_waiting_input())
     }
@@ -112,7 +112,7 @@ impl Console {
         }
     }
 
-    /// Returns a handle that prints to standard error without disturbing the line that the user types.
+    /// Returns a handle that prints status lines to standard error without disturbing the line that the user types.
     pub(crate) fn remarks(&self) -> Remarks {
         match self {
             // Print through the line editor only if standard error is the terminal too, and not redirected to a file.

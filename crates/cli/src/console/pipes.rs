@@ -60,7 +60,8 @@ impl Pipes {
         Ok(self.ready.pop_front().map_or(ConsoleInput::End, ConsoleInput::Line))
     }
 
-    /// Reads ahead by one batch, to see the end of the input. `None` if messages came instead. Cancel-safe.
+    /// Detects the end of the input without consuming a message. If messages arrive instead, they stay queued and the
+    /// result is `None`. Cancel-safe.
     pub(super) async fn look_ahead(&mut self) -> Result<Option<ConsoleInput>, Failure> {
         match self.next(self.ready.is_empty()).await? {
             ConsoleInput::Line(message) => {

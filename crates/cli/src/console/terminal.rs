@@ -37,8 +37,9 @@ impl Terminal {
 
     pub(super) fn print(&mut self, line: &str) -> io::Result<()> {
         match self.writer.write(format!("{line}\n").as_bytes()) {
-            // The writer's queue is full. `flush` prints the queued lines and so makes space. The writer still buffers
-            // the new line, and the empty write moves that line to the queue.
+            // The queue of lines for the terminal is full, and the writer has kept the new line in its own buffer.
+            // `flush` prints the queued lines, which makes space. The empty write then moves the new line into the
+            // queue.
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 self.readline.flush().map_err(io_error)?;
                 self.writer.write(b"").map(|_| ())
@@ -65,7 +66,7 @@ impl Drop for Terminal {
     }
 }
 
-/// Prints remarks above the line editor.
+/// Prints status lines for the user above the line that the user types.
 #[derive(Clone)]
 pub(super) struct RemarkWriter {
     writer: SharedWriter,
@@ -75,7 +76,7 @@ pub(super) struct RemarkWriter {
 impl RemarkWriter {
     pub(super) fn say(&self, remark: &str) {
         let mut writer = self.writer.clone();
-        // If the writer's queue is full, this remark is dropped.
+        // Ignore the error: if the queue of lines for the terminal is full, this status line is dropped.
         let _ = writer.write_all((self.palette.paint(Tone::Faint, &readable(remark)) + "\n").as_bytes());
     }
 }

@@ -9,7 +9,8 @@ use wingbeat::Endpoint;
 use crate::exit::Failure;
 use crate::features;
 
-/// Accepts all arguments, so that the error is about the feature.
+/// The command `inspect` in a build without the inspector. It accepts any arguments, so that the user gets an error
+/// about the missing feature and not about an unknown argument.
 #[derive(Args, Debug)]
 #[command(disable_help_flag = true)]
 pub(crate) struct Inspect {

@@ -10,7 +10,7 @@ use crate::console::readable;
 use crate::exit::Failure;
 use crate::output;
 
-/// Prints recorded entries on standard output.
+/// Prints recorded frames, and the openings and ends of connections, on standard output.
 pub(super) struct Printer {
     /// Formats the entries as readable text. `None` if they are printed as lines of JSON.
     transcript: Option<Transcript>,

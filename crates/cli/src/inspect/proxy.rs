@@ -10,7 +10,7 @@ use super::{Inspect, page, tui};
 use crate::exit::Failure;
 use crate::output;
 
-/// Maximum number of entries in one write.
+/// Maximum number of recorded events, such as frames, that are printed in one write to standard output.
 const ENTRIES_AT_ONCE: usize = 1_000;
 
 impl Inspect {
@@ -24,7 +24,7 @@ impl Inspect {
             .with_headers(connect.socket.request.headers)
             .with_faults(faults.clone());
         options.names.clone_from(&self.name);
-        // With `--tui`, print no remarks about refused requests, because they would overwrite the screen. The list of
+        // With `--tui`, print nothing about refused requests, because the text would overwrite the screen. The list of
         // connections shows refused handshakes instead.
         if !self.show.tui {
             let remarks = RefusalRemarks::default();
@@ -54,7 +54,7 @@ impl Inspect {
             () = serve => {}
             printed = print(&mut follower, &mut printer) => printed?,
         }
-        // Prints the entries that the end of the proxy has caused, such as closed connections.
+        // When the proxy stopped, it closed all connections and recorded their ends. Print these last events too.
         printer.print(&follower.take(usize::MAX))
     }
 }

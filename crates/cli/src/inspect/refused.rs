@@ -9,16 +9,17 @@ use wingbeat::inspector::proxy::Refused;
 
 use crate::console::readable;
 
-/// Maximum number of different remarks about refused requests. Without this limit, a client could fill the terminal by
+/// Maximum number of different warnings about refused requests. Without this limit, a client could fill the terminal by
 /// inventing host names.
 const MAX_REMARKS: usize = 20;
 
-/// The remarks about refused requests that were already printed. Each remark is printed only once.
+/// The warnings about refused requests that were already printed. Each warning is printed only once.
 #[derive(Default)]
 pub(super) struct RefusalRemarks(Mutex<BTreeSet<String>>);
 
 impl RefusalRemarks {
-    /// Returns the remark about a refused request, unless it was made already.
+    /// Returns the warning to print about a refused request. `None` if it was returned before, or after `MAX_REMARKS`
+    /// different ones.
     pub(super) fn remark(&self, refused: Refused<'_>) -> Option<String> {
         let remark = remark(refused)?;
         let mut known = self.0.lock();
@@ -47,8 +48,8 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", readable(text))
 }
 
-/// The option that allows the host, ready to copy. If a shell could interpret the name, the option has the placeholder
-/// `HOST`.
+/// The text `--name HOST` that allows the host `asked`, for the user to copy into a shell. If the host has characters
+/// that a shell could interpret, the text keeps the placeholder `HOST`.
 fn option(asked: &str) -> String {
     let authority = asked.parse::<Authority>().ok();
     let host = authority.as_ref().map(Authority::host);

@@ -13,20 +13,21 @@ use tokio::time::Instant;
 const MAX_BEHIND: u64 = 10_000;
 /// Maximum number of events that wait for a reply at the same time.
 const MAX_WAITING: usize = 100_000;
-/// While fewer events than this wait for a reply, a new event gets `LONG_TIMEOUT`: a slow server may need that long to
-/// answer thousands of events that arrived at once.
+/// While fewer events than this wait for a reply, a new event gets `LONG_TIMEOUT`, because a slow server may need that
+/// long to answer thousands of events that arrived at once. Further events get only `--timeout`.
 const MAX_LONG_TIMEOUTS: usize = MAX_WAITING / 2;
-/// Maximum number of bytes that the server may not have read yet. At this limit, the client sends a heartbeat; its
-/// reply shows that the server has read everything before it.
+/// Maximum number of pushed bytes that the server has not confirmed reading. At this limit, input pauses and the client
+/// sends a heartbeat. The heartbeat's reply confirms that the server has read everything before it.
 const MAX_UNREAD_BYTES: usize = 1 << 20;
-/// Timeout for a reply while the server handles many earlier events.
+/// The usual timeout for the reply to a push. It is long, because the server may first have to handle many earlier
+/// pushes.
 pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 pub(super) struct FlowControl {
-    /// Timeout for the reply to the next event in order.
+    /// The value of `--timeout`: how long to wait for the server's next reply while input is paused.
     timeout: Duration,
     pushed: u64,
-    /// Number of the latest answered event.
+    /// The sequence number of the latest event that got a reply. Pushes are counted from 1.
     answered: u64,
     /// When the wait for the next reply began.
     since: Instant,
@@ -68,8 +69,8 @@ impl FlowControl {
         asks
     }
 
-    /// While such a heartbeat is unanswered: the time by which the server must reply to the heartbeat or to an earlier
-    /// push.
+    /// While the heartbeat that `take_question` asked for is unanswered: the time by which the server must reply to
+    /// that heartbeat or to an earlier push.
     pub(super) fn read_deadline(&self) -> Option<Instant> {
         self.is_asked.then(|| self.since + self.timeout)
     }

@@ -1,18 +1,18 @@
-//! Remembers what has failed in a session, and chooses the exit status.
+//! Remembers what has failed while `wingbeat join` runs, and chooses the exit status.
 
 use super::status::StatusChange;
 use crate::exit::Failure;
 
 #[derive(Debug, Default)]
 pub(super) struct SessionFailures {
-    /// The first time that the server closed the connection with an error. It decides the exit status even if the
-    /// client has joined again.
+    /// The first Close with an error code that the server sent. It decides the exit status even if the client has
+    /// joined again.
     error_close: Option<Failure>,
     /// The latest refused connection, refused join, or close with an error. A successful join clears it.
     refusal: Option<Failure>,
     /// Why the channel was lost. A successful join clears it.
     outage: Option<Failure>,
-    /// The first reason why the server may not have received all events.
+    /// The first failure of a push after which the server may not have received the pushed event.
     lost_push: Option<Failure>,
     /// The first reply whose status is not `ok`.
     error_reply: Option<Failure>,

@@ -15,7 +15,7 @@ pub(super) fn list(present: &Presences) -> Vec<String> {
     if present.is_empty() {
         return vec!["no presences: the channel is empty, or the server does not track presence in it".to_owned()];
     }
-    // `phx_ref_prev` only matters to the protocol.
+    // Hide the field `phx_ref_prev`, which is only for the presence protocol and tells the user nothing.
     let known = |meta: &Meta| meta.fields.iter().filter(|(name, _)| *name != "phx_ref_prev").map(own).collect();
     let lines = present.iter().map(|(key, entry)| {
         let metas: Vec<Map<String, Value>> = entry.metas.iter().map(known).collect();

@@ -41,7 +41,8 @@ pub(super) struct JoinSession {
     is_verbose: bool,
     /// Whether `--last` or `--since` asks for the topic's history.
     has_history: bool,
-    /// Number of missed messages that the server has announced. `shown` counts the events that were printed.
+    /// Number of messages that the server has said it will send from the topic's history. The next field, `shown`,
+    /// counts the events that were printed.
     missed: Arc<AtomicU64>,
     shown: u64,
     /// The presences that were printed last.
@@ -50,8 +51,8 @@ pub(super) struct JoinSession {
     pending: JoinSet<RequestResult>,
     flow: FlowControl,
     lines: u64,
-    /// Whether piped input has ended and there is no `--linger`. The session leaves only when it could also push, so
-    /// that the leave follows all buffered pushes.
+    /// Whether piped input has ended and there is no `--linger`. The leave is delayed until the channel is joined and
+    /// has space for a push, so that the leave is sent after all buffered pushes.
     wants_to_leave: bool,
     outcome: SessionFailures,
 }
@@ -134,7 +135,7 @@ impl JoinSession {
         loop {
             self.console.flush()?;
             let is_joined = channel.state() == ChannelState::Joined;
-            // Pushes while the channel is lost would expire, so input waits until it is joined again.
+            // Read no input while the channel is not joined, because the pushes could time out before the rejoin.
             let has_space = self.flow.has_space(self.pending.len()) && is_joined;
             if self.wants_to_leave && has_space || !self.console.has_reader() {
                 break;
@@ -190,7 +191,7 @@ impl JoinSession {
                         StatusChange::ConnectFailed { failure, .. } => return Err(self.outcome.take_failure().unwrap_or(failure)),
                         StatusChange::ErrorClose(failure) => return Err(failure),
                         StatusChange::Closed => return Err(Failure::refused("the server closed the connection during join")),
-                        // Ignore the status, because the future `joining` returns the same error.
+                        // Ignore this status change, because the future `joining` returns the same error.
                         StatusChange::JoinFailed { .. } => continue,
                         StatusChange::Open => since = Instant::now(),
                         StatusChange::Joined | StatusChange::Lost(_) | StatusChange::Crashed | StatusChange::Remark(_) => {}
@@ -252,7 +253,8 @@ impl JoinSession {
             StatusChange::Open | StatusChange::Joined if !self.is_verbose => {}
             StatusChange::Open => self.remark("* connected"),
             StatusChange::Joined => self.remark("* joined"),
-            // Print nothing: the channel's `on_error` sends a `Remark` about the crash.
+            // Print nothing here: the channel's `on_error` also sends a `StatusChange::Remark` about the crash, which
+            // is printed.
             StatusChange::Crashed => {}
             StatusChange::Remark(remark) => self.remark(&remark),
             StatusChange::Lost(failure) | StatusChange::ErrorClose(failure) => {

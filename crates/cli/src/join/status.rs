@@ -10,8 +10,8 @@ use wingbeat_base::escaped::Escaped;
 use super::transcript::text;
 use crate::exit::{Failure, is_good, reason_suffix};
 
-/// Capacity of the queue of status changes. If the queue is full, new changes are dropped. A `Remark` is already
-/// dropped if the queue is half full.
+/// Capacity of the queue of status changes. If the queue is full, new changes are dropped. A `StatusChange::Remark`,
+/// which is only a text for the user, is already dropped if the queue is half full.
 const MAX_STATUS_CHANGES: usize = 64;
 
 /// The close codes of a server that restarts or is busy. The last two stand for the HTTP statuses 429 and 503.
@@ -23,8 +23,9 @@ pub(super) enum StatusChange {
     Open,
     /// The channel is joined.
     Joined,
-    /// The channel has crashed on the server. The `Remark` about a crash comes from the channel's `on_error`, which is
-    /// no longer called once `phx_leave` is sent. This status also reports a crash during the leave.
+    /// The channel has crashed on the server. This is for the exit status, and is also sent for a crash during the
+    /// leave. The text for the user comes separately, as a `Remark` from the channel's `on_error`, which is no longer
+    /// called once `phx_leave` is sent.
     Crashed,
     /// The connection is lost, or the server has asked the client to come back. The client reconnects.
     Lost(Failure),

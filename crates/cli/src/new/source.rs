@@ -33,7 +33,8 @@ impl DependencySource {
         if !folder.join("Cargo.toml").is_file() {
             return Err(format!("--path {}: this folder is not a checkout of Wingbeat", checkout.display()).into());
         }
-        // On Windows, the function of std begins a path with `\\?\`, which cargo does not understand.
+        // Use `dunce`, because on Windows `std::fs::canonicalize` begins a path with `\\?\`, which cargo does not
+        // understand.
         let folder = dunce::canonicalize(folder)?;
         let folder = folder.to_str().ok_or("--path is not UTF-8, and Cargo.toml can hold nothing else")?;
         Ok(Self::Folder(folder.to_owned()))
@@ -99,7 +100,8 @@ fn installed(program: &Path) -> Option<DependencySource> {
         ("registry" | "sparse", _) => Some(DependencySource::Published),
         ("git", place) => {
             let (url, commit) = place.rsplit_once('#')?;
-            // The query names a branch or tag. The commit is more precise.
+            // Remove the URL's query, which names a branch or tag. The dependency uses the commit instead, which is
+            // more precise.
             let url = url.split('?').next().unwrap_or(url);
             Some(DependencySource::Repository { url: without_password(url), revision: Some(commit.to_owned()) })
         }
@@ -156,7 +158,7 @@ mod tests {
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
         let found = source_of(&format!("wingbeat-cli 0.1.0 (path+{})", own_url()));
         assert_eq!(found, Some(DependencySource::checkout(checkout).unwrap()));
-        // cargo escapes characters such as spaces.
+        // cargo percent-encodes characters such as spaces in this URL, so the path must be decoded. `%61` is `a`.
         let escaped = own_url().as_str().replace("/crates/", "/cr%61tes/");
         assert_eq!(source_of(&format!("wingbeat-cli 0.1.0 (path+{escaped})")), found);
         assert_eq!(source_of("wingbeat-clip 0.1.0 (git+https://a.test/w#abc)"), None);

@@ -1,6 +1,7 @@
 //! The templates of new projects.
 //!
-//! A line of a shared template that begins with `{{plain}}` or `{{typescript}}` is only for this kind of project.
+//! Both kinds of project use the templates in the folder `shared`. A line there that begins with `{{plain}}` or
+//! `{{typescript}}` is written only to projects of that kind.
 
 /// Paths of files in a project, with their templates.
 type Templates = &'static [(&'static str, &'static str)];
@@ -30,7 +31,7 @@ const TYPESCRIPT: Templates = &[
     ("package.json", include_str!("typescript/package.json")),
     ("page/index.html", include_str!("shared/page/index.html")),
     ("page/src/app.css", include_str!("shared/page/app.css")),
-    // `npm run types` in a new project renews this file.
+    // In the new project, `npm run types` generates this file again from the Rust types.
     ("page/src/channels.ts", include_str!("typescript/page/src/channels.ts")),
     ("page/src/login.ts", include_str!("typescript/page/src/login.ts")),
     ("page/src/main.ts", include_str!("typescript/page/src/main.ts")),

@@ -12,7 +12,8 @@ use wingbeat_websocket::Opcode;
 use super::Decoded;
 use crate::record::{Frame, Origin, Side, Timestamp};
 
-/// The longest name of a request, in bytes. Requests with longer names are not measured.
+/// The longest name of a request (its id in the protocol, such as Phoenix's ref), in bytes. Requests with longer names
+/// are not measured.
 const MAX_NAME_BYTES: usize = 256;
 
 /// The largest latency that is recorded. A slower answer is recorded with this latency.
@@ -36,7 +37,7 @@ pub struct Latencies {
     max_unanswered: usize,
     /// For each unanswered request, its key in the map `unanswered`. Both maps always contain the same requests.
     numbers: HashMap<RequestKey, u64>,
-    /// The unanswered requests in order.
+    /// The unanswered requests, oldest first. The key is a counter that grows with each request.
     unanswered: BTreeMap<u64, Unanswered>,
     next: u64,
     given_up: u64,
@@ -44,7 +45,8 @@ pub struct Latencies {
     measured: HashMap<(Side, Exchange), Histogram<u32>>,
 }
 
-/// Identifies a request. Its answer repeats the `name`, which is how the two are matched.
+/// Identifies a request. `name` is the request's id in the protocol, or a Ping's payload. The answer repeats it, which
+/// is how the two are matched.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RequestKey {
     connection: u64,
@@ -133,7 +135,8 @@ impl Latencies {
         self.unanswered.values()
     }
 
-    /// The number of requests that were dropped, because there were too many or their name was used again.
+    /// The number of unanswered requests that are no longer measured, because too many were waiting or a later request
+    /// had the same id.
     #[must_use]
     pub const fn given_up(&self) -> u64 {
         self.given_up
@@ -180,8 +183,8 @@ impl Latencies {
         let micros = took.min(MAX_LATENCY).as_micros() as u64;
         let measured = self.measured.entry((frame.from, exchange));
         let measured = measured.or_insert_with(|| Histogram::new(3).expect("three digits are within its bounds"));
-        // Ignore the error: the histogram grows as needed, and fails only if the address space is too small for an
-        // hour.
+        // Ignore the error: the histogram grows as needed, and fails only if `usize` cannot count the buckets for
+        // `MAX_LATENCY`.
         let _ = measured.record(micros);
         Some(took)
     }
@@ -226,7 +229,7 @@ impl Unanswered {
         self.key.exchange
     }
 
-    /// The name of the request, or the payload of the Ping.
+    /// The request's id in its protocol, such as Phoenix's ref, or the payload of the Ping.
     #[must_use]
     pub fn name(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.key.name)

@@ -76,7 +76,8 @@ impl Decoded {
         std::iter::once(self).chain(&self.more)
     }
 
-    /// Whether a client requests missed messages, or the server announces which ones it sends.
+    /// Whether this Phoenix message belongs to a recovery: a join that asks for missed messages, or the server's event
+    /// that says whether the history still has them.
     #[must_use]
     pub fn is_recovery(&self) -> bool {
         protocol::is_recovery(self)
@@ -91,7 +92,7 @@ impl Decoded {
 
 /// Decodes a message of `protocol` or, if that is `None`, of the protocol that it [looks like](Protocol::sniff). A
 /// message that is not valid in `protocol` is decoded as JSON or a similar format, as text or as binary data. The
-/// result then has a part named `expected` with the name of `protocol`.
+/// result's `parts` then have an item `expected` with the name of `protocol`.
 ///
 /// The result depends only on the message. Where a protocol needs earlier messages for decoding, the result is a guess,
 /// which the protocol's [variant](Protocol) describes.

@@ -15,8 +15,8 @@ const MAX_EVENTS: usize = 256;
 /// The longest name of an event that is counted separately, in bytes.
 const MAX_EVENT_BYTES: usize = 128;
 
-/// The maximum number of connections whose state is tracked. For further connections, heartbeats are not measured, and
-/// fragmented messages do not count as compressed.
+/// The maximum number of connections that have a [`SideState`]. For further connections, the intervals between
+/// heartbeats are not measured, and fragmented messages do not count as compressed.
 const MAX_CONNECTIONS: usize = 16_384;
 
 /// Statistics of one or more connections, from the timestamps of their frames. Their memory does not grow with time.
@@ -50,7 +50,7 @@ struct SideStatistics {
     gaps: Gaps,
 }
 
-/// The state of one side of a connection.
+/// What the statistics must remember from one frame to the next, for one side of a connection.
 #[derive(Debug, Default)]
 struct SideState {
     /// Whether the current message is compressed: its first frame had RSV1 (RFC 7692 §6).
@@ -145,7 +145,7 @@ impl Statistics {
         }
     }
 
-    /// Removes the state of a connection that has ended. Its counters stay.
+    /// Frees the memory for a connection that has ended. Its frames stay counted in the statistics.
     pub fn forget(&mut self, connection: u64) {
         self.states.remove(&(connection, Side::Client));
         self.states.remove(&(connection, Side::Server));
@@ -223,7 +223,8 @@ impl Statistics {
         }
     }
 
-    /// The counters for this second. `None` if it is too old.
+    /// The counters for the second `at`, which are created if needed. `None` if `at` is more than `WINDOW` before the
+    /// latest second with frames.
     fn second(&mut self, at: u64) -> Option<&mut Second> {
         let latest = self.seconds.back().map_or(at, |second| second.at.max(at));
         let oldest = latest.saturating_sub(Self::WINDOW.as_secs());
@@ -233,7 +234,8 @@ impl Statistics {
         while self.seconds.front().is_some_and(|second| second.at < oldest) {
             self.seconds.pop_front();
         }
-        // Frames of different connections can arrive slightly out of order.
+        // Search for the second instead of taking the last one: frames of different connections can arrive slightly out
+        // of order.
         let index = match self.seconds.binary_search_by_key(&at, |second| second.at) {
             Ok(index) => index,
             Err(index) => {

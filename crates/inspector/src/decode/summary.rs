@@ -16,7 +16,7 @@ impl Decoded {
         Self { protocol, event: Some(event.into()), ..Self::default() }
     }
 
-    /// Adds a part, if it has a value.
+    /// Adds a protocol field, such as `join_ref`, to `parts`. Does nothing if `value` is `None`.
     pub(super) fn part(mut self, name: &'static str, value: Option<String>) -> Self {
         self.parts.extend(value.map(|value| (name, value)));
         self

@@ -1,11 +1,11 @@
-//! What the matching rules do with a message. Add each new effect that changes what the receiver gets to
-//! `breaks_context`. Otherwise the receiver cannot inflate later compressed messages.
+//! The combined effect of all fault rules that match a message. If you add an effect that changes what the receiver
+//! gets, add it to `breaks_context` too. Otherwise the receiver cannot inflate later compressed messages.
 
 use std::time::Duration;
 
 use super::queue::FaultStep;
 
-/// What the matching rules do with a message.
+/// The combined effect of all fault rules that match a message.
 #[derive(Default)]
 pub(super) struct Effects {
     pub(super) is_edited: bool,

@@ -11,7 +11,7 @@ use wingbeat_websocket::CloseCode;
 use crate::record::Origin;
 use crate::{Decision, Held};
 
-/// The interval between the pieces of a throttled message.
+/// The rule `throttle` sends a message a few bytes at a time. This is the interval between two such writes.
 const THROTTLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// One action that the proxy performs in one direction of a connection, as a result of the fault rules.
@@ -39,7 +39,7 @@ impl FaultStep {
     }
 }
 
-/// A step that waits for its time and for earlier steps.
+/// A [`FaultStep`] in the queue. The proxy performs it when the time `due` has come and all earlier steps are done.
 pub(super) struct QueuedStep {
     pub(super) step: FaultStep,
     pub(super) due: Instant,
@@ -57,24 +57,25 @@ impl QueuedStep {
     }
 }
 
-/// The steps in order.
+/// The [`FaultStep`]s (forward, drop, close) that wait in one direction of a connection, in the order in which the
+/// proxy performs them.
 #[derive(Default)]
 pub(super) struct StepQueue {
     steps: VecDeque<QueuedStep>,
     /// Pings and Pongs, which overtake delayed steps.
     control: VecDeque<QueuedStep>,
     bytes: usize,
-    /// Whether a step of the rule `reorder` waits to be overtaken. With this flag, most messages need no search of the
-    /// queue.
+    /// Whether the queue has a message that the rule `reorder` delays until the next message has overtaken it. While
+    /// this is false, `reordered` need not search the queue.
     has_reordered: bool,
-    /// The earliest time at which the rate of `throttle` allows the next piece to be sent.
+    /// The earliest time at which the rate of the rule `throttle` allows more bytes to be sent.
     free_at: Option<Instant>,
-    /// Whether the set of held messages has changed since the last call of `take_held`.
+    /// Whether the set of messages that the rule `hold` keeps has changed since the last call of `take_held`.
     has_changed: bool,
 }
 
 impl StepQueue {
-    /// Appends a step.
+    /// Adds `queued` at the end of the queue.
     pub(super) fn push(&mut self, queued: QueuedStep) {
         self.has_reordered |= queued.is_reordered;
         self.bytes += queued.step.bytes();
@@ -82,7 +83,8 @@ impl StepQueue {
         self.steps.push_back(queued);
     }
 
-    /// Appends a message. If a message of the rule `reorder` waits to be overtaken, inserts the new message before it.
+    /// Appends a message. If the rule `reorder` is delaying an earlier message, inserts the new message before that one
+    /// instead.
     pub(super) fn push_message(&mut self, queued: QueuedStep) {
         let Some(at) = self.reordered() else { return self.push(queued) };
         self.release_reordered(queued.due);
@@ -92,7 +94,7 @@ impl StepQueue {
         self.steps.insert(at, queued);
     }
 
-    /// The index of the message that waits to be overtaken.
+    /// The index of the message that the rule `reorder` delays until the next message has overtaken it.
     pub(super) fn reordered(&self) -> Option<usize> {
         if !self.has_reordered {
             return None;
@@ -100,7 +102,8 @@ impl StepQueue {
         self.steps.iter().rposition(|queued| queued.is_reordered)
     }
 
-    /// Ends the wait of the message that waits to be overtaken, if there is one, and schedules it for `due`.
+    /// If the rule `reorder` is delaying a message, stops waiting for a later message to overtake it, and schedules it
+    /// for `due`.
     pub(super) fn release_reordered(&mut self, due: Instant) {
         if let Some(at) = self.reordered() {
             let queued = &mut self.steps[at];
@@ -109,7 +112,8 @@ impl StepQueue {
         }
     }
 
-    /// Inserts a Ping or Pong so that it does not wait for steps that are delayed at `now`.
+    /// Queues a Ping or Pong. It overtakes the queued messages if any of them is delayed or throttled, and otherwise
+    /// keeps its place behind them.
     pub(super) fn push_control(&mut self, queued: QueuedStep, now: Instant) {
         let is_held_back = self.steps.iter().any(|waiting| waiting.due > now || waiting.bytes_per_second.is_some());
         if is_held_back || queued.due > now {
@@ -120,8 +124,8 @@ impl StepQueue {
         }
     }
 
-    /// Returns the next step, if one is due. `is_between`: the bytes forwarded so far end with a complete frame, so a
-    /// control frame may follow.
+    /// Takes the next [`FaultStep`], if its time has come. `is_between` means that the bytes forwarded so far end with
+    /// a complete frame, so a Ping or Pong may be sent now.
     pub(super) fn take(&mut self, now: Instant, is_between: bool) -> Option<FaultStep> {
         if is_between && self.control.front().is_some_and(|queued| queued.due <= now) {
             let step = self.control.pop_front()?.step;
@@ -153,7 +157,7 @@ impl StepQueue {
         Some(queued.step)
     }
 
-    /// The time of the next step that is not due yet.
+    /// The earliest time at which `take` may return a [`FaultStep`]. That time may have passed already.
     pub(super) fn due(&self, is_between: bool) -> Option<Instant> {
         let control = self.control.front().filter(|_| is_between);
         [self.steps.front(), control].into_iter().flatten().map(|queued| queued.due).min()
@@ -167,7 +171,8 @@ impl StepQueue {
         self.steps.is_empty() && self.control.is_empty()
     }
 
-    /// The held messages, if they have changed since the last call.
+    /// The messages that the rule `hold` keeps for the user's decision. `None` if they are the same as at the last
+    /// call.
     pub(super) fn take_held(&mut self) -> Option<Vec<Held>> {
         let has_changed = std::mem::take(&mut self.has_changed);
         has_changed.then(|| self.steps.iter().filter_map(|queued| queued.held.clone()).collect())

@@ -24,7 +24,7 @@ use crate::{Decision, Held};
 
 /// The maximum size of the delayed data of one side, in bytes. At this limit, the proxy stops reading from that side.
 const MAX_HELD_BYTES: usize = 4 << 20;
-/// How long a reordered message waits for the next one.
+/// How long the rule `reorder` delays a message while it waits for the next message to overtake it.
 const MAX_REORDER_DELAY: Duration = Duration::from_secs(1);
 /// The largest payload of a control frame (RFC 6455 §5.5).
 const MAX_CONTROL_BYTES: usize = 125;
@@ -96,12 +96,13 @@ impl Shaper {
         }
     }
 
-    /// The next step, if one is due. `is_between` tells whether the output so far ends with a complete frame.
+    /// Takes the next action for the proxy (forward, drop, close), if its time has come. `is_between` tells whether the
+    /// output so far ends with a complete frame.
     pub(crate) fn take(&mut self, now: Instant, is_between: bool) -> Option<FaultStep> {
         self.queue.take(now, is_between)
     }
 
-    /// The time of the next delayed step.
+    /// The earliest time at which `take` may return an action for the proxy.
     pub(crate) fn due(&self, is_between: bool) -> Option<Instant> {
         self.queue.due(is_between)
     }
@@ -115,12 +116,13 @@ impl Shaper {
         self.queue.is_empty()
     }
 
-    /// The held messages, if they have changed since the last call.
+    /// The messages that the rule `hold` keeps for the user's decision. `None` if they are the same as at the last
+    /// call.
     pub(crate) fn take_held(&mut self) -> Option<Vec<Held>> {
         self.queue.take_held()
     }
 
-    /// Carries out a decision about a held message.
+    /// Carries out the user's decision about a message that the rule `hold` keeps.
     pub(crate) fn decide(&mut self, now: Instant, id: u64, decision: Decision) {
         let codec = &mut self.codec;
         self.queue.decide(now, id, decision, |held, payload| {
@@ -216,8 +218,8 @@ impl Shaper {
     fn passes_sampling(&mut self, index: usize) -> bool {
         let conditions = &self.rules.rules[index].conditions;
         let (share, every) = (conditions.share, conditions.every);
-        // Draw a random number only for rules with a percentage. Adding another rule then changes as little as possible
-        // which messages the existing rules hit.
+        // Draw a random number only for rules with a percentage. If the user adds a rule without one, the same seed
+        // then still gives the other rules the same random numbers.
         if share < 1.0 && self.random.fraction() >= share {
             return false;
         }
@@ -248,8 +250,8 @@ impl Shaper {
     fn handle_message(&mut self, now: Instant, message: CollectedMessage, mut decoded: DecodedMessage) {
         let CollectedMessage { is_compressed, wire, rules } = message;
         let mut effects = self.effects(&rules, &mut decoded);
-        // Only one message at a time can wait to be overtaken. If one already waits, this message overtakes it and does
-        // not wait itself.
+        // The rule `reorder` delays only one message at a time. If it is already delaying one, the current message
+        // overtakes that one and is not delayed itself.
         effects.is_reordered &= self.queue.reordered().is_none();
         self.recompresses |= is_compressed && self.codec.has_takeover && effects.breaks_context();
         if effects.is_dropped || effects.end.is_some() {
@@ -284,7 +286,7 @@ impl Shaper {
         self.inject(now, effects.injected);
     }
 
-    /// Sends these texts after the current message.
+    /// Queues the texts of `inject` rules as text messages, behind the message that matched the rules.
     fn inject(&mut self, now: Instant, texts: Vec<String>) {
         for text in texts {
             let wire = self.codec.write(&DecodedMessage { kind: MessageKind::Text, payload: text.into_bytes() }, false);

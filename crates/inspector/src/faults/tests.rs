@@ -35,7 +35,8 @@ impl Passage {
         self.shaper.handle_input(self.at(milliseconds), wire);
     }
 
-    /// All steps that are due at a time, except dropped messages.
+    /// Takes all [`FaultStep`]s that are due `milliseconds` after the start of the test, except those that drop a
+    /// message.
     fn take(&mut self, milliseconds: u64) -> Vec<FaultStep> {
         let now = self.at(milliseconds);
         let mut steps = Vec::new();
@@ -55,7 +56,8 @@ impl Passage {
         self.take(milliseconds).into_iter().flat_map(bytes).collect()
     }
 
-    /// The result at a time: payloads of forwarded messages, and other steps in capitals.
+    /// What the receiver gets `milliseconds` after the start of the test: the payload of each forwarded frame, or
+    /// `CLOSE`, `CUT` or `STALL`.
     fn heard(&mut self, milliseconds: u64) -> Vec<String> {
         let mut heard = Vec::new();
         for step in self.take(milliseconds) {

@@ -21,10 +21,10 @@ pub(super) struct ConnectionJson {
     /// The joined topics.
     #[serde(skip_serializing_if = "is_default")]
     topics: Vec<String>,
-    /// The counters of the client at the time of writing, if they are known.
+    /// The frames, messages and bytes that the client had sent when the file was written, if they are known.
     #[serde(skip_serializing_if = "is_default")]
     from_client: TallyJson,
-    /// The counters of the server.
+    /// The frames, messages and bytes that the server had sent when the file was written, if they are known.
     #[serde(skip_serializing_if = "is_default")]
     from_server: TallyJson,
     /// The number of frames that were recorded and are not in this file.

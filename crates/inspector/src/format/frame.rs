@@ -55,10 +55,10 @@ pub(super) struct FrameOutline {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct FrameJsonDetails<'f> {
-    /// Its number in its connection.
+    /// The frame's number in its connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) number: Option<u64>,
-    /// `false` if its message continues.
+    /// The FIN bit. It is only stored if it is `false`: more fragments of the message follow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fin: Option<bool>,
     /// The reserved bits, if any is set: RSV1 is 4.
@@ -86,8 +86,8 @@ pub(super) struct FrameJsonDetails<'f> {
     /// `true` if the payload is withheld, because it may contain a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     withheld: Option<bool>,
-    /// `text` or `binary` for the last of several frames; `none` for a frame that looks like the end of a message and
-    /// is not.
+    /// The kind of the message that ends with this frame, if a reader cannot tell it from the opcode: `text` or
+    /// `binary` for the last of several frames. `none` if opcode and FIN suggest a message, but the recording has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<Cow<'f, str>>,
     /// The number of the message's first frame, if it had several.

@@ -157,7 +157,7 @@ fn unless<T: PartialEq>(value: T, default: T) -> Option<T> {
     (value != default).then_some(value)
 }
 
-/// Whether the value is the default, so that it is left out.
+/// Whether the value is its type's default. Serde then leaves the field out of the file.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

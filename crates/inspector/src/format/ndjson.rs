@@ -230,7 +230,7 @@ impl<'f> FrameLine<'f> {
     }
 }
 
-/// The kind of the message, if the frame is a complete one.
+/// The kind of the message, if a frame with this opcode and FIN bit is a whole message by itself.
 const fn complete_message_kind(opcode: u8, fin: bool) -> Option<MessageKind> {
     match opcode {
         TEXT if fin => Some(MessageKind::Text),

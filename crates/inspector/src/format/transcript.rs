@@ -22,7 +22,7 @@ use crate::record::{Connection, End, Entry, Frame, Origin, Side, Timestamp};
 /// The number of bytes that are shown of binary data.
 const MAX_SHOWN_BYTES: usize = 64;
 
-/// Writes a line for each entry, except those that only matter to programs.
+/// Writes a line for each entry. A fragmented message gets only one line, at its last frame.
 pub fn write(entries: &[Entry], out: impl io::Write) -> io::Result<()> {
     Transcript::default().write(entries, out)
 }
@@ -106,7 +106,8 @@ fn frame_text(frame: &Frame) -> Option<String> {
     Some(text)
 }
 
-/// The first `bytes` in hexadecimal with their number; empty if there are none.
+/// Formats binary data as its length and its first bytes in hexadecimal: `[2 bytes] 01 ff`. Empty if there are no
+/// bytes.
 fn bytes(bytes: &[u8]) -> String {
     if bytes.is_empty() {
         return String::new();

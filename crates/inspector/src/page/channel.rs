@@ -19,9 +19,10 @@ use super::{PageContext, RecordingSource, json};
 use crate::query::Query;
 use crate::view::Watcher;
 
-/// How long a request for the next rows waits if there are none. This is shorter than the client's timeout for a reply.
+/// How long the page's request for new rows of its frame list waits if there are none. This is shorter than the
+/// client's timeout for a reply.
 const MAX_WAIT: Duration = Duration::from_secs(5);
-/// The time in which new frames are collected, so that each does not need its own message.
+/// How long to wait for more frames after a new one was recorded, so that one reply to the page carries many of them.
 const COLLECT_TIME: Duration = Duration::from_millis(20);
 /// The most rows in one reply, so that it fits into the output limit of a connection.
 const MAX_ROWS: usize = 1_000;
@@ -93,7 +94,7 @@ impl<A: Send + Sync + 'static> Channel for InspectorChannel<A> {
     }
 }
 
-/// Data about the nodes of a server, which the recording does not have. It is added to an answer.
+/// Data about the server's nodes that the recording does not have. The channel adds it to its reply to the page.
 enum NodeData {
     /// No data.
     None,

@@ -10,12 +10,12 @@ use crate::decode::{Decoded, Protocol, View, changes};
 use crate::record::{Connection, Frame};
 use crate::view::{Row, fields, meaning};
 
-/// The number of lines in a hexadecimal dump: 64 KiB.
+/// The maximum number of lines in a hexadecimal dump. With 16 bytes per line, they show 64 KiB.
 const MAX_HEX_LINES: usize = 4096;
 /// How many frames are searched for the request of an answer, the answer of a request, and the previous message of the
 /// same kind.
 const NEIGHBOURS: u64 = 2_000;
-/// The most fragments in the list.
+/// The maximum number of frames that the details of a fragmented message list.
 const MAX_FRAGMENTS: usize = 1_000;
 
 pub(super) fn of_frame(recorder: &Recorder, connection: u64, number: u64) -> Result<Value, PageError> {
@@ -56,7 +56,8 @@ impl Neighbours {
     fn new(recorder: &Recorder, connection: &Connection, frame: &Frame) -> Self {
         let first = frame.number.saturating_sub(NEIGHBOURS).max(1);
         let mut before = recorder.frames(connection.id, first, (frame.number - first) as usize);
-        // If the recorder has removed old frames, the result begins later and may include `frame` and frames after it.
+        // `frames` starts at the oldest stored frame if `first` was already removed, and can then reach `frame` and
+        // beyond. Keep only the earlier frames.
         before.retain(|other| other.number < frame.number);
         let after = recorder.frames(connection.id, frame.number + 1, NEIGHBOURS as usize);
         let sniff = || {

@@ -16,12 +16,12 @@ pub(super) enum InspectorRequest {
     Connection {
         id: u64,
     },
-    /// Sets the filter for rows.
+    /// Sets the filter for the page's list of frames.
     Watch {
         query: String,
         connection: Option<u64>,
     },
-    /// Returns the next rows.
+    /// Returns the next rows for the page's list of frames. Waits a few seconds if there are none.
     Next {
         max: usize,
     },
@@ -54,7 +54,8 @@ pub(super) enum InspectorRequest {
         connection: u64,
         topic: String,
     },
-    /// Ends all connections of the same client, if it is known, so that it reconnects and authenticates again.
+    /// Ends all connections that have the same socket id as this one, so that the client reconnects and authenticates
+    /// again. Fails if the connection has no socket id.
     Disconnect {
         connection: u64,
     },
@@ -62,7 +63,8 @@ pub(super) enum InspectorRequest {
     Statistics {
         connection: Option<u64>,
     },
-    /// Returns a piece of the exported file. `next` is the value from the previous piece.
+    /// Returns a piece of the exported file. `next` is the offset of the piece, which the previous reply gave; `None`
+    /// for the first piece.
     Export {
         format: ExportFormat,
         query: String,
@@ -77,7 +79,7 @@ pub(super) enum InspectorRequest {
     SetFaults {
         rules: Vec<String>,
     },
-    /// Returns the messages that a rule holds.
+    /// Returns the messages that the fault rule `hold` keeps for the user's decision.
     Held {},
     Decide {
         connection: u64,

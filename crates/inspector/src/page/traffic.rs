@@ -16,10 +16,11 @@ use crate::{Follower, Recorder};
 const MAX_TOPICS: usize = 10_000;
 /// The maximum number of unanswered requests that a reply to the page lists.
 const MAX_UNANSWERED: usize = 100;
-/// The number of entries that are read at once.
+/// The number of recorded events, such as frames, that are taken from the recorder at once.
 const ENTRIES_AT_ONCE: usize = 10_000;
 
-/// Statistics of the frames that the recorder stores when this value is created, and of all later frames.
+/// Statistics of the recorded frames, for the page. They begin with the oldest frame that the recorder still has when
+/// they are created.
 pub(super) struct Traffic {
     recorder: Recorder,
     follower: Follower,
@@ -56,7 +57,7 @@ impl Traffic {
         }
     }
 
-    /// Reads new entries.
+    /// Adds the frames that were recorded since the last call to the statistics.
     pub(super) fn updated(&mut self) -> &Self {
         // Read at most about twice as many entries as are stored now. Without a bound, the loop might never end,
         // because new entries can arrive faster than they are read.

@@ -25,12 +25,12 @@ struct ProxyCommandQueue {
     /// The waiting commands, by the side that they pretend to come from: first the client, then the server.
     waiting: [VecDeque<InjectedBytes>; 2],
     waiting_bytes: usize,
-    /// Held messages, by their sender.
+    /// The messages that the fault rule `hold` keeps for the user's decision: first the client's, then the server's.
     held: [Vec<Held>; 2],
     decisions: [Vec<(u64, Decision)>; 2],
     /// Whether each side has sent a Close. It must send nothing after that (RFC 6455 §5.5.1).
     has_closed: [bool; 2],
-    /// Whether both sides must be closed.
+    /// Whether the inspector or a fault rule has asked to close the connections to the client and to the server.
     is_closing: bool,
     /// Whether the connection has ended.
     is_gone: bool,
@@ -56,7 +56,8 @@ impl InjectedBytes {
 }
 
 impl ProxyCommands {
-    /// Wakes `waker` when there is a new command. Returns whether both sides must be closed.
+    /// Registers `waker` to be woken when there is a new command. Returns whether the inspector or a fault rule has
+    /// asked to close both connections.
     pub(super) fn listen(&self, waker: &Waker) -> bool {
         let mut queue = self.0.lock();
         if !queue.waker.as_ref().is_some_and(|known| known.will_wake(waker)) {
@@ -78,7 +79,8 @@ impl ProxyCommands {
         let waiting = &mut queue.waiting[from as usize];
         loop {
             match waiting.front()? {
-                // After a Close, waiting messages are dropped.
+                // This side has already sent a Close, which no message may follow. Drop the queued message or second
+                // Close.
                 InjectedBytes::Message(_) | InjectedBytes::Close(_) if has_closed => {
                     queue.waiting_bytes -= waiting.pop_front()?.bytes().len();
                 }

@@ -41,7 +41,7 @@ pub(super) struct TunnelDirection {
 /// The fault rules of a direction.
 struct ActiveRules {
     shaper: Box<Shaper>,
-    /// The time at which the next delayed step is due.
+    /// Wakes the task when the next action that a fault rule has delayed is due.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -74,13 +74,14 @@ pub(super) struct BrokenStream {
     pub(super) error: io::Error,
 }
 
-/// The result of applying the rules.
+/// The result of `poll_rules`, which performs the next queued action of the fault rules.
 enum RuleProgress {
-    /// A step was done. There may be another one.
+    /// A queued action, such as forwarding a delayed message, was performed or has just become due. Call `poll_rules`
+    /// again.
     Stepped,
-    /// No step is due, and more input may be read.
+    /// No queued action of the fault rules is due. More input may be read.
     Idle,
-    /// No step is due, and delayed steps must be done before more is read.
+    /// No queued action of the fault rules is due, but the delayed ones must be performed before more input is read.
     Waiting,
 }
 
@@ -117,7 +118,8 @@ impl TunnelDirection {
         self.stage = DirectionStage::Ended;
     }
 
-    /// Forwards what is possible now. Returns whether any input was read.
+    /// Forwards bytes from `from` to `to` until a stream or a fault rule makes it wait. Returns whether any input was
+    /// read.
     pub(super) fn poll(
         &mut self,
         cx: &mut Context<'_>,
@@ -181,7 +183,7 @@ impl TunnelDirection {
         Poll::Ready(Ok(()))
     }
 
-    /// Performs the next step that the fault rules have queued, if one is due.
+    /// Performs the next action (forward, drop, close) that the fault rules have queued, if its time has come.
     fn poll_rules(&mut self, cx: &mut Context<'_>) -> Result<RuleProgress, DirectionEnd> {
         let Self { observer, rules: Some(ActiveRules { shaper, timer }), .. } = self else {
             return Ok(RuleProgress::Idle);
@@ -250,7 +252,8 @@ impl TunnelDirection {
                 self.handle_input(input);
                 return Poll::Ready(Ok(()));
             }
-            // Without rules and commands, the input is written without a copy.
+            // No fault rule applies and no frame waits to be inserted, so write straight from the input buffer, without
+            // a copy.
             self.observer.observe(input, Origin::Wire);
             self.is_flushed = false;
             let written = match Pin::new(to).poll_write(cx, input) {

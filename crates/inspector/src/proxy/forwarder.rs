@@ -30,7 +30,7 @@ type ForwardedBody = UnsyncBoxBody<Bytes, hyper::Error>;
 pub(super) struct Forwarder {
     context: Arc<ProxyContext>,
     client: SocketAddr,
-    /// The connection of the last request, which the next one reuses.
+    /// The HTTP connection to the target that the client's last request used. The next request reuses it.
     connection: Mutex<Option<SendRequest<Incoming>>>,
     opened: Mutex<Option<AcceptedUpgrade>>,
 }

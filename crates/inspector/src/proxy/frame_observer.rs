@@ -10,8 +10,8 @@ use crate::record::{Origin, Side, Timestamp};
 /// Records the frames of one direction.
 pub(super) struct FrameObserver {
     pub(super) from: Side,
-    /// The connection's commands. The observer reports each forwarded Close frame to them, because no message may be
-    /// inserted after it.
+    /// The queue of frames that the inspector wants to insert into this connection. The observer reports each forwarded
+    /// Close frame to the queue, because no message may be inserted after a Close.
     pub(super) commands: ProxyCommands,
     /// The recording of the connection. `None` if the connection is not recorded.
     tape: Option<Tape>,

@@ -70,7 +70,8 @@ impl ResponseRewriter<'_> {
             let (word, between) = piece.split_at(piece.trim_end_matches(is_between).len());
             // Skip the prefix `url=` of a header such as `Refresh: 0; url=..`.
             let name = word.get(..4).filter(|name| name.eq_ignore_ascii_case("url=")).unwrap_or_default();
-            // Text that begins with `//` is more often a comment or a path than a URL.
+            // Leave text that begins with `//` unchanged: it is more often a comment or a path than a URL without a
+            // scheme.
             let url = Some(&word[name.len()..]).filter(|url| !url.starts_with("//"));
             let url = url.and_then(|url| self.url(url));
             has_changed |= url.is_some();
@@ -93,7 +94,8 @@ impl ResponseRewriter<'_> {
                 || !covers(&domain, self.target.host())
                 || covers(&domain, &host)
         };
-        // The first part is the cookie itself, even if its name is `domain`.
+        // Filter only the attributes after the first `;`. The part before it is the cookie itself, even if its name is
+        // `domain`.
         let (first, attributes) = cookie.split_once(';')?;
         let kept: Vec<_> = std::iter::once(first).chain(attributes.split(';').filter(is_kept)).collect();
         Some(kept.join(";")).filter(|kept| kept.len() < cookie.len())

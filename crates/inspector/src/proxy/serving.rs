@@ -27,7 +27,8 @@ pub(super) async fn serve(context: Arc<ProxyContext>, stream: TcpStream, client:
         Err(error) => return tracing::debug!(%client, %error, "a client of the proxy does not speak TLS with it"),
     };
     let forwarder = Arc::new(Forwarder::new(context.clone(), client));
-    // The future is on the heap, so that its memory is freed when the WebSocket opens.
+    // Box the large future that serves HTTP, so that its memory is freed when the WebSocket opens, and does not stay
+    // part of this task.
     Box::pin(answer_requests(&context, stream, forwarder.clone())).await;
     let Some(opened) = forwarder.take_opened() else { return };
     drop(forwarder);

@@ -39,14 +39,15 @@ pub(super) struct TunnelRecording {
     /// The recording of the connection. `None` if the connection is not recorded.
     pub(super) tape: Option<Tape>,
     pub(super) commands: ProxyCommands,
-    /// The fault rules for the client and the server, until the tunnel takes them.
+    /// The fault rules for the client's frames and for the server's. `Tunnel::new` moves them into its two directions.
     pub(super) shapers: [Option<Box<Shaper>>; 2],
     /// The reason for the end, when it is known.
     pub(super) cause: Option<String>,
 }
 
 impl TunnelRecording {
-    /// Ends the recording with this reason, unless there is an earlier one.
+    /// Records the end of the connection, by dropping `self`. `cause` is the recorded reason, unless one was set
+    /// earlier.
     pub(super) fn end(mut self, cause: String) {
         self.cause.get_or_insert(cause);
     }
@@ -114,7 +115,8 @@ impl Tunnel {
         }
         if is_closing {
             self.record.cause.get_or_insert_with(|| CLOSED.to_owned());
-            // The inspector has closed both sides, but they could keep sending. So new data does not restart the timer.
+            // The inspector has sent a Close to both sides. Do not restart the timer for new data, or a side that
+            // ignores the Close and keeps sending would keep the connection open.
             return self.poll_close_timer(cx);
         }
         let are_open = stages.iter().all(|stage| matches!(stage, DirectionStage::Open | DirectionStage::Stalled));
@@ -144,7 +146,8 @@ impl Tunnel {
         self.record.cause.get_or_insert(cause);
     }
 
-    /// Ready when the remaining side has been silent for too long, or both sides have not closed in time.
+    /// Ready when `close_timeout` is over: one side has closed and the other has been silent since, or the inspector
+    /// has sent a Close to both sides and they have not ended their connections.
     fn poll_close_timer(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let timeout = self.close_timeout;
         self.close_timer.get_or_insert_with(|| Box::pin(sleep(timeout))).as_mut().poll(cx)
@@ -203,7 +206,8 @@ mod tests {
         for _ in 0..10 {
             assert!(tunnel.as_mut().poll(cx).is_pending());
         }
-        // The client's buffer was full, so the space that is free now shows how many bytes the tunnel has read.
+        // The in-memory pipe from the client to the tunnel was full before the tunnel ran. So the bytes that it accepts
+        // now are as many as the tunnel has read.
         let mut taken = 0;
         while let Poll::Ready(Ok(count)) = Pin::new(&mut client).poll_write(cx, &[0x82, 0]) {
             taken += count;

@@ -32,7 +32,7 @@ pub struct Choice {
     pub(super) holds: fn(&Candidate<'_>) -> bool,
 }
 
-/// The values that are possible in addition to the named ones.
+/// Which values a filter key accepts besides its named ones (`Key::choices`).
 #[derive(Debug)]
 pub(super) enum KeyValueKind {
     /// No other values.

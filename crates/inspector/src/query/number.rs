@@ -53,7 +53,7 @@ pub(super) enum Unit {
     Count,
     /// Bytes, where `k` is 1000 and `Ki` is 1024.
     Bytes,
-    /// Microseconds. Numbers without a unit are seconds.
+    /// A duration, stored in microseconds. If the user types a number without a unit, it means seconds.
     Time,
 }
 

@@ -213,7 +213,8 @@ impl<'t> Parser<'t> {
         Ok(QueryTerm::Test(Test::Words(key, words, pattern)))
     }
 
-    /// Reads named values and numbers, separated by commas. One of them must match.
+    /// Reads the values of a key, separated by commas, such as `ping,pong` or numbers. The resulting term matches a
+    /// frame that has any of them.
     fn choices(&mut self, key: &'static Key, figure: Option<NumberProperty>) -> Result<QueryTerm, QueryError> {
         let mut terms = Vec::new();
         for value in word(self.rest()).split(',') {

@@ -46,12 +46,12 @@ impl Default for QueryTerm {
 }
 
 impl QueryTerm {
-    /// A condition that needs all terms. A single term stays as it is.
+    /// Combines `terms` with `and`. A single term is returned unchanged.
     pub(super) fn all(terms: Vec<Self>) -> Self {
         Self::only(terms).unwrap_or_else(Self::All)
     }
 
-    /// A condition that needs one of the terms. A single term stays as it is.
+    /// Combines `terms` with `or`. A single term is returned unchanged.
     pub(super) fn any(terms: Vec<Self>) -> Self {
         Self::only(terms).unwrap_or_else(Self::Any)
     }

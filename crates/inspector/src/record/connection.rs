@@ -108,7 +108,7 @@ pub struct Tally {
 /// How a connection ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct End {
-    /// When the socket was closed.
+    /// When the connection ended.
     pub at: Timestamp,
     /// The side that sent the first Close frame; `None` if there was none.
     pub by: Option<Side>,

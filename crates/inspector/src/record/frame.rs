@@ -142,7 +142,8 @@ impl Frame {
         self.message.as_ref().map(|message| &message.payload).or(self.payload.as_ref())
     }
 
-    /// The frame for encoding. `None` if its payload is withheld or incomplete.
+    /// The frame as a `RawFrame`, which can be encoded to bytes again. `None` if the payload is incomplete, or is
+    /// hidden because it may contain a secret.
     #[must_use]
     pub fn as_raw(&self) -> Option<RawFrame<'_>> {
         let payload = self.payload.as_ref().filter(|payload| payload.len() as u64 == self.payload_bytes)?;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::{Recorder, Tape};
 use crate::record::{Connection, Entry};
 
-/// The most frames that are copied while a connection is locked.
+/// The maximum number of frames that a follower copies while it holds the lock on a connection's recording.
 const FRAMES_AT_ONCE: usize = 256;
 
 /// Reads all recorded entries once and in order, then new ones. A reader that is too slow misses the frames that were
@@ -39,12 +39,13 @@ impl Follower {
     pub fn take(&mut self, max: usize) -> Vec<Entry> {
         let mut entries = Vec::new();
         let mut tapes = self.recorder.tapes();
-        // Removes the positions of connections that no longer exist.
+        // Now and then, drop the `ReadProgress` of connections that the recorder has removed.
         if self.positions.len() > 2 * tapes.len() + 16 {
             let tapes = self.recorder.0.tapes.read();
             self.positions.retain(|id, _| tapes.contains_key(id));
         }
-        // Starts where the last call stopped, so that a busy connection does not block the others.
+        // Begin with the connection after the one at which the last call reached `max`, so that a busy connection does
+        // not keep the others from being read.
         let before = tapes.partition_point(|tape| tape.id() < self.first);
         tapes.rotate_left(before);
         self.first = 0;

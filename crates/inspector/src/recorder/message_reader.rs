@@ -1,5 +1,6 @@
-//! Reads the frames of one side: joins fragments, inflates compressed messages and, if no server does so, checks for
-//! protocol violations. The caller shows the frames of a compressed message only if the message contains no secret.
+//! Reads the frames of one side: joins fragments, and inflates compressed messages. It also checks for protocol
+//! violations if no Wingbeat server reports them, as in the proxy. The caller shows the frames of a compressed message
+//! only if the message contains no secret.
 
 use http::HeaderMap;
 use http::header::{HeaderValue, SEC_WEBSOCKET_EXTENSIONS};
@@ -14,8 +15,8 @@ pub(super) struct MessageReader {
     from: Side,
     deflate: Option<DeflateParams>,
     limits: Limits,
-    /// Whether every frame must be read: compressed messages may refer to all earlier ones, and protocol checks need
-    /// all frames.
+    /// Whether to parse unfragmented and uncompressed frames too. That is needed if compressed messages may refer to
+    /// earlier ones, or to check for protocol violations.
     reads_all: bool,
     checks_protocol: bool,
     /// Whether reading has failed, because the protocol was violated or a frame is missing.
@@ -87,7 +88,8 @@ impl MessageReader {
         (self.reader, self.has_failed) = (None, true);
     }
 
-    /// Whether `frame` need not be read.
+    /// Whether the caller must skip `handle_frame` for `frame`: parsing has failed earlier, or the frame is neither a
+    /// fragment nor compressed and `reads_all` is off.
     pub(super) fn can_skip(&self, frame: &RawFrame<'_>) -> bool {
         self.has_failed || !(self.reads_all || Self::is_piece(frame))
     }
@@ -185,7 +187,8 @@ pub(crate) fn agreed_deflate(extensions: &str) -> Option<DeflateParams> {
     reading_config().check_answer(&answer).ok()
 }
 
-/// A decompressor that all connections share.
+/// Creates the pool of decompressors for recorded messages, without a limit on the compression ratio. All connections
+/// share it.
 pub(crate) fn pool() -> DeflatePool {
     DeflatePool::new(reading_config().with_max_ratio(u32::MAX))
 }
@@ -199,8 +202,8 @@ fn reading_config() -> DeflateConfig {
         .with_client_takeover(true)
 }
 
-/// Whether `frame` can be the cause of `error`. For an error in a frame header, the frame is parsed again on its own to
-/// check that. For other errors, the result is always `true`.
+/// Whether `frame` can be the cause of `error`. If `error` is about a frame header, this parses the frame again by
+/// itself, and checks that parsing fails. For other errors, the result is always `true`.
 pub(super) fn explains(frame: &RawFrame<'_>, from: Side, error: &ProtocolError) -> bool {
     let is_of_header = matches!(
         error,

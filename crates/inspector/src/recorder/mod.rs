@@ -1,8 +1,8 @@
 //! Stores recorded connections within limits.
 //!
-//! Recording must be fast: it takes the lock of one connection's [`Tape`] and copies the payload into a ring. Expensive
-//! work, such as masking secrets, happens only when somebody reads. The exception are fragments and compressed
-//! messages, which must be joined as they arrive. Readers use a [`Follower`].
+//! Recording a frame must be fast: it locks the recording of one connection (its [`Tape`]) and copies the payload into
+//! a ring buffer. Expensive work, such as masking secrets, happens only when somebody reads. The exceptions are
+//! fragments and compressed messages, which must be joined as they arrive. Readers use a [`Follower`].
 
 mod follower;
 mod handshake;
@@ -118,11 +118,11 @@ impl Recorder {
         }
     }
 
-    /// Starts to record a connection, and sets its `id`. Returns `None` if the connection is not in the sample, or if
-    /// the limit is reached and all recorded connections are open.
+    /// Starts to record a connection, and sets its `id`. Returns `None` if the option `sample` skips the connection, or
+    /// if a limit on connections is reached and all recorded connections are open.
     ///
     /// With `checks_protocol`, the recorder itself looks for protocol violations, and finds the joined topics in the
-    /// messages. Set it if no server reports them.
+    /// messages. Set it if no Wingbeat server reports violations and joins, as in a proxy.
     pub fn open(
         &self,
         mut connection: Connection,
@@ -152,7 +152,8 @@ impl Recorder {
         Some(tape)
     }
 
-    /// The number of connections that were not recorded, because they are not in the sample or the limit was reached.
+    /// The number of connections that were not recorded, because the option `sample` skipped them or a limit on
+    /// connections was reached.
     #[must_use]
     pub fn unrecorded(&self) -> u64 {
         self.0.unrecorded.load(Ordering::Relaxed)
@@ -197,7 +198,7 @@ impl Recorder {
         copied.into_iter().map(|copied| self.0.resources.masked_frame(copied)).collect()
     }
 
-    /// Calls `act` to act on an open connection.
+    /// Calls `act` with the `Remote` of an open connection, through which it can send messages or close the connection.
     ///
     /// # Errors
     /// The connection is closed or was loaded from a file, or `act` failed.
@@ -351,13 +352,14 @@ impl Resources {
         self.bytes() > self.max_frame_bytes()
     }
 
-    /// The same as `free_largest` of the recorder.
+    /// Calls [`RecorderInner::free_largest`], which removes old frames of the connection that uses the most memory.
+    /// Returns `false` if the recorder was dropped.
     fn free_largest(&self, own: u64, bytes: usize) -> bool {
         self.recorder.upgrade().is_some_and(|recorder| recorder.free_largest(own, bytes))
     }
 
-    /// How much memory to free at the limit. It is a little more than necessary, so that the search for the largest
-    /// connection does not run for every new frame.
+    /// How much memory to free when the frames exceed their limit. It is a little more than the excess, so that the
+    /// search for the connection with the most memory does not run for every new frame.
     fn bytes_to_free(&self) -> usize {
         let max = self.max_frame_bytes();
         self.bytes().saturating_sub(max) + max / 64

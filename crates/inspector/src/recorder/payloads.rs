@@ -41,9 +41,11 @@ impl PayloadLocation {
     }
 }
 
-/// The payloads of one connection, with separate queues of chunks for short and long ones. A queue shrinks only at its
-/// front. With a single queue, a shared chunk that fills slowly would keep the entries of all later chunks in the
-/// queue.
+/// The payloads of one connection, stored in chunks of memory. Short payloads share chunks, and each long payload has
+/// its own.
+///
+/// The two kinds of chunks have separate queues, because a queue shrinks only at its front. In a single queue, a shared
+/// chunk that is still in use would keep the slots of all later chunks, even of those that are already freed.
 #[derive(Default)]
 pub(super) struct Payloads {
     short: Chunks,

@@ -22,7 +22,7 @@ pub trait Remote: Send + Sync + 'static {
         Err(RemoteError::Unable("only a proxy can put raw bytes on the wire"))
     }
 
-    /// Starts the closing handshake with both sides, as far as possible.
+    /// Starts the closing handshake. The proxy sends a Close to both sides; a recorded server sends one to its client.
     ///
     /// # Errors
     /// The connection is closed, or this action is not possible.

@@ -14,7 +14,7 @@ pub(super) const ALLOCATION_BYTES: usize = 16;
 pub(super) struct StoredFrame {
     at: Timestamp,
     payload_bytes: u64,
-    /// The payload, up to the limit. [`Ring::push`] sets it.
+    /// Where the payload is stored. A payload above the recorder's limit is cut. [`Ring::push`] sets this field.
     payload: PayloadLocation,
     mask: [u8; 4],
     /// The first byte on the wire: FIN, the reserved bits and the opcode.
@@ -34,7 +34,7 @@ const _: () = assert!(size_of::<StoredFrame>() <= 48);
 
 #[derive(Default)]
 pub(super) struct Extra {
-    /// A message that was fragmented or compressed.
+    /// The complete message that ends with this frame, if that message was fragmented or compressed.
     pub(super) message: Option<Message>,
     pub(super) violation: Option<String>,
 }
@@ -105,7 +105,7 @@ impl Ring {
         self.frames.len()
     }
 
-    /// The number of removed frames. The first stored frame has the next number.
+    /// How many frames were removed. The oldest stored frame therefore has the number `forgotten() + 1`.
     pub(super) fn forgotten(&self) -> u64 {
         self.forgotten
     }
@@ -158,9 +158,11 @@ impl Ring {
         }
     }
 
-    /// Stops withholding the fragments of a complete message, whose first frame has the number `first`. `shown` is the
-    /// message with its secrets masked: if it is given, its bytes overwrite the fragments' payloads. Frames without a
-    /// stored payload stay withheld.
+    /// Lets readers see the payloads of a message's fragments. They were hidden until the complete message could be
+    /// searched for secrets. `first` is the number of the message's first frame.
+    ///
+    /// `shown` is the message with its secrets masked: if it is given, its bytes overwrite the fragments' payloads.
+    /// Frames without a stored payload stay hidden.
     pub(super) fn release(&mut self, from: Side, first: u64, shown: Option<&[u8]>) {
         let skipped = first.saturating_sub(self.forgotten + 1) as usize;
         let mut rest = shown;

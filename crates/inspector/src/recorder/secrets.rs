@@ -48,8 +48,8 @@ fn star(secret: &mut [u8]) -> bool {
 /// Masks all strings and numbers in a JSON value. `slashes` is the number of backslashes before each of its quotes,
 /// which is more than 0 if the JSON is nested in a string.
 fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
-    // Mask tokens first. The loop pads numbers with spaces, which could split a token that is not in double quotes, so
-    // that it is no longer recognised.
+    // Mask tokens such as JWTs first. The loop below pads numbers with spaces, which could split a token that is not in
+    // double quotes, so that `mask_tokens` would no longer recognise it.
     let (mut has_found, mut at) = (mask_tokens(tree), 0);
     while at < tree.len() {
         match tree[at] {

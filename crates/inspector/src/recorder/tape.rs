@@ -26,7 +26,8 @@ pub(super) struct TapeInner {
     /// The memory of the connection without its frames.
     pub(super) connection_bytes: usize,
     pub(super) content: Mutex<TapeContent>,
-    /// Sends messages on the connection, if that is possible.
+    /// The handle with which the inspector sends messages on the connection, or closes it. `None` if that is not
+    /// possible, as for a connection from a file.
     pub(super) remote: Option<Box<dyn Remote>>,
 }
 
@@ -49,7 +50,8 @@ pub(super) struct TapeContent {
     pub(super) ring: Ring,
     /// Readers for the client's and the server's frames.
     readers: [MessageReader; 2],
-    /// Finds the joined topics in the messages, if no observer reports them.
+    /// Finds the joined topics by parsing the messages. `None` if the connection was opened without `checks_protocol`:
+    /// a Wingbeat server then reports the joins, or the topics come from a file.
     membership: Option<JoinedTopics>,
     /// Protocol violations that belong to no recorded frame.
     pub(super) violations: Vec<(Timestamp, Side, String)>,
@@ -175,8 +177,8 @@ impl Tape {
         }
         let message_bytes = payload.len() as u64;
         let is_secret = self.0.resources.mask(&mut payload);
-        // A secret in a compressed payload cannot be masked, so its frames stay withheld, and only the message is
-        // shown.
+        // Let readers see the payloads of the message's frames, unless the message is compressed and has a secret. A
+        // secret cannot be masked in compressed bytes, so then only the inflated, masked message is shown.
         if !(is_secret && is_compressed) {
             content.ring.release(from, first, is_secret.then_some(&payload));
         }
@@ -240,7 +242,7 @@ impl Tape {
         self.0.content.lock().connection.topics.retain(|known| known != topic);
     }
 
-    /// Sets the id of the client and the size of its waiting output.
+    /// Records the client's socket id, and how many bytes of output wait to be written to the client.
     pub fn describe(&self, socket_id: Option<&str>, waiting_bytes: u64) {
         let mut content = self.0.content.lock();
         content.connection.waiting_bytes = waiting_bytes;
@@ -282,7 +284,8 @@ impl Tape {
         self.enforce_limits(&mut content);
     }
 
-    /// Adds a violation or the end from another recording.
+    /// Adds a protocol violation or the connection's end from a loaded recording, such as a file. Masks secrets in
+    /// their texts.
     pub(super) fn load_rest(&self, violation: Option<(Timestamp, Side, String)>, end: Option<End>) {
         let resources = &self.0.resources;
         let violation = violation.map(|(at, from, what)| (at, from, resources.masked_text(what)));

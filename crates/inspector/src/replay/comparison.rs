@@ -10,7 +10,8 @@ use serde_json::Value;
 use super::session::{Session, SessionMessage};
 use crate::record::Side;
 
-/// How many messages are searched for the next place where both sessions are equal.
+/// After a difference, how many messages are skipped at most in the search for the next message that both sessions
+/// have.
 const MAX_SEARCH: usize = 64;
 /// The length of a shown message, in characters.
 const MAX_SHOWN_CHARS: usize = 120;
@@ -201,7 +202,8 @@ impl fmt::Display for ComparedMessage {
     }
 }
 
-/// Refs in Phoenix's arrays are identified by their position: `[join_ref, ref, topic, event, payload]`.
+/// Replaces the refs of a Phoenix message by `null` if `ref` or `join_ref` is ignored. They have no field names in the
+/// array `[join_ref, ref, topic, event, payload]`, so `remove_ignored` cannot find them.
 fn remove_refs(value: &mut Value, ignored: &Ignored) {
     let Value::Array(items) = value else { return };
     let [join_ref, message_ref, Value::String(_), Value::String(_), _] = &mut items[..] else { return };

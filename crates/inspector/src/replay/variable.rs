@@ -61,7 +61,7 @@ pub(super) struct VariableValues<'v> {
     variables: &'v [Variable],
     /// Pairs of a recorded value and the new value that replaces it, both as JSON strings.
     learned: Vec<(String, String)>,
-    /// The number of the server's messages that were already compared.
+    /// The number of the server's messages that `learn` has already searched for new values of the variables.
     seen: usize,
 }
 

@@ -19,7 +19,7 @@
 
 /** @type {Time[]} */
 const TIMES = ["clock", "open", "previous"];
-/** Delay for collecting changes: browsers limit how often a page may change its URL. */
+/** How long changes are collected before the URL is updated. Browsers limit how often a page may change its URL. */
 const WRITE_MS = 250;
 
 /** @param {string} search `?filter=..&..` @returns {View} */

@@ -162,7 +162,7 @@ function showState(state) {
   shown.textContent = STATES[state];
 }
 
-/** Asks for the token. Called if the server requires one and rejected the stored one. */
+/** Asks the user for the access token. Called if the server requires one, and the page has none or a wrong one. */
 function askForToken() {
   /** @type {HTMLDialogElement} */
   const dialog = find("door");
@@ -177,7 +177,7 @@ find("door").addEventListener("submit", (event) => {
 });
 find("door").addEventListener("cancel", (event) => event.preventDefault());
 
-// This section handles the socket that the user has chosen.
+// The following code shows the frames of the connection that the user has chosen in the list of sockets.
 
 /** @param {number | null} id of a connection; `null` for all */
 function choose(id) {
@@ -250,7 +250,7 @@ find("side").addEventListener("keydown", (event) => {
 });
 matchMedia("(max-width: 56rem)").addEventListener("change", () => showSide(false));
 
-/** Returns a function that shows the frames and then calls `act`. @param {() => void} act @returns {() => void} */
+/** Returns a function that opens the tab "frames", then calls `act`. @param {() => void} act @returns {() => void} */
 const inFrames = (act) => () => {
   tabs.choose("frames");
   act();

@@ -62,7 +62,11 @@ export function cells(line, time, raw) {
   };
 }
 
-/** Texts for screen readers instead of the arrow and the letters. @param {Line} line @param {boolean} raw */
+/**
+ * Words that screen readers get instead of the arrow for the sender and the letters for the header bits.
+ * @param {Line} line
+ * @param {boolean} raw
+ */
 export function spoken(line, raw) {
   const isMessage = line.place === "message" || (!raw && line.place === "last");
   const bits = flags(line).flatMap(([letter, name]) => (letter === "·" ? [] : [name]));

@@ -38,7 +38,7 @@ const FIELDS = /** @type {const} */ ([
 /** The last input. It is kept for the next time that the form opens. @type {Draft & {from: Side}} */
 let draft = { kind: "", from: "server", payload: "{}" };
 
-/** Sets the initial values of the next form. @param {Partial<typeof draft>} begun */
+/** Sets the values that the form for sending has when it next opens. @param {Partial<typeof draft>} begun */
 export function begin(begun) {
   draft = { ...draft, ...begun };
 }

@@ -29,7 +29,7 @@ export class Faults {
       .split("\n")
       .map((rule) => rule.trim())
       .filter((rule) => rule !== "");
-    // Count the rules that the server returns, because some lines may be comments.
+    // Count the rules in the server's reply and not the lines of the form, because some lines may be comments.
     const [atWork, error] = await this.#ask("setFaults", { rules }).then(
       (answer) => [answer.rules.length, null],
       (error) => [0, error],

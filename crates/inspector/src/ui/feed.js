@@ -1,5 +1,5 @@
-// Loads rows from the server. The page requests more rows only after it has added the last ones to its list, so a busy
-// server cannot flood it.
+// Loads the rows of the list of frames from the server. The page requests more rows only after it has added the last
+// ones to the list, so a busy server cannot flood it.
 
 /** @typedef {import("./protocol.js").Row} Row */
 
@@ -9,7 +9,7 @@ const MAX_ROWS = 2000;
 export class Feed {
   /** Counts the applied filters. A loop that loads rows for an older filter stops when this number changes. */
   #watched = 0;
-  /** @type {(() => void) | null} continues the paused loop */
+  /** @type {(() => void) | null} lets `#pull` load rows again after a pause */
   #resume = null;
   #isPaused = false;
   /** Settles when the server has answered all `watch` requests. @type {Promise<unknown>} */
@@ -51,7 +51,8 @@ export class Feed {
     await answer;
     this.#watched += 1;
     this.#handlers.begun();
-    // The loop ends when the connection is lost. The page calls `watch` again after it has reconnected.
+    // Ignore the error with which `#pull` ends when the connection is lost. The page calls `watch` again after it has
+    // reconnected.
     this.#pull(this.#watched).catch(() => {});
   }
 

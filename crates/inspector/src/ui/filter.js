@@ -67,7 +67,7 @@ export class Filter {
   }
 
   /**
-   * Shows an error, or removes it. Waits until the list of suggestions is closed.
+   * Shows the filter's error, or removes it. While the list of suggestions is open, the error is only stored.
    * @param {unknown} [error]
    */
   complain(error) {

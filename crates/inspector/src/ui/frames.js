@@ -11,9 +11,9 @@ import { Lines } from "./lines.js";
 /** @typedef {import("./address.js").Address} Address */
 /** @typedef {import("./lines.js").Line} Line */
 
-/** The maximum number of values per key that are stored for completion. */
+/** How many values of each filter key, such as `topic`, are stored to suggest them while the user types a filter. */
 const MAX_KNOWN = 200;
-/** How long after a change screen readers announce the number of lines. */
+/** The delay between applying a filter and announcing the number of matching lines to screen readers. */
 const NEWS_MS = 1000;
 
 export class Frames {

@@ -12,8 +12,9 @@
  */
 
 /**
- * A row with its role. `order` increases with each line. The last frame of a message also has, if known, its own size
- * on the wire (`ownBytes`) and the kind of the message (`messageKind`).
+ * A line of the list: a row from the server, with its `place` in a fragmented message. `order` increases with each
+ * line. The last frame of a message also has, if known, its own size on the wire (`ownBytes`) and the kind of the
+ * message (`messageKind`).
  * @typedef {Row & {place: Place, order: number, ownBytes?: number, messageKind?: string}} Line
  */
 
@@ -113,7 +114,8 @@ export class Lines {
     const last = this.#push(row, "last");
     if (row.fragments === above.frames + 1) last.ownBytes = row.wire_bytes - message.wire_bytes;
     if (unfinished) last.messageKind = message.kind;
-    // The message's line now describes the whole message, but keeps the time of its first frame.
+    // Copy the last frame's row, which describes the whole message, into the line above the fragments. That line keeps
+    // the kind and the times of the first frame.
     const { kind, at, since_open, since_previous } = message;
     if (row.fragments > 0) Object.assign(message, row, { kind, at, since_open, since_previous });
     return last;

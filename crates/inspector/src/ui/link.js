@@ -5,7 +5,7 @@ import { Socket } from "/wingbeat.js";
 
 /** @typedef {import("./protocol.js").Welcome} Welcome */
 
-/** The socket's path is relative to the page's files, because servers can mount the page anywhere. */
+/** The path of the inspector's socket, which the server mounts beside this module. */
 const SOCKET = new URL("socket", import.meta.url).pathname;
 
 /**

@@ -51,7 +51,7 @@ export class Opened {
     return number === undefined ? this.connection(connection) : this.frame(connection, number);
   }
 
-  /** Opens the item in the page's URL and loads its current state. */
+  /** Opens the frame or connection that the page's URL names, and loads its current state. */
   reopen() {
     const { open } = this.#page.address.view;
     const [connection = 0, number] = open.split(".").map(Number);

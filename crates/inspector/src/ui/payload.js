@@ -15,7 +15,7 @@ import { tree } from "./tree.js";
  * @typedef {{name: string, show: () => HTMLElement, copy: () => string}} PayloadView
  */
 
-/** The width in pixels that 16 bytes per line need. Narrower dumps have 8. */
+/** The width in pixels that a hexadecimal dump needs for 16 bytes per line. With less, it shows 8 bytes per line. */
 const MIN_WIDTH = 570;
 
 /**
@@ -102,7 +102,8 @@ function viewsOf({ row, views, diff }) {
 }
 
 /**
- * A tree of the original JSON text. The server's own tree may have rounded numbers.
+ * The view "JSON": a tree that the page parses from the original text, because the tree that the server sends may have
+ * rounded numbers.
  * @param {string} text
  * @returns {PayloadView}
  */

@@ -69,7 +69,8 @@ export class Recording {
     const parts = [];
     let part;
     do {
-      // Each part has the position of the next one in `next`. The last part has none.
+      // The server sends the file in parts. `next` in each reply is the offset of the following part; the last has
+      // none.
       part = await this.#handlers.ask("export", { format, ...this.#handlers.chosen(), next: part?.next });
       parts.push(part.text);
     } while (part.next !== undefined && part.next !== null);

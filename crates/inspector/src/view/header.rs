@@ -1,5 +1,6 @@
 //! Shows the header of a frame bit by bit, like the drawing in RFC 6455 §5.2, for the page and the terminal. Do not
-//! rename the fields: the page and the terminal look up some of them by name.
+//! change the names of the header's fields, such as `Payload len`: the page and the terminal look up some of them by
+//! name.
 
 use serde::Serialize;
 use wingbeat_websocket::Opcode;

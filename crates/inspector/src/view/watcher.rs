@@ -43,8 +43,8 @@ impl Watcher {
         }
     }
 
-    /// Returns new rows from about `max` entries. It is only empty if there are no new entries, or none of them
-    /// matches.
+    /// Reads up to about `max` new entries of the recording, and returns the rows of those that match the filter. The
+    /// result is empty only if there are no new entries, or none of them matches.
     pub fn take(&mut self, max: usize) -> Vec<Row> {
         let entries = self.follower.take(max);
         self.refresh(&entries);
@@ -62,7 +62,8 @@ impl Watcher {
         self.follower.ready().await;
     }
 
-    /// Updates the state of connections, because filters can check it.
+    /// Fetches from the recorder the current state of each connection in `entries`, because a filter can test that
+    /// state.
     fn refresh(&mut self, entries: &[Entry]) {
         let mut last = 0;
         for id in entries.iter().map(Entry::connection) {

@@ -6,7 +6,8 @@ use ratatui::layout::Rect;
 const HEADER_WIDTH: u16 = 67;
 /// From this width on, the header is beside the other details of a frame. A hex dump takes 73 columns.
 const MIN_WIDE: u16 = HEADER_WIDTH + 73;
-/// Up to this width, the preview of a frame is often cut. So the selected line's preview also has a line of its own.
+/// Up to this screen width, the list often cuts the preview of a frame's payload. The preview of the selected frame is
+/// then also shown in a line of its own.
 const MAX_NARROW: u16 = 109;
 /// From this height on, the list stays visible above the details.
 const MIN_TALL: u16 = 34;
@@ -20,7 +21,7 @@ pub(super) struct Layout {
     pub(super) list: Rect,
     /// The preview of the selected line, if the list is narrow.
     pub(super) rest: Rect,
-    /// The title of the details, and their views.
+    /// The line above the details, with their title and the names of their views (tabs).
     pub(super) heading: Rect,
     /// The drawing of the frame header, if there is space for it beside the other details.
     pub(super) header: Option<Rect>,

@@ -35,12 +35,13 @@ pub(super) struct TuiSession {
     /// Whether some frames that were already recorded at the last change of the filter are still unread.
     is_behind: bool,
     read_at: Instant,
-    /// When to update the connections, if something has happened since the last update.
+    /// When to read the state of the connections from the recorder again. `None` if nothing has happened since the last
+    /// time.
     connections_at: Option<Instant>,
     last_connections: Option<Instant>,
 }
 
-/// Work that a session leaves to its caller, because it needs the terminal.
+/// Work that [`TuiSession`] leaves to its caller, because only the caller has the terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TerminalCommand {
     /// Copies this text to the clipboard.
@@ -125,7 +126,8 @@ impl TuiSession {
         self.read();
     }
 
-    /// Waits until there is something to [read](Self::read), with a pause after the last read. Cancel-safe.
+    /// Waits until [`read`](Self::read) has work: new frames, or an update of the connections. New frames count only
+    /// after a short pause since the last read. Cancel-safe.
     pub(super) async fn ready(&mut self) {
         let connections_at = self.connections_at;
         let connections = async {

@@ -23,7 +23,7 @@ pub(super) fn one_line(text: &str) -> Cow<'_, str> {
 /// Where a long line is wrapped.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wrap {
-    /// After any character. For text in which each character counts.
+    /// After any character. For text that must be shown exactly, including its spaces.
     Anywhere,
     /// Between words. The following lines are indented by this number of columns.
     Words(usize),

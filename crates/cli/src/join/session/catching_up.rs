@@ -14,8 +14,9 @@ use crate::exit::Failure;
 use crate::join::transcript::TranscriptEntry;
 
 impl JoinSession {
-    /// Prints missed messages that are still on their way. A server sends them in parts if the client reads slowly, so
-    /// the client pings until all have arrived or no more come.
+    /// Prints the messages from the topic's history that have not arrived yet. A server sends them in parts if the
+    /// client reads slowly. So the client sends one heartbeat after another, until all messages have arrived, or none
+    /// arrives before a heartbeat's reply.
     pub(super) async fn catch_up(
         &mut self,
         socket: &Socket,
@@ -28,7 +29,8 @@ impl JoinSession {
             let mut pending = pin!(socket.ping());
             let (mut silence, mut heard) = (Grace::default(), Instant::now());
             loop {
-                // Events that came before the reply are handled first.
+                // `biased`: handle all events that have arrived before looking at the heartbeat's reply, which ends
+                // this loop.
                 tokio::select! {
                     biased;
                     event = events.recv() => match event {
@@ -44,7 +46,8 @@ impl JoinSession {
                     },
                     () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),
                 }
-                // An event has arrived. Ping again if some are still missing.
+                // An event has arrived. Send another heartbeat after this one if messages from the history are still
+                // missing.
                 has_heard = self.shown < self.missed.load(Ordering::Relaxed);
                 if has_heard {
                     heard = Instant::now();

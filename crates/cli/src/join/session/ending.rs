@@ -14,9 +14,11 @@ use crate::exit::Failure;
 use crate::join::status::StatusChange;
 
 impl JoinSession {
-    /// Starts or stops the wait for a rejoin, and returns the time at which to give up on the server. Without
-    /// `--rejoin-timeout`, a session with no waiting input waits through any outage. In a pipe, it still gives up if
-    /// the server refuses it.
+    /// Returns the time at which to give up on the server, and starts or stops the timer for a rejoin.
+    ///
+    /// Without `--rejoin-timeout`, a rejoin may take any time, with two exceptions in which `--timeout` applies: piped
+    /// input or the leave waits to be sent, or the command runs in a pipe and the server refuses the connection or the
+    /// join.
     pub(super) fn update_deadline(&mut self, is_joined: bool) -> Option<Instant> {
         let is_waiting = self.wants_to_leave || self.console.has_waiting_input();
         if is_joined {
@@ -30,7 +32,8 @@ impl JoinSession {
         self.rejoin_deadline
     }
 
-    /// The failure when the time of [`update_deadline`](Self::update_deadline) has come.
+    /// The failure with which the command ends when the deadline from [`update_deadline`](Self::update_deadline) has
+    /// passed.
     pub(super) fn give_up(&mut self) -> Failure {
         if self.rejoin_deadline.is_none() {
             return self.silence();

@@ -19,7 +19,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
     }
     let is_login = event.as_deref() == Some(AUTHENTICATE);
     let reference = name(object.get("ref")).or_else(|| is_login.then(|| AUTHENTICATE.to_owned()));
-    // An answer has a `status`. The exception is an answer with an event such as `players/status`, which lists players.
+    // Recognise an answer by its field `status`. Answers such as `players/status` lack that field, so recognise them by
+    // the name of their event.
     let is_answer = status.is_some() || event.as_deref().is_some_and(|event| event.ends_with("/status"));
     let (request, reply_to) = match raw.from {
         Side::Client => (reference, None),

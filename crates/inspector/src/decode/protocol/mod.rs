@@ -35,13 +35,14 @@ use crate::record::{Handshake, Message, Side};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Protocol {
-    /// Phoenix channels: version 1, version 2 with binary messages, with MessagePack, and with the two kinds of
-    /// messages of Supabase.
+    /// Phoenix channels, in versions 1 and 2. This includes binary messages, MessagePack, and the two kinds of binary
+    /// broadcasts that Supabase adds.
     Phoenix,
     /// Socket.IO 5 on Engine.IO 4. Acknowledgements are matched by namespace and id.
     SocketIo,
-    /// Socket.IO 3 and 4 on Engine.IO 3, the protocol of version 2 of its library. Binary messages begin with the type
-    /// of the packet. It is recognised by its URL; otherwise it is shown as the newer protocol.
+    /// Versions 3 and 4 of the Socket.IO protocol, on Engine.IO 3, as version 2 of the Socket.IO library uses them.
+    /// Binary messages begin with the type of the packet. The inspector recognises this protocol only by the
+    /// connection's URL, and otherwise takes it for `SocketIo`.
     SocketIo2,
     /// `graphql-transport-ws`, the protocol of the library `graphql-ws`.
     GraphqlTransportWs,
@@ -76,7 +77,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// One protocol for each name.
+    /// All protocols, except `SocketIo2`, which has the same name as `SocketIo`.
     pub const ALL: [Self; 20] = [
         Self::Phoenix,
         Self::SocketIo,

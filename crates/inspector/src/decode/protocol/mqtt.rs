@@ -124,7 +124,7 @@ fn codes(body: ByteCursor<'_>) -> &[u8] {
     behind_properties(body).unwrap_or(body.0)
 }
 
-/// Sets the packet identifier as the name of the request.
+/// Reads the packet identifier, and stores it as the id by which the answer is matched to this request.
 fn with_request_id(decoded: Decoded, body: &mut ByteCursor<'_>) -> Option<Decoded> {
     let id = Some(body.number(2)?.to_string());
     Some(Decoded { request: id.clone(), ..decoded }.part("packet_id", id))
@@ -199,8 +199,8 @@ fn filters(decoded: Decoded, with_options: bool, body: ByteCursor<'_>) -> Option
     let read = |mut body: ByteCursor<'_>| {
         let mut filters = Vec::new();
         while !body.is_empty() {
-            // A filter cannot be empty (§4.7.3). With this check, a version 5 body, which begins with properties, fails
-            // to parse as version 3.
+            // A filter cannot be empty (§4.7.3). This check also tells the versions apart: a version 5 body begins with
+            // properties, so reading it as version 3 fails, and the second attempt skips the properties.
             filters.push(long_text(&mut body).filter(|filter| !filter.is_empty())?.to_owned());
             if with_options {
                 body.byte()?;

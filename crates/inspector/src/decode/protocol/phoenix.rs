@@ -29,8 +29,8 @@ pub(super) fn decode(raw: RawMessage<'_>) -> Option<Decoded> {
         (Some(_), _) => read(&V1Json, raw),
         (None, 0..=2) => read(&V2Json, raw),
         (None, 3 | 4) => broadcast_of_user(raw),
-        // Decode MessagePack without the client's serializer, which rejects replies with a binary response although
-        // servers may send them.
+        // Read MessagePack as a plain list, and not with the Phoenix client's serializer. That serializer rejects
+        // replies with a binary response, although servers may send them.
         (None, _) => decode_items(raw.from, Encoding::MessagePack.read(raw.bytes)?),
     }
 }
@@ -140,7 +140,8 @@ fn broadcast_of_user(raw: RawMessage<'_>) -> Option<Decoded> {
     Some(parts.decoded(raw.from).part("user_event", Some(event.to_owned())).part("metadata", metadata))
 }
 
-/// Decodes a message of version 2 whose payload was not recorded completely, from its other four items.
+/// Decodes a JSON message of version 2 that is cut off within its payload. Reads only the four items before the
+/// payload: both refs, topic and event.
 fn decode_truncated(from: Side, text: &str) -> Option<Decoded> {
     let mut items = Vec::new();
     // Ignore the result: it is always an error, because `FirstItems` stops before the end of the list.

@@ -55,7 +55,7 @@ fn with_words(mut decoded: Decoded, words: &str) -> Decoded {
     decoded
 }
 
-/// Describes the request in the payload of a join.
+/// Describes which messages of the history a client asks for in the payload of its join.
 fn describe_request(history: &Value) -> String {
     match (history["at"].as_str(), history["last"].as_u64()) {
         (Some(at), _) => format!("again, missed all after {at}"),
@@ -64,7 +64,7 @@ fn describe_request(history: &Value) -> String {
     }
 }
 
-/// Describes what the server sends: missed messages, or the current position.
+/// Describes the server's `phx_history` event, which announces missed messages or gives the current position.
 fn describe_event(body: &Value) -> String {
     let at = body["at"].as_str().unwrap_or_default();
     let missed = body["missed"].as_u64().unwrap_or_default();
@@ -76,7 +76,8 @@ fn describe_event(body: &Value) -> String {
     }
 }
 
-/// Whether a client requests missed messages, or the server announces which ones it sends.
+/// Whether the message belongs to a recovery: a join that asks for missed messages, or the server's event that says
+/// whether the history still has them.
 pub(in crate::decode) fn is_recovery(decoded: &Decoded) -> bool {
     let body = decoded.body.as_ref().unwrap_or(&Value::Null);
     match decoded.event.as_deref() {

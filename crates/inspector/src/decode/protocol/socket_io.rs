@@ -51,7 +51,8 @@ pub(super) fn decode_older(raw: RawMessage<'_>) -> Option<Decoded> {
     decode(RawMessage { bytes: bytes.unwrap_or(raw.bytes), ..raw })
 }
 
-/// Whether this is probably Socket.IO, and not only a number.
+/// Whether the message is probably Socket.IO. A bare number such as `42` is a valid packet too, but does not count,
+/// because any protocol could send it.
 pub(super) fn is_likely(raw: RawMessage<'_>) -> bool {
     let looks_so = raw
         .text()

@@ -8,7 +8,7 @@ use crate::decode::{Decoded, Encoding, MAX_TOGETHER};
 
 const PROTOCOL: &str = "WAMP";
 
-/// How to match requests and answers.
+/// Whether a type of message is a request or an answer, and where it has the id that matches the two.
 #[derive(Clone, Copy, PartialEq)]
 enum Pairing {
     None,
@@ -23,7 +23,8 @@ enum Pairing {
 
 use Pairing::{Answers, Asks, Opened, Opens};
 
-/// A message type: its number and name, how it is matched, the index of its URI, and that of its payload.
+/// A type of WAMP message: its number, its name, whether it is a request or an answer, and the indexes of the URI and
+/// of the payload in the message's list.
 struct WampMessageType(u64, &'static str, Pairing, Option<usize>, usize);
 
 const KINDS: [WampMessageType; 24] = [

@@ -50,7 +50,8 @@ impl<'m> HarMessage<'m> {
         let data = match (message.kind, String::from_utf8_lossy(&message.payload)) {
             (MessageKind::Binary, _) => STANDARD.encode(&message.payload).into(),
             (MessageKind::Text, text) => {
-                // The text was cut within a character, or was never valid UTF-8.
+                // `Owned` means that invalid UTF-8 was replaced, for example because the text was cut within a
+                // character. Store the original bytes in base64 too.
                 if let Cow::Owned(_) = text {
                     details.base64 = Some(STANDARD.encode(&message.payload));
                 }
@@ -80,7 +81,7 @@ impl<'m> HarMessage<'m> {
         Self { direction: direction.into(), time: Some(time), opcode, data: data.map(Cow::Owned), ..Self::default() }
     }
 
-    /// The number of its last frame, if it is known.
+    /// The number of the message's last frame in its connection, if the file has it.
     pub(super) fn number(&self) -> Option<u64> {
         self.details.as_ref()?.number
     }

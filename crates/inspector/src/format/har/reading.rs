@@ -116,7 +116,7 @@ pub(in crate::format) fn read_incomplete(text: &str) -> Option<Recording> {
 
 /// The entries of all connections, ordered by time.
 pub(in crate::format) fn entries(websockets: Vec<HarEntry>) -> Result<Vec<Entry>, ReadError> {
-    // The numbers of connections are kept if they are unique.
+    // Keep the connection numbers from the file only if each connection has a different one. Otherwise count from 1.
     let ids: HashSet<_> = websockets.iter().filter_map(HarEntry::id).collect();
     let has_ids = ids.len() == websockets.len();
     let mut entries = Vec::new();
@@ -124,8 +124,8 @@ pub(in crate::format) fn entries(websockets: Vec<HarEntry>) -> Result<Vec<Entry>
         let id = websocket.id().filter(|_| has_ids).unwrap_or(index as u64 + 1);
         let of_one =
             websocket.entries(id).map_err(|what| ReadError::Har(format!("WebSocket {}: {what}", index + 1)))?;
-        // Sort by the latest time so far, so that the entries of one connection keep their order even if their times go
-        // backwards.
+        // As the sort key of an entry, use the latest time that its connection has had up to that entry. The entries of
+        // one connection then keep their order even if their times go backwards.
         let mut latest = Timestamp::default();
         entries.extend(of_one.into_iter().map(|entry| {
             latest = latest.max(entry.at());
@@ -196,7 +196,8 @@ fn last_number(entries: &[Entry]) -> u64 {
     numbers.max().unwrap_or(0)
 }
 
-/// The entries for `messages`. Frames without a number get the next free one, ordered by time.
+/// Converts `messages` to entries of the recording, ordered by time. Frames without a number are numbered after the
+/// highest known number, which is at least `last`.
 fn numbered(id: u64, opened_at: Timestamp, messages: Vec<HarMessage<'_>>, last: u64) -> Result<Vec<Entry>, String> {
     let at = |message: &HarMessage<'_>| message.time.map_or(opened_at, Timestamp::of_number);
     let mut last = messages.iter().filter_map(HarMessage::number).fold(last, u64::max);

@@ -90,7 +90,8 @@ test("cl_in7_while_somebody_types_no_row_is_lost", async () => {
   const server = new Server();
   server.feed.watch("a", null);
   server.feed.watch("ab", null);
-  // The server has received both filters, so it would answer `next` with rows of the second one.
+  // Answer only the first `watch`. The feed must not send `next` yet: the server already has the second filter, and
+  // would answer with its rows.
   await server.answer({});
   assert.deepEqual(
     server.asked.map(({ event }) => event),

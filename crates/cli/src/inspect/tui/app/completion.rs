@@ -5,7 +5,7 @@ use wingbeat::inspector::query::KEYS;
 /// A suggested completion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) struct Suggestion {
-    /// The whole word.
+    /// The completed word, including the part that the user has already typed.
     pub(in super::super) text: String,
     /// A sentence that says which frames the suggested word matches.
     pub(in super::super) about: &'static str,

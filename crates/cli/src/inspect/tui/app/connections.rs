@@ -16,7 +16,7 @@ pub(in super::super) struct ConnectionList {
 }
 
 impl ConnectionList {
-    /// Replaces the connections. The oldest comes first, and the selected one stays selected.
+    /// Replaces the listed connections by `known`, which has the oldest first. The selected connection stays selected.
     pub(in super::super) fn update(&mut self, known: Vec<Connection>) {
         let chosen = self.chosen().map(|connection| connection.id);
         let place = chosen.and_then(|id| known.iter().position(|connection| connection.id == id));

@@ -27,7 +27,8 @@ impl ListCursor {
         self.at = at.min(len.saturating_sub(1));
     }
 
-    /// Adapts to the removal of `removed` lines from the front of the list.
+    /// Keeps the same line selected, and the same lines visible, after `removed` lines were deleted from the front of
+    /// the list.
     pub(in super::super) fn slide(&mut self, removed: usize) {
         self.at = self.at.saturating_sub(removed);
         self.top = self.top.saturating_sub(removed);
@@ -37,7 +38,7 @@ impl ListCursor {
     pub(in super::super) fn fit(&mut self, len: usize, height: usize) {
         self.height = height;
         self.at = self.at.min(len.saturating_sub(1));
-        // A hidden list has no height. It keeps its position.
+        // A hidden list has height 0. Keep its scroll position for the time when it is shown again.
         if height > 0 {
             let lowest = (self.at + 1).saturating_sub(height);
             self.top = self.top.clamp(lowest, self.at).min(len.saturating_sub(height));

@@ -21,7 +21,8 @@ pub(in super::super) struct FilterEditor {
     completion: Option<Completion>,
 }
 
-/// A completed word with its alternatives.
+/// A completion in progress: where the word begins, all suggestions for it, and the index of the suggestion that is
+/// inserted now.
 #[derive(Debug)]
 struct Completion {
     start: usize,
@@ -58,7 +59,8 @@ impl FilterEditor {
         }
     }
 
-    /// Replaces the filter. Like the functions below, returns whether the list must be read again.
+    /// Replaces the filter's text. Returns whether the filter has changed, so that the frames must be read from the
+    /// recorder again. `handle_key`, `complete`, `accept` and `cancel` return the same.
     pub(in super::super) fn set(&mut self, text: String) -> bool {
         self.completion = None;
         self.editor = LineEditor::new(text);
@@ -88,8 +90,8 @@ impl FilterEditor {
         let Some(suggestion) = completion.suggestions.get(taken) else { return false };
         self.editor.replace(completion.start, &suggestion.text);
         completion.taken = taken;
-        // With only one suggestion, there is nothing to cycle through. Forget it, so that the next call starts a new
-        // completion, such as that of the value after `topic:`.
+        // Keep the completion only if there are several suggestions to cycle through. Otherwise the next call starts a
+        // new completion, such as that of the value after `topic:`.
         self.completion = Some(completion).filter(|_| count > 1);
         self.read()
     }

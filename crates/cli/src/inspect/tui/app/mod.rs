@@ -105,8 +105,8 @@ impl App {
         }
     }
 
-    /// The visible view of a frame. If the frame header is drawn in its own area, the view "Meaning" replaces the view
-    /// "Header".
+    /// The view (tab) that the details of a frame show. If the user chose "Header" but the header is already drawn in
+    /// an area of its own, the result is "Meaning".
     pub(super) fn shown_view(&self) -> DetailsView {
         if self.layout.header.is_some() && self.view == DetailsView::Header { DetailsView::Meaning } else { self.view }
     }
@@ -129,7 +129,7 @@ impl App {
         }
     }
 
-    /// Replaces the connections.
+    /// Shows the current state of the recorded connections, in their list and in the open details.
     pub(super) fn update_connections(&mut self, known: Vec<Connection>) {
         self.connections.update(known);
         if let Some(opened) = &mut self.opened {

@@ -31,7 +31,7 @@ impl DetailsPane {
         Self { subject, pane: ScrollPane::default(), header: ScrollPane::default(), written: None }
     }
 
-    /// Updates the details of a connection.
+    /// If the pane shows a connection, replaces it by its current state from `known`.
     pub(in super::super) fn update(&mut self, known: &[Connection]) {
         if let DetailsSubject::Connection(connection) = &mut self.subject
             && let Some(now) = known.iter().find(|now| now.id == connection.id)
@@ -46,7 +46,8 @@ impl DetailsPane {
         self.pane.step(motion);
     }
 
-    /// Formats the text, unless view and widths are unchanged.
+    /// Fits the details into their areas of the screen. Formats the text again only if the content, the view or a width
+    /// has changed.
     pub(in super::super) fn fit(&mut self, view: DetailsView, layout: &Layout, theme: Theme) {
         let (width, header_width) = (layout.pane.width, layout.header.map(|header| header.width));
         if self.written.replace((view, width, header_width)) != Some((view, width, header_width)) {

@@ -7,8 +7,8 @@ use wingbeat::inspector::view::Row;
 use super::super::keys::Motion;
 use super::cursor::ListCursor;
 
-/// Maximum number of lines: 50,000, which take up to 70 MB. Beyond it, the oldest are removed. They come back when the
-/// filter changes, as far as the recorder has them.
+/// Maximum number of lines: 50,000, which take up to 70 MB. Beyond it, the oldest are removed. A change of the filter
+/// reads all frames from the recorder again, so a narrower filter can still show older frames.
 pub(in super::super) const MAX_ROWS: usize = 50_000;
 
 /// The lines that match the filter, sorted by time.
@@ -49,7 +49,7 @@ impl Rows {
         let mut later: Vec<Row> = self.rows.split_off(place).into();
         if !later.is_empty() {
             later.append(&mut new);
-            // The sort merges two sorted runs in one pass.
+            // The old and the new lines are each sorted already, so `sort_by` only has to merge them, which is fast.
             later.sort_by(|one, other| one.at.total_cmp(&other.at));
             std::mem::swap(&mut later, &mut new);
         }

@@ -7,7 +7,8 @@ use wingbeat::inspector::view::{drawing, fields};
 use super::super::theme::{TextRole, Theme};
 use super::super::wrapping::{Wrap, one_line};
 
-/// Returns the drawing, the value and meaning of each field, and how to wrap them.
+/// Returns the lines of the view "Header", and how to wrap them: a drawing of the header's bits, then the value and
+/// meaning of each field.
 pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
     let fields = fields(frame);
     let mut lines: Vec<_> =
@@ -31,7 +32,8 @@ pub(super) fn lines(frame: &Frame, theme: Theme) -> (Vec<Line<'static>>, Wrap) {
 
 /// Styles a line of the drawing: rulers and borders are faint, set bits are strong.
 fn drawn(row: usize, line: &str, theme: Theme) -> Line<'static> {
-    // The drawing begins with two rulers and a border. Then bits, names and a border repeat.
+    // The drawing begins with two lines of bit numbers and a border. Then groups of three lines follow: the bits, the
+    // names of their fields, and a border.
     let role = |sign: char| match (row, row % 3, sign) {
         (..2, ..) | (_, 2, _) | (.., '|') => TextRole::Faint,
         (_, 0, '1') => TextRole::Strong,

@@ -78,7 +78,7 @@ fn wrapped(lines: Vec<Line<'static>>, width: usize, how: Wrap, theme: Theme) -> 
     wrapped
 }
 
-/// A remark about the text, such as that it was cut.
+/// A line that tells the user something about the shown text, such as that it was cut.
 fn remark(text: impl Into<String>, theme: Theme) -> Line<'static> {
     Span::styled(text.into(), theme.style(TextRole::Faint)).into()
 }
@@ -92,7 +92,7 @@ pub(super) struct ScrollPane {
 }
 
 impl ScrollPane {
-    /// Replaces the text and keeps the position.
+    /// Replaces the text and keeps the scroll position.
     pub(super) fn replace(&mut self, lines: Vec<Line<'static>>) {
         self.lines = lines;
     }

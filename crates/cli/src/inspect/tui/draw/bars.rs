@@ -22,7 +22,7 @@ const HINT: &str = "none; / begins one, such as topic:chat:* -is:heartbeat";
 /// Explains the letters in the column of flags.
 const LEGEND: &str = "F123M: FIN, RSV1-3, MASK";
 
-/// Draws what is inspected, and the numbers of connections and lines.
+/// Draws the title line: the server's address or the file's name, and the numbers of connections and lines.
 pub(super) fn title(app: &App, buffer: &mut Buffer) {
     let mut counts = vec![counted(app.connections.known().len() as u64, "connection")];
     counts.push(counted(app.rows.len() as u64, "line"));
@@ -103,8 +103,8 @@ pub(super) fn keys(app: &App, buffer: &mut Buffer) {
     let width = |words: &[&Binding]| -> usize {
         words.iter().map(|binding| Span::raw(binding.keys).width() + binding.word.len() + 3).sum()
     };
-    // If the line is too long, remove bindings from its end. Outside the filter, keep the last two: "show all keys" and
-    // "quit".
+    // If the key hints do not fit into the line, remove some from the end. Keep the last two, "show all keys" and
+    // "quit", except while the user edits the filter.
     while width(&words) > usize::from(area.width) && words.len() > 2 {
         words.remove(words.len() - if focus == Focus::Filter { 1 } else { 3 });
     }

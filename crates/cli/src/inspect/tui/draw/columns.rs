@@ -177,8 +177,8 @@ impl Columns {
             Column::Connection => format!("#{}", row.connection),
             Column::Number => row.number.map(|number| number.to_string()).unwrap_or_default(),
             Column::Arrow => arrow(row.from).to_owned(),
-            // The line stands for a fragmented message. It has the opcode of the last frame, which does not tell text
-            // from binary.
+            // The line stands for a whole fragmented message. Show "joined" as its kind, because the row has the opcode
+            // of the last frame (continuation), which does not say whether the message is text or binary.
             Column::Kind if self.joins_messages && row.fragments > 1 => "joined".to_owned(),
             Column::Kind => kind(row.kind, row.first_byte & 15),
             Column::Flags => if_frame(flags(row.first_byte, row.mask.is_some())),

@@ -56,7 +56,7 @@ pub(super) fn suggestions(app: &App, buffer: &mut Buffer) {
         }
         return;
     }
-    // The suggestion in use must stay visible.
+    // If not all suggestions fit, skip the first ones, so that the selected suggestion stays visible.
     let height = usize::from(below.height).saturating_sub(2);
     let skipped = taken.map_or(0, |taken| (taken + 1).saturating_sub(height));
     let width = suggestions.iter().map(|suggestion| suggestion.text.len()).max().unwrap_or_default();
