@@ -19,14 +19,15 @@ use tokio::sync::Notify;
 
 use crate::clock;
 
-/// How long a holder with more than its share of the budget may free no memory while other holders wait. It is then
-/// ended.
+/// How long a holder of memory, such as a long-poll session, may keep more than its share of the budget without freeing
+/// any, while others wait for memory. After that, the budget ends the holder.
 const MAX_STALL: Duration = Duration::from_secs(10);
 
-/// The minimum time between two searches for holders that have freed no memory for [`MAX_STALL`].
+/// The minimum time between two searches for clients that hold much memory and have freed none for [`MAX_STALL`].
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The budgets of a server.
+/// The memory limits that all clients of a server share: one for input, and one for the copies of output that long
+/// polling makes.
 #[derive(Clone, Debug)]
 pub(crate) struct Budgets {
     pub(crate) input: Arc<Budget>,
@@ -36,10 +37,10 @@ pub(crate) struct Budgets {
 #[derive(Debug)]
 pub(crate) struct Budget {
     max_bytes: usize,
-    /// While more bytes than this are in use, the budget is *short*: holders with more than an equal share must slow
-    /// down.
+    /// While more bytes than this are in use, the budget is *short*: each client that holds more than an equal share
+    /// must slow down.
     short_bytes: usize,
-    /// A copy of the sum in the ledger, for readers that must not wait for the lock.
+    /// A copy of `BudgetLedger::used_bytes`, for readers that must not wait for the lock on `ledger`.
     used_bytes: AtomicUsize,
     ledger: Mutex<BudgetLedger>,
 }
@@ -47,39 +48,44 @@ pub(crate) struct Budget {
 #[derive(Debug, Default)]
 struct BudgetLedger {
     accounts: Slab<Account>,
-    /// The number of accounts that have memory.
+    /// The number of entries in `accounts` that currently hold at least one byte.
     holders: usize,
     used_bytes: usize,
-    /// The part of the used memory that ended holders have not freed yet.
+    /// The part of `used_bytes` that belongs to clients that the budget has ended, but that have not freed their memory
+    /// yet.
     ended_bytes: usize,
-    /// The keys of the accounts that wait for memory, oldest first. The list may still contain accounts that have
-    /// stopped waiting.
+    /// The keys in `accounts` of the clients that wait for memory, oldest first. The list may still contain clients
+    /// that have stopped waiting.
     waiting: VecDeque<usize>,
     stalls_checked_at: Option<Instant>,
 }
 
-/// The entry of a holder in the ledger.
+/// What a budget records about one holder of memory: a connection, a long-poll session or a request body.
 #[derive(Debug)]
 struct Account {
     holder: Weak<MemoryHolder>,
     bytes: usize,
-    /// When the holder last had no memory, or freed some.
+    /// The last time that `bytes` shrank, or grew from 0. A client that holds much memory is ended if this time is long
+    /// ago.
     progressed_at: Instant,
     is_ended: bool,
-    /// The bytes that the holder waits for, and the waker to call when they may be free.
+    /// The number of bytes that this client waits for, and the waker to call when they may be free.
     wanted: Option<(usize, Waker)>,
 }
 
 struct MemoryHolder {
     budget: Arc<Budget>,
     key: usize,
-    /// Makes the holder free its memory. Any thread may call this function, even while it holds a lock.
+    /// Ends the connection, session or request that holds the memory, so that the memory is freed. Any thread may call
+    /// this function, even while it holds a lock.
     end: Box<dyn Fn() + Send + Sync>,
     ended: Notify,
 }
 
-/// For the crates of Wingbeat: memory of one holder, such as a connection. The memory counts in a budget until the
-/// claim is dropped.
+/// For the crates of Wingbeat: an amount of memory that counts in a budget until this value is dropped.
+///
+/// Each claim belongs to a *holder*: a connection, a long-poll session or a request body. If the budget is exceeded, it
+/// ends the holder that has the most memory.
 #[doc(hidden)]
 pub struct Claim {
     holder: Arc<MemoryHolder>,
@@ -88,8 +94,8 @@ pub struct Claim {
 
 wingbeat_base::unwind_safe!(Claim);
 
-/// The holders to end or wake after a change of the ledger. Dropping this value notifies them, so release the lock of
-/// the ledger first.
+/// The clients that must be ended or woken after the memory in a budget has changed. Dropping this value ends and wakes
+/// them, so release the lock of the `BudgetLedger` first.
 #[derive(Default)]
 struct HolderNotices {
     ended: Vec<Weak<MemoryHolder>>,
@@ -98,8 +104,9 @@ struct HolderNotices {
 
 impl Budgets {
     pub(crate) fn new(input_bytes: usize, copies_bytes: usize) -> Self {
-        // The budget for copies is short already at a quarter, because the response to a long poll is one more copy of
-        // each message, and JSON can make that copy twice as large.
+        // Clients start to slow down at half of the budget for input, but already at a quarter of the budget for
+        // copies. The reason is that the response to a long poll is one more copy of each message, and JSON can make
+        // that copy twice as large.
         Self { input: Budget::new(input_bytes, input_bytes / 2), copies: Budget::new(copies_bytes, copies_bytes / 4) }
     }
 }
@@ -117,13 +124,15 @@ impl Budget {
         self.used_bytes() > self.short_bytes
     }
 
-    /// Whether there is memory for `bytes` that nobody needs yet. Such memory may fill the budget only to half of
-    /// `short_bytes`, so that the other half stays free for urgent needs.
+    /// Whether the budget has `bytes` to spare for a copy of messages that their client has not asked for yet. Such
+    /// copies may fill the budget only to half of `short_bytes`, so that the other half stays free for clients that are
+    /// waiting for messages.
     pub(crate) fn can_spare(&self, bytes: usize) -> bool {
         self.used_bytes() + bytes <= self.short_bytes / 2
     }
 
-    /// Returns an empty claim of a new holder. `end` is called at most once, if the holder must free its memory.
+    /// Registers a new holder of memory, such as a connection, and returns an empty [`Claim`] for it. The budget calls
+    /// `end` at most once, if the holder must end to free its memory.
     pub(crate) fn add_holder(self: &Arc<Self>, end: impl Fn() + Send + Sync + 'static) -> Claim {
         let holder = Arc::new_cyclic(|holder| {
             let (holder, progressed_at) = (holder.clone(), clock::now());
@@ -134,8 +143,8 @@ impl Budget {
         Claim { holder, bytes: 0 }
     }
 
-    /// Sets `claim` to `bytes`, or to 0 if `bytes` is at most `Claim::UNCOUNTED_BYTES`. `add_holder` provides a claim
-    /// if one is needed. Returns `false` if the budget has ended the holder.
+    /// Sets `claim` to `bytes`, or to 0 if `bytes` is at most `Claim::UNCOUNTED_BYTES`. `add_holder` provides a
+    /// [`Claim`] if one is needed. Returns `false` if the budget has ended the client that owns the claim.
     pub(crate) fn count(claim: &mut Option<Claim>, bytes: usize, add_holder: impl FnOnce() -> Claim) -> bool {
         if bytes > Claim::UNCOUNTED_BYTES {
             return claim.get_or_insert_with(add_holder).set(bytes);
@@ -147,11 +156,11 @@ impl Budget {
 }
 
 impl Claim {
-    /// A holder need not count memory up to this size. So small messages never touch a budget, and no budget ends a
-    /// client that sends only small messages.
+    /// Memory up to this size need not be counted in a budget. So small messages never touch a budget, and no budget
+    /// ends a client that sends only small messages.
     pub const UNCOUNTED_BYTES: usize = 16 << 10;
 
-    /// Returns another, empty claim of the same holder.
+    /// Returns a new, empty `Claim` for the same connection, session or request. The budget adds up the memory of both.
     #[must_use]
     pub fn sibling(&self) -> Self {
         Self { holder: self.holder.clone(), bytes: 0 }
@@ -161,8 +170,8 @@ impl Claim {
         self.bytes
     }
 
-    /// Changes the size of this claim, and ends holders if the budget is exceeded then. Returns `false` if this holder
-    /// is ended, now or earlier.
+    /// Changes the number of bytes that this claim counts. If the budget is then exceeded, it ends the clients that
+    /// hold the most memory. Returns `false` if the budget has ended this claim's client, now or earlier.
     pub fn set(&mut self, bytes: usize) -> bool {
         let (budget, key) = (&self.holder.budget, self.holder.key);
         let before = std::mem::replace(&mut self.bytes, bytes);
@@ -181,16 +190,17 @@ impl Claim {
         !ledger.accounts[key].is_ended
     }
 
-    /// Whether the holder should slow down: the budget is short, and the holder has more than an equal share.
+    /// Whether this claim's client should slow down: memory in the budget is getting scarce, and the client holds more
+    /// than an equal share.
     #[must_use]
     pub fn is_above_share(&self) -> bool {
         let (budget, ledger) = (&self.holder.budget, self.holder.budget.ledger.lock());
         ledger.is_above_share(ledger.accounts[self.holder.key].bytes, budget.short_bytes)
     }
 
-    /// Whether the holder may take `bytes` more without getting [above its share](Self::is_above_share). If not,
-    /// `waker` is called when memory is free. Call this again from time to time while waiting, because a refused call
-    /// also ends the large holders that free no memory.
+    /// Whether this claim's client may take `bytes` more without getting [above its share](Self::is_above_share) of the
+    /// budget. If not, `waker` is called when memory is free. Call this again from time to time while waiting, because
+    /// a refused call also ends other clients that hold much memory and free none.
     pub(crate) fn may_grow(&self, bytes: usize, waker: &Waker) -> bool {
         let (budget, key) = (&self.holder.budget, self.holder.key);
         let mut notices = HolderNotices::default();
@@ -206,8 +216,8 @@ impl Claim {
         false
     }
 
-    /// Stops waiting for [memory](Self::may_grow). If this holder was already woken for free memory, the next waiting
-    /// holder is woken instead.
+    /// Stops waiting for [memory](Self::may_grow). If this client was already woken because memory is free, the next
+    /// waiting client is woken instead.
     pub(crate) fn stop_waiting(&self) {
         let mut notices = HolderNotices::default();
         let mut ledger = self.holder.budget.ledger.lock();
@@ -215,7 +225,7 @@ impl Claim {
         ledger.wake_waiting(self.holder.budget.short_bytes, &mut notices);
     }
 
-    /// Waits until the holder is ended.
+    /// Waits until the budget ends this claim's connection, session or request, because it holds too much memory.
     pub async fn ended(&self) {
         let notified = self.holder.ended.notified();
         let is_ended = self.holder.budget.ledger.lock().accounts[self.holder.key].is_ended;
@@ -226,7 +236,8 @@ impl Claim {
 }
 
 impl BudgetLedger {
-    /// Records that a claim of the account `key` has changed from `before` to `after` bytes.
+    /// Records that one [`Claim`] has changed from `before` to `after` bytes. `key` identifies its client in
+    /// `accounts`.
     fn change(&mut self, key: usize, before: usize, after: usize) {
         let account = &mut self.accounts[key];
         if account.bytes == 0 || after < before {
@@ -245,11 +256,11 @@ impl BudgetLedger {
         self.used_bytes > of_bytes && bytes > of_bytes / self.holders
     }
 
-    /// Ends holders until all remaining ones except the largest fit into `max_bytes`. `grown` is the key of the account
-    /// whose growth has exceeded the budget.
+    /// Ends the clients that hold the most memory, until all remaining ones except the largest fit into `max_bytes`.
+    /// `grown` is the key of the client whose growth has exceeded the budget.
     fn make_space(&mut self, grown: usize, max_bytes: usize, notices: &mut HolderNotices) {
-        // An ended holder frees its memory only later, on its own thread. While much memory waits to be freed, ending
-        // more holders would not limit the total. So a large account that grows in this time is ended itself.
+        // An ended client frees its memory only later, on its own thread. While much memory waits to be freed, ending
+        // further clients would not limit the total. So a large client that grows in this time is ended itself.
         let own = &self.accounts[grown];
         let is_overrun = self.ended_bytes.min(self.used_bytes - max_bytes) > max_bytes / 4;
         if is_overrun && !own.is_ended && self.is_above_share(own.bytes, max_bytes) {
@@ -260,9 +271,9 @@ impl BudgetLedger {
         }
     }
 
-    /// The account to end next: the largest one. Returns `None` if all other accounts fit into `max_bytes`, because one
-    /// message of any allowed size must get through. Among equal accounts `grown` is chosen, so that the others can
-    /// finish their messages.
+    /// The key of the client to end next: the one that holds the most memory. Returns `None` if all other clients fit
+    /// into `max_bytes`, because one message of any allowed size must get through. In a tie `grown` is chosen, so that
+    /// the other clients can finish their messages.
     fn victim(&self, grown: usize, max_bytes: usize) -> Option<usize> {
         let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
         let (key, largest) = live.max_by_key(|(key, account)| (account.bytes, *key == grown))?;
@@ -276,8 +287,8 @@ impl BudgetLedger {
         notices.ended.push(account.holder.clone());
     }
 
-    /// Ends the holders that have more than their share and have freed no memory for [`MAX_STALL`]. The account
-    /// `waiting`, which asks for memory, is exempt.
+    /// Ends the clients that hold more than an equal share of the budget and have freed no memory for [`MAX_STALL`].
+    /// The client with the key `waiting`, which is asking for memory, is exempt.
     fn end_stalled(&mut self, waiting: usize, short_bytes: usize, notices: &mut HolderNotices) {
         let now = clock::now();
         if self.stalls_checked_at.is_some_and(|at| now < at + STALL_CHECK_INTERVAL) {
@@ -292,7 +303,8 @@ impl BudgetLedger {
         stalled.into_iter().for_each(|key| self.end(key, notices));
     }
 
-    /// Wakes waiting holders, oldest first, until the memory that they want would make the budget short.
+    /// Wakes the clients that wait for memory, oldest first, until the memory in use plus the memory that they want
+    /// exceeds `short_bytes`.
     fn wake_waiting(&mut self, short_bytes: usize, notices: &mut HolderNotices) {
         let mut promised_bytes = self.used_bytes;
         while promised_bytes <= short_bytes
@@ -327,7 +339,8 @@ impl Drop for Claim {
 impl Drop for MemoryHolder {
     fn drop(&mut self) {
         let account = self.budget.ledger.lock().accounts.remove(self.key);
-        // The account may contain a waker, which must not be dropped while the ledger is locked.
+        // Drop the `Account` only after the lock is released, because it may contain a waker, which must not be dropped
+        // under the lock.
         drop(account);
     }
 }

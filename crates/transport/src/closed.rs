@@ -22,7 +22,7 @@ pub struct Closed {
 }
 
 impl Closed {
-    /// The end of a connection without a Close from the peer.
+    /// Describes a connection that has ended without a Close from the peer, and so has the code 1006.
     pub(crate) fn unanswered(cause: Cause, sent: Option<CloseCode>) -> Self {
         Self { code: CloseCode::ABNORMAL, sent, reason: String::new(), cause }
     }

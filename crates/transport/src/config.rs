@@ -13,11 +13,11 @@ use crate::system::memory_limit;
 /// The maximum of [`Config::spin`].
 pub(crate) const MAX_SPIN: Duration = Duration::from_micros(50);
 
-/// The memory that the budgets assume if the process has no limit.
+/// The default of [`Config::memory_bytes`] if the process has no memory limit.
 const DEFAULT_MEMORY_BYTES: usize = 1 << 30;
 
-/// The default budget for output is divided among the workers, but into at most this many shares, because each worker's
-/// share must hold a burst.
+/// By default, each worker gets the memory for output divided by the number of workers, but the divisor is at most this
+/// number. A smaller share could not hold the 24 MiB that one connection may queue in a burst.
 const MAX_OUTPUT_SHARES: usize = 8;
 
 /// The options of a server: its addresses, limits and timeouts. The defaults suit a public server.
@@ -180,7 +180,8 @@ impl Config {
         self.output_budget_bytes.unwrap_or(self.memory_bytes / 4 / self.threads.clamp(1, MAX_OUTPUT_SHARES))
     }
 
-    /// The budgets that the workers share.
+    /// Creates the memory limits that all workers share: for input, and for the copies of output that long polling
+    /// makes.
     pub(crate) fn budgets(&self) -> Budgets {
         let quarter = self.memory_bytes / 4;
         let output_bytes = self.output_budget_bytes.map_or(quarter, |each| each.saturating_mul(self.threads.max(1)));

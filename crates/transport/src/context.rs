@@ -43,7 +43,7 @@ pub struct Context<'a> {
     pub(crate) input: &'a [u8],
 }
 
-/// Methods for the transport itself.
+/// Methods that only this crate uses.
 impl Context<'_> {
     #[inline]
     pub(crate) fn connection(&mut self) -> ConnectionMut<'_> {
@@ -60,8 +60,8 @@ impl Context<'_> {
         self.turn.slots.get(self.index as usize)
     }
 
-    /// Call this before sending a message that bypasses the turn's `answers`, so that earlier answers and commands keep
-    /// their order.
+    /// Call this before adding a message directly to the output, instead of to the turn's `AnswerBuffer`. It keeps the
+    /// message from overtaking the messages and commands that the handler has sent before.
     #[inline]
     fn prepare(&mut self) -> ConnectionMut<'_> {
         self.settle();
@@ -69,8 +69,8 @@ impl Context<'_> {
         self.connection()
     }
 
-    /// Adds the handler's buffered answers to the output, and executes the posted commands. Call this before any
-    /// operation except buffering another answer.
+    /// Moves the handler's messages from the turn's `AnswerBuffer` to the output, and executes the posted commands.
+    /// Call this before any operation except adding another message to that buffer.
     #[inline]
     fn settle(&mut self) {
         if self.turn.state.answers.are_open() {
@@ -294,10 +294,13 @@ impl Context<'_> {
         Some(async { _ = space.await })
     }
 
-    /// Returns a group whose messages to this connection were dropped, and how many were dropped since this method last
-    /// returned the group. Returns `None` if there is no such group, or if the output queue has no space for a notice
-    /// about the dropped messages. [`handle_drained`](crate::Handler::handle_drained) is called when there is space,
-    /// and when the peer reads again after a drop.
+    /// Returns the number of a group whose messages to this connection were dropped, and how many were dropped since
+    /// this method last returned the group. The sender of a message chooses its group, in `Turn::send_many_shed` or
+    /// `ConnectionHandle::send_shed`.
+    ///
+    /// Returns `None` if there is no such group, or if the output queue has no space for a notice about the dropped
+    /// messages. [`handle_drained`](crate::Handler::handle_drained) is called when there is space, and when the peer
+    /// reads again after a drop.
     pub fn take_missed(&mut self) -> Option<(u32, u64)> {
         self.settle();
         self.connection().take_missed()

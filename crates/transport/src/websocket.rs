@@ -21,7 +21,8 @@ use crate::send_error::SendError;
 use crate::worker::inbox::Command;
 use crate::worker::task_guard::TaskGuard;
 
-/// The size of the queue, in messages. The docs of [`WebSocket::waiting_messages`] and `README.md` name it, too.
+/// How many received messages may wait for the task of a [`WebSocket`]. The docs of [`WebSocket::waiting_messages`] and
+/// `README.md` repeat this number.
 const MAX_WAITING: usize = 16;
 
 /// Once the large messages in the queue have this many bytes in total, the server stops reading until the task has

@@ -166,8 +166,8 @@ impl Assembler {
 }
 
 /// How much memory to reserve for the `announced` bytes, in addition to the `received` ones. An announced length alone
-/// must not cost memory (§10.4), so the buffer has at most twice the size of the received data, and from 64 KiB on at
-/// most 16 times. The larger factor saves most of the copies while a large frame arrives.
+/// must not cost memory (§10.4). So the buffer is at most twice as large as the received data, or 16 times as large
+/// once 64 KiB have arrived. The larger factor saves most of the copies while a large frame arrives.
 fn trusted_bytes(received: usize, announced: usize) -> usize {
     announced.min(if received < TRUSTED_FROM_BYTES { received } else { 15 * received })
 }

@@ -129,7 +129,8 @@ fn apply_ends<const N: usize>(key: u64, bytes: &mut [u8]) -> Option<bool> {
     Some(seen & NOT_ASCII == 0)
 }
 
-/// Applies the key to a block and returns all its words combined with OR.
+/// Applies the key to a block. Returns all its 8-byte words combined with OR, which shows whether any byte is not
+/// ASCII.
 #[inline(always)]
 fn apply_block<const N: usize>(key: u64, block: &mut [u8; N]) -> u64 {
     let mut seen = 0;
@@ -198,8 +199,8 @@ fn apply_aligned(key: u64, bytes: &mut [u8]) -> bool {
     apply_words(key, bytes)
 }
 
-/// [`apply_words`], compiled for AVX2: with the alignment, 64 KiB take 1.0 us instead of 1.6, 16 KiB 0.17 instead of
-/// 0.33.
+/// [`apply_words`], compiled for AVX2. With this and aligned accesses, a payload of 64 KiB takes 1.0 us instead of 1.6
+/// us, and one of 16 KiB takes 0.17 us instead of 0.33 us.
 #[cfg(target_arch = "x86_64")]
 #[target_feature(enable = "avx2")]
 fn apply_avx2(key: u64, bytes: &mut [u8]) -> bool {
@@ -226,7 +227,7 @@ mod tests {
         let masked = reference(KEY, &plain);
         for start in (0..REGISTER_BYTES).step_by(TEST_STEP) {
             for len in (0..=plain.len() - start).step_by(TEST_STEP) {
-                // The buffer is not moved, so each `start` gives another alignment.
+                // Mask a range inside a larger buffer, so that each `start` tests another alignment.
                 let (mut buffer, plain) = (masked.clone(), &plain[start..start + len]);
                 let mut key = KEY;
                 key.rotate_left(start % 4);

@@ -173,7 +173,8 @@ impl FrameFinder {
     }
 
     /// As [`find`](Self::find), but does not copy a masked payload that is complete. It unmasks the payload in place,
-    /// and clears the masking key. So `input` still contains the same frame.
+    /// and sets the masking key in the header to zeros. So a decoder that reads `input` afterwards still gets the same
+    /// payload.
     pub fn find_in_place(&mut self, input: &mut [u8], report: impl FnOnce(RawFrame<'_>)) -> Option<usize> {
         if self.unfinished.is_none()
             && let Some(header @ RawHeader { mask: Some(key), payload_bytes, header_bytes, .. }) =

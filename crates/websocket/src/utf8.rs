@@ -91,7 +91,8 @@ impl PartialCharacter {
 
 /// The payload of an incomplete message. Text is checked as it arrives.
 ///
-/// `unsafe` saves a second check of the whole text at the end, which would double the time for 1 MiB.
+/// The conversion to a `String` is `unsafe`, to save a second check of the whole text, which would double the time for
+/// a message of 1 MiB.
 #[derive(Debug)]
 pub(crate) struct PayloadBuffer {
     /// The payload is `bytes[..len]`. The next bytes can be read into the part after it.

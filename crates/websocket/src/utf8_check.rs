@@ -46,7 +46,7 @@ mod avx2 {
     // three lookups return its bit.
     /// A character that needs more bytes is followed by another character.
     const TOO_SHORT: u8 = 1 << 0;
-    /// A continuation follows a character of one byte.
+    /// A continuation byte follows a character of one byte.
     const TOO_LONG: u8 = 1 << 1;
     /// A character of three bytes would fit into two.
     const OVERLONG_3: u8 = 1 << 2;
@@ -61,10 +61,11 @@ mod avx2 {
     /// A character of four bytes would fit into three. This mistake can share its bit with `TOO_LARGE_FIRST`, because
     /// the two have different first bytes.
     const OVERLONG_4: u8 = 1 << 6;
-    /// Two continuations. They are a mistake unless a character of three or four bytes began before them.
+    /// Two continuation bytes follow each other. That is a mistake unless a character of three or four bytes began
+    /// before them.
     const TWO_CONTINUATIONS: u8 = 1 << 7;
 
-    /// The mistakes that do not depend on the low half of the first byte.
+    /// The mistakes in a pair of bytes that do not depend on the low four bits of the first byte.
     const ANY_LOW: u8 = TOO_SHORT | TOO_LONG | TWO_CONTINUATIONS;
     const LARGE: u8 = ANY_LOW | TOO_LARGE | TOO_LARGE_FIRST;
 
@@ -165,7 +166,8 @@ mod avx2 {
             _mm256_and_si256(look_up(&FIRST_HIGH, high(first)), look_up(&FIRST_LOW, low(first))),
             look_up(&SECOND_HIGH, high(bytes)),
         );
-        // The highest bit is set where a character of three or four bytes needs a second continuation.
+        // The highest bit is set for each byte that must be the third or fourth byte of a character, and so a
+        // continuation byte after another one.
         let continues =
             _mm256_or_si256(_mm256_subs_epu8(second, every(0xE0 - 0x80)), _mm256_subs_epu8(third, every(0xF0 - 0x80)));
         _mm256_xor_si256(pairs, _mm256_and_si256(continues, every(TWO_CONTINUATIONS)))
@@ -190,7 +192,7 @@ mod avx2 {
         _mm256_set1_epi8(byte.cast_signed())
     }
 
-    /// The entry of each half byte in `table`.
+    /// Replaces each byte of `halves`, a value from 0 to 15, by the entry of `table` with that index.
     #[target_feature(enable = "avx2")]
     #[inline]
     fn look_up(table: &[u8; 16], halves: __m256i) -> __m256i {

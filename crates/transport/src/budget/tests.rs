@@ -50,8 +50,8 @@ fn the_claims_of_a_holder_add_up_and_leave_nothing_behind() {
 
 #[test]
 fn while_ended_holders_keep_much_memory_large_newcomers_are_refused() {
-    // Each new claim is smaller than all earlier ones. Without the refusal, the budget would end an earlier holder for
-    // each.
+    // Each new client takes less memory than all earlier ones. If the budget did not refuse the new clients, it would
+    // end one earlier client for each of them.
     let all = claims(&Budget::new(1000, 500), std::array::from_fn::<_, 30, _>(|n| 200 - n));
     let admitted = are_ended(&all).iter().rposition(|is_ended| !is_ended);
     assert_eq!(admitted, Some(7), "two are replaced, and then a quarter of the budget is outstanding");

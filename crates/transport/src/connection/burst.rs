@@ -9,14 +9,16 @@ use crate::output::burst::{Burst, CHECK_INTERVAL};
 use crate::output::policy::OutputLimits;
 
 impl Connection {
-    /// The limits of the output queue now.
+    /// The current limits of the output queue: those of the options, or higher ones while a burst of messages is
+    /// queued.
     pub(crate) fn output_limits(&self) -> OutputLimits {
         self.output.burst().map_or(self.options.output_limits(), |burst| burst.limits)
     }
 }
 
 impl ConnectionMut<'_> {
-    /// Raises the limits of a full queue. Returns `false` if they are raised already, or the options do not allow it.
+    /// Raises the limits of a full output queue for a while, so that it can hold a burst of messages. Returns `false`
+    /// if they are raised already, or the options do not allow it.
     pub(crate) fn begin_burst(&mut self) -> bool {
         let output = &mut self.connection.output;
         if output.burst().is_some() || !self.connection.options.allows_bursts() {
@@ -27,7 +29,8 @@ impl ConnectionMut<'_> {
         true
     }
 
-    /// If a check of the burst is due, closes the connection unless its peer is catching up.
+    /// While the output queue exceeds its usual limits, checks at intervals that the peer is catching up, and closes
+    /// the connection if not. Does nothing if no check is due.
     pub(crate) fn check_burst(&mut self) {
         if self.connection.output.burst().is_none_or(|burst| burst.check_at > self.turn.deadlines.now) {
             return;

@@ -10,20 +10,21 @@ use crate::closed::{Cause, Closed};
 use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 use crate::send_error::SendError;
 
-/// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. With the full close
-/// timeout here, a silent peer would delay the shutdown by two close timeouts.
+/// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. It is shorter than
+/// the close timeout, because a silent peer has already used up one close timeout by not answering the server's Close.
 const SHUTDOWN_LINGER: Duration = Duration::from_secs(1);
 
 impl Connection {
-    /// Records an I/O error as the cause, unless the server was already closing the connection.
+    /// Records an I/O error as the reason why the connection ends, unless the server was already closing the
+    /// connection.
     pub(crate) fn record_error(&mut self, error: &io::Error) {
         self.closing.get_or_insert((Cause::Io(error.kind()), CloseCode::ABNORMAL));
     }
 
     /// Frees the input that was not delivered. All further input is ignored.
     fn discard_input(&mut self) {
-        // The protocol frees an incomplete message only when it fails, so make it fail. The resulting Close is
-        // discarded.
+        // The protocol state frees an incomplete message only in `fail`, so call that with an arbitrary error. The
+        // Close frame that it writes is discarded.
         self.protocol.fail(&ProtocolError::MessageTooBig { limit: 0 }, &mut Vec::new());
         (self.left_over, self.rest) = (false, Vec::new());
         if let Some(rare) = &mut self.rare {
@@ -37,7 +38,7 @@ impl Connection {
         self.closing.map(|(_, code)| code).filter(|code| *code != CloseCode::ABNORMAL)
     }
 
-    /// The end of a connection without a Close from the peer.
+    /// Describes how the connection has ended, if the peer has sent no Close.
     pub(crate) fn unanswered(&self) -> Closed {
         let cause = self.closing.map_or(Cause::Lost, |(cause, _)| cause);
         let sent = self.sent_code();
@@ -83,7 +84,8 @@ impl ConnectionMut<'_> {
         self.connection.discard_input();
     }
 
-    /// Sends a Close because the peer broke the protocol (§7.1.7).
+    /// Sends a Close because the peer has broken the protocol or a limit on messages (§7.1.7). Returns the value for
+    /// the handler's `handle_close`.
     #[cold]
     pub(crate) fn fail(&mut self, error: &ProtocolError) -> Closed {
         tracing::debug!(connection = %self.id(), %error, "the peer broke the protocol");
@@ -110,7 +112,8 @@ impl ConnectionMut<'_> {
         self.connection.settle_waiting(Err(SendError::Closed));
     }
 
-    /// Stops receiving messages. The output is still written, then a FIN. Returns `false` if this was already done.
+    /// Stops receiving messages. The worker still writes the queued output, and then sends a FIN. Returns `false` if
+    /// the connection was already in this phase.
     pub(crate) fn linger(&mut self) -> bool {
         let connection = &mut *self.connection;
         if connection.phase == ConnectionPhase::Lingering {

@@ -8,7 +8,7 @@ use crate::connection::turn_state::DeferredEvent;
 use crate::connection::{ConnectionMut, ConnectionPhase};
 use crate::output::policy::DroppedMessages;
 
-/// The minimum time between two reports of dropped messages while a connection stays congested.
+/// While a connection stays congested, the worker notifies its handler of dropped messages at most once in this time.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of message groups for which a connection counts dropped messages separately. The drops of further
@@ -54,8 +54,8 @@ impl ConnectionMut<'_> {
         self.turn.events.push_back(DeferredEvent::Drained(id));
     }
 
-    /// Whether to report dropped messages although the connection is still congested. The congestion may never end if a
-    /// group's messages arrive faster than the peer reads.
+    /// Whether to notify the handler of dropped messages although the connection is still congested. Waiting for the
+    /// end of the congestion is not enough: it never ends if broadcasts arrive faster than the peer reads.
     fn reports_while_congested(&mut self) -> bool {
         let (connection, deadlines) = (&mut *self.connection, &self.turn.deadlines);
         let most = connection.options.congested_bytes / 2;
@@ -70,7 +70,7 @@ impl ConnectionMut<'_> {
         true
     }
 
-    /// Reports that messages were not sent because the output queue is full.
+    /// Reports to the log and the observer that messages were not sent because the output queue is full.
     #[cold]
     pub(crate) fn note_drop(&mut self, messages: u64) {
         let id = self.id();
@@ -78,8 +78,8 @@ impl ConnectionMut<'_> {
         self.turn.watcher.tell(|observer| observer.handle_drop(id, messages));
     }
 
-    /// Counts dropped messages. The first drop on a connection is also reported as a reached limit. If the messages
-    /// belong to a group, `handle_drained` is called once the peer reads again.
+    /// Counts dropped messages. The first drop on a connection is also logged as a reached limit. If the messages were
+    /// sent with a group number (see `Shedding`), `handle_drained` is called once the peer reads again.
     #[cold]
     pub(crate) fn count_dropped(&mut self, DroppedMessages { group, messages }: DroppedMessages) {
         self.note_drop(messages);
@@ -104,8 +104,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Removes and returns a group and the number of its dropped messages. Returns `None` while the output has no space
-    /// for a notice about them.
+    /// Removes and returns the number of a message group (see `Shedding`), and how many of its messages were dropped.
+    /// Returns `None` if there is none, or while the output has no space for a notice to the peer about the drops.
     pub(crate) fn take_missed(&mut self) -> Option<(u32, u64)> {
         let connection = &mut *self.connection;
         connection.rare.as_ref()?.missed.first()?;

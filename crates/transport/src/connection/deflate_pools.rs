@@ -3,7 +3,8 @@
 
 use wingbeat_websocket::deflate::{DeflateConfig, DeflatePool};
 
-/// The id of a pool. There are few pools, because the options belong to mounts.
+/// The index of one of a worker's pools of compressors. A `u8` is enough, because all connections of a mount usually
+/// have the same compression options, and so share a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PoolId(u8);
 

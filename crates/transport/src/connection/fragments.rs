@@ -74,8 +74,8 @@ impl ConnectionMut<'_> {
         })
     }
 
-    /// Makes space for a fragment, or for a control frame between two fragments. If it does not fit after a write,
-    /// `handle_drained` is called later.
+    /// Makes space in the output for a fragment, or for a control frame between two fragments, by writing. If `fits` is
+    /// still false then, fails with `NoRoom`, and `handle_drained` is called later.
     pub(crate) fn make_space_in_message(&mut self, fits: impl Fn(&Connection) -> bool) -> Result<(), SendError> {
         if !fits(self.connection) && !self.connection.output.is_blocked {
             self.write();
@@ -93,7 +93,8 @@ impl ConnectionMut<'_> {
         Some(self.connection.rare.as_ref()?.unfinished.as_ref()?.by)
     }
 
-    /// Sends the frames that have waited for the end of the message.
+    /// Call this after the last fragment of a message. Sends the other messages, which had to wait because they must
+    /// not come between the fragments.
     fn finish_message(&mut self) {
         let connection = &mut *self.connection;
         connection.is_streaming = false;
@@ -107,8 +108,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Discards the state of the unfinished message, and the frames that wait for its end. After this, at most a Close
-    /// is sent.
+    /// Abandons the message that is being sent in fragments, and discards the other messages that wait for its end.
+    /// After this, the connection sends nothing but a Close.
     pub(crate) fn abort_message(&mut self) {
         if std::mem::take(&mut self.connection.is_streaming)
             && let Some(rare) = &mut self.connection.rare
@@ -121,7 +122,8 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn hold_back(&mut self, frame: &Bytes, sender: SenderKind<'_>) -> Result<(), SendError> {
         self.check_open()?;
-        // A group's limits are available only during its broadcast, so a held frame uses the limits of the connection.
+        // `SenderKind::Group` borrows its limits from the running broadcast, so it cannot be stored with the frame. The
+        // limits of the connection apply to the frame instead.
         let sender = match sender {
             SenderKind::Handler => SenderKind::Handler,
             SenderKind::Waiting => SenderKind::Waiting,
@@ -143,8 +145,8 @@ impl ConnectionMut<'_> {
         Err(SendError::Full)
     }
 
-    /// Notifies `written` once there is space for another message. If a message is being sent in fragments, it has to
-    /// end first.
+    /// Notifies `written` once the output has space for another message, or at once if `sent` is an error. While a
+    /// message is being sent in fragments, the notification also waits for its last fragment.
     pub(crate) fn tell_when_written(&mut self, written: SpaceNotifier, sent: Result<(), SendError>) {
         if sent.is_ok() && self.connection.is_streaming {
             if let Some(message) = &mut self.connection.rare_mut().unfinished {

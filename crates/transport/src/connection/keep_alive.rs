@@ -35,7 +35,7 @@ pub(crate) struct KeepAliveState {
     pub(crate) ping_at: Tick,
     /// When a Ping was last due. It was not sent if the socket was full.
     last_ping_at: Option<Tick>,
-    /// The Ping whose Pong has not come, and when it was sent.
+    /// The number of the last Ping and when it was sent, until its Pong arrives.
     unanswered: Option<(u32, Instant)>,
     pings: u32,
     pub(crate) rtt: Option<Duration>,

@@ -8,9 +8,9 @@ use crate::connection::deadlines::DeadlineQueue;
 
 /// The longest sleep of a worker that keeps buffers. The worker must wake to free the unused ones.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Bytes that a worker keeps at most.
+/// The maximum total size of the buffers that a worker keeps for reuse.
 const MAX_KEPT_BYTES: usize = 8 << 20;
-/// Smaller buffers are left to the allocator, which keeps them itself.
+/// The worker does not keep buffers below this size, because the allocator reuses small blocks of memory by itself.
 const MIN_BYTES: usize = 128 << 10;
 
 /// Buffers that no message uses now. Their length is their capacity, and their content has no meaning.

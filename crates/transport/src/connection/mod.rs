@@ -47,7 +47,7 @@ pub(crate) enum ConnectionPhase {
     Preamble,
     /// The server reads the request head. Deadline: the handshake timeout.
     Head,
-    /// A task decides about the request. Deadline: the handshake timeout.
+    /// The mount decides in a task whether to accept the request. Deadline: the handshake timeout.
     Deciding,
     /// Both sides can send messages. Deadline: the idle timeout.
     Open,
@@ -104,12 +104,14 @@ pub(crate) struct Connection {
     pub(crate) is_shut: bool,
     /// The socket has failed, or the server has given it up. The worker ends the connection after the current callback.
     pub(crate) lost: bool,
-    /// The protocol returns messages in parts, because the handler wants fragments or unchecked text.
+    /// The decoder returns messages in parts instead of whole, because the options ask for fragments or for text
+    /// without the UTF-8 check.
     pub(crate) takes_parts: bool,
     /// The last message was large. The next read into the shared buffer is therefore short, so that the rest of another
     /// large message can be read directly into its own memory.
     pub(crate) receives_large: bool,
-    /// How often the size of a read has doubled; see `read_shared`.
+    /// How often the size of a read has doubled. `read_shared` starts with 16 KiB, and doubles the size whenever a read
+    /// fills it.
     pub(crate) read_doublings: u8,
     /// How much the peer sends at once. The worker serves the peers that send little first.
     pub(crate) volume: InputVolume,
@@ -130,19 +132,20 @@ pub(crate) struct Connection {
     pub(crate) rest: Vec<u8>,
     /// Senders that wait until the output has space.
     waiting: Vec<SpaceNotifier>,
-    /// State that only some connections need.
+    /// State that only some connections need. It is allocated on first use.
     pub(crate) rare: Option<Box<RareConnectionState>>,
     pub(crate) deadline: Tick,
     /// When the deadline queue checks this connection next.
     scheduled: Tick,
-    /// Ticks of silence allowed while open.
+    /// How long the peer of an open connection may send nothing, in ticks.
     pub(crate) idle_ticks: Tick,
-    /// Why the server closed the connection, and with which code.
+    /// Why the connection is ending, and the code of the server's Close. After an I/O error without a Close, the code
+    /// is 1006.
     pub(crate) closing: Option<(Cause, CloseCode)>,
 }
 
-/// The fields up to `is_waited_for`, which a broadcast reads, fit into one cache line. In a debug build, the sockets of
-/// `mio` are larger.
+/// Checks that the fields up to `is_waited_for`, which a broadcast reads, fit into one cache line. Debug builds are
+/// exempt, because the sockets of `mio` are larger there.
 const _: () = assert!(cfg!(debug_assertions) || std::mem::offset_of!(Connection, is_waited_for) < 64);
 
 /// One connection during a turn of its worker: its state, and the state that all connections of the worker share.
@@ -257,7 +260,7 @@ impl Connection {
             || self.stream.transfer().is_some_and(|transfer| transfer.has_urgent_input)
     }
 
-    /// Whether input waits because reading is paused.
+    /// Whether the peer may have sent input that the server has not handled, because reading is paused.
     pub(crate) fn is_kept_waiting(&self) -> bool {
         self.paused && (self.readable || self.left_over)
     }
@@ -268,8 +271,8 @@ impl Connection {
         named.or_else(|| self.stream.peer_addr())
     }
 
-    /// Whether the socket accepts data, or only little output is queued. Queued messages that belong to a group and may
-    /// be dropped do not count.
+    /// Whether the socket accepts data, or only little output is queued. Queued messages that may be dropped under a
+    /// `Shedding` do not count.
     pub(crate) fn has_space(&self) -> bool {
         if !self.output.is_blocked {
             return true;

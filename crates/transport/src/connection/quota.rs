@@ -79,8 +79,8 @@ impl ConnectionQuota {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// Whether the server, or the address of `permit`, is in the last quarter of its limit. `descriptors` is the limit
-    /// of the process.
+    /// Whether the server, or the address of `permit`, has more than three quarters of the connections that it may
+    /// have. `descriptors` is the process's limit for file descriptors, which also limits the server's connections.
     pub(crate) fn is_nearly_used_up(&self, permit: &ConnectionPermit, descriptors: usize) -> bool {
         let is_near = |taken, most: usize| taken > most - most.div_ceil(4);
         is_near(self.taken(), self.most.min(descriptors))
@@ -136,7 +136,8 @@ impl ConnectionQuota {
         }
         counted.connections += 1;
         let group = counted.group.clone();
-        // Unlock before the old permit is dropped: its `drop` locks a shard, perhaps the same one.
+        // Unlock this map of addresses before the old permit is dropped. The permit's `drop` locks one of the maps,
+        // too, and would deadlock on the same one.
         drop(shard);
         self.taken.fetch_add(1, Ordering::Relaxed);
         *permit = ConnectionPermit(group);

@@ -14,20 +14,21 @@ use crate::observer::RequestHead;
 /// The part of a connection's state that few connections need.
 #[derive(Debug, Default)]
 pub(crate) struct RareConnectionState {
-    /// The server's Pings.
+    /// The state of the server's keep-alive Pings, if the options turn them on.
     pub(crate) keep_alive: Option<KeepAliveState>,
     /// When the message that is arriving must be complete.
     pub(crate) message_by: Option<Tick>,
-    /// Counts the connection's buffered input in the server's budget. The claim also exists while only the handler's
-    /// claims have memory.
+    /// Counts the connection's buffered input in the server's memory budget. It stays `Some` without buffered input
+    /// while the handler has a [`Claim`] for this connection, so that the budget counts both as one client.
     pub(crate) input: Option<Claim>,
     /// How much the peer may still send.
     pub(crate) meter: Option<RateMeter>,
     /// The number of dropped messages.
     pub(crate) dropped: u64,
-    /// Pairs of a group and the number of its dropped messages that the handler has not fetched with `take_missed` yet.
+    /// For each message group (see `Shedding`): its number, and how many of its messages were dropped since the handler
+    /// last fetched this count with `take_missed`.
     pub(crate) missed: Vec<(u32, u64)>,
-    /// The earliest time to report dropped messages while the connection stays congested.
+    /// The earliest time to notify the handler of dropped messages again while the connection stays congested.
     pub(crate) report_drops_at: Tick,
     /// The negotiated subprotocol, if there is one.
     pub(crate) subprotocol: Option<Box<str>>,
@@ -38,8 +39,8 @@ pub(crate) struct RareConnectionState {
     pub(crate) gathered: Vec<u8>,
     /// The client's address, if a trusted proxy has named it.
     pub(crate) peer_addr: Option<SocketAddr>,
-    /// How many bytes the peer had acknowledged at the last check. `is_empty` ignores this field, so the value may be
-    /// lost.
+    /// How many bytes the peer had acknowledged at the last call of `is_peer_reading`. This field alone does not keep
+    /// the struct allocated, so `trim_rare` may discard the value. The next call then acts like a first one.
     pub(crate) acknowledged: Option<u64>,
     /// When the server drops a closing connection, even if the peer still reads.
     pub(crate) delivered_by: Option<Tick>,
@@ -62,7 +63,8 @@ impl RareConnectionState {
             && self.request.is_none()
     }
 
-    /// When the worker has to check the timers next.
+    /// The earliest of three times: the next Ping, the timeout of an incomplete message, and the end of a pause for the
+    /// rate limit.
     pub(crate) fn next_timer(&self) -> Tick {
         let ping_at = self.keep_alive.as_ref().map_or(NEVER, |keep_alive| keep_alive.ping_at);
         let read_at = self.meter.as_ref().and_then(|meter| meter.paused_until);
@@ -75,7 +77,7 @@ impl Connection {
         self.rare.get_or_insert_default()
     }
 
-    /// Frees the memory if no field needs it.
+    /// Frees the connection's [`RareConnectionState`] if it holds nothing that must be kept.
     pub(crate) fn trim_rare(&mut self) {
         if self.rare.as_ref().is_some_and(|rare| rare.is_empty()) {
             self.rare = None;

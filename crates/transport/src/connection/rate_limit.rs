@@ -27,7 +27,7 @@ impl TickBucket {
         self.bucket.charge(self.refill(), count, u64::from(now) * self.units_per_tick());
     }
 
-    /// Ticks until there is one token.
+    /// The number of ticks until the bucket holds at least one token.
     fn ticks_to_one(&self, now: Tick) -> Tick {
         let wait = self.bucket.wait(self.refill(), 1, u64::from(now) * self.units_per_tick());
         Tick::try_from(wait.div_ceil(self.units_per_tick())).unwrap_or(Tick::MAX)

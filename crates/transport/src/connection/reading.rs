@@ -6,12 +6,14 @@ use crate::connection::timers::EndAction;
 use crate::connection::{ConnectionMut, ConnectionPhase, InputVolume};
 use crate::system::ReadOutcome;
 
-/// The size of the first read after a large message, because another large message may follow. After 64 KiB of a
-/// message, the protocol provides memory for the rest, which then bypasses the shared buffer.
+/// The size of the first read after a large message, because another large message may follow. The size is just over 64
+/// KiB: once so much of a message has arrived, the decoder provides memory into which the rest is read directly,
+/// without a copy from the shared read buffer.
 const FIRST_READ_BYTES: usize = 72 << 10;
 
 /// The size of a connection's first read. The size doubles after each full read, and returns to this value when reading
-/// is paused. So during a pause, a connection keeps hardly more input than it has handled before.
+/// is paused. A pause makes the connection keep the unhandled rest of its last read, and the slow growth keeps that
+/// rest hardly larger than the input that was handled before.
 const SMALL_READ_BYTES: usize = 16 << 10;
 
 /// The size from which a read counts as [`InputVolume::Bulk`].
@@ -21,7 +23,8 @@ impl ConnectionMut<'_> {
     /// If a large message is arriving, reads its rest directly into its own memory.
     pub(crate) fn read_payload(&mut self) -> Option<io::Result<ReadOutcome>> {
         let connection = &mut *self.connection;
-        // With an observer, delivery in fragments or a rate limit, all input must pass through the shared buffer.
+        // An observer and a rate limit must see all input, so with either of them, input has to pass through the shared
+        // buffer.
         if !connection.protocol.is_receiving() || connection.is_metered() || self.turn.watcher.is_on() {
             return None;
         }
@@ -39,8 +42,8 @@ impl ConnectionMut<'_> {
         rest.copy_from_slice(&connection.rest);
         let allowed = SMALL_READ_BYTES << connection.read_doublings;
         let most = if std::mem::take(&mut connection.receives_large) { FIRST_READ_BYTES } else { allowed };
-        // The worker reads connections with little input before all others, so limit this read to keep the others from
-        // waiting long.
+        // The worker reads connections that have sent little so far before all others, and without a time limit. So
+        // limit this read, in case the peer has begun an upload that would delay the other connections.
         let most = if connection.volume == InputVolume::Small { most.min(FIRST_READ_BYTES) } else { most };
         let most = most.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
@@ -48,7 +51,7 @@ impl ConnectionMut<'_> {
         Ok(input)
     }
 
-    /// Records a read.
+    /// Updates the statistics, the connection's flags and its idle timeout after a read.
     pub(crate) fn note_read(&mut self, input: ReadOutcome) {
         self.turn.stats.bytes_received += input.count as u64;
         let connection = &mut *self.connection;
@@ -63,8 +66,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Keeps the input that cannot be decoded yet. Returns whether the caller must update the connection's count in the
-    /// input budget.
+    /// Keeps the input that cannot be decoded yet. Returns whether the caller must count the connection's buffered
+    /// input again in the server's memory budget.
     pub(crate) fn keep_input(&mut self, rest: &[u8]) -> bool {
         self.keep_rest(rest);
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() {
@@ -93,7 +96,7 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// The peer has closed its sending side, or a read has failed with `error`.
+    /// Handles the end of the input: the peer has closed its sending side, or a read has failed with `error`.
     #[cold]
     pub(crate) fn handle_end(&mut self, error: Option<io::Error>) -> EndAction {
         if let Some(error) = error {

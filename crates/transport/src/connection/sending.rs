@@ -25,7 +25,8 @@ const LARGE_BYTES: usize = 64 << 10;
 #[derive(Default)]
 pub(crate) struct CorkedFrames {
     plain: Option<Range<u32>>,
-    /// The frame that is compressed for a window of `bits`. Nearly all clients have the same window.
+    /// The range of the compressed frame, for the window size in `bits`. One range is enough, because nearly all
+    /// clients have the same window size.
     deflated: Option<Range<u32>>,
     bits: u8,
 }
@@ -38,13 +39,15 @@ pub(crate) enum SenderKind<'a> {
     Handler,
     /// A task that waits for space before it sends again.
     Waiting,
-    /// The message belongs to a group, which has its own limits for queued messages.
+    /// A sender that has given the message a group number. The queued messages of that group have limits of their own,
+    /// see [`Shedding`].
     Group(&'a MessageGroup<'a>),
     /// Any other sender.
     Other,
 }
 
-/// The group that a message belongs to on one connection. The queued messages of a group share their limits.
+/// A set of messages to one connection that share the limits of one [`Shedding`] while they are queued. The application
+/// chooses the group's number.
 pub(crate) struct MessageGroup<'a> {
     pub(crate) number: u32,
     /// Gets the group's limits from the application. Call it only if the limits are needed.
@@ -58,7 +61,8 @@ impl fmt::Debug for MessageGroup<'_> {
 }
 
 impl SenderKind<'_> {
-    /// Whether the policy allows dropping the message. Does not ask for the limits of a group.
+    /// Whether a message from this sender may be dropped if the peer does not read. Unlike `policy`, this never calls
+    /// the application's `shedding` function.
     fn may_drop(self, connection: &Connection) -> bool {
         matches!(self, Self::Group(_)) || matches!(self.policy(connection), DropPolicy::Drop { .. })
     }
@@ -73,7 +77,7 @@ impl SenderKind<'_> {
     }
 }
 
-/// Messages that are already encoded, and may be sent to other connections, too.
+/// Methods that send already encoded messages, whose frames other connections may share.
 impl ConnectionMut<'_> {
     /// Sends the message, compressed for the connection's window if that makes it smaller.
     #[inline(always)]
@@ -185,7 +189,7 @@ impl ConnectionMut<'_> {
     }
 }
 
-/// Space in the output queue.
+/// Methods that make space for a message in the output queue.
 impl ConnectionMut<'_> {
     /// Makes space for a message of `bytes`. If that is impossible, drops the message, or closes the connection if the
     /// message must not be dropped.
@@ -215,8 +219,9 @@ impl ConnectionMut<'_> {
             return Err(SendError::MessageNotFinished);
         }
         let (output, limits) = (&self.connection.output, self.connection.output_limits());
-        // Try a write first. If the socket is blocked, a write only moves the output from the cork buffer to the
-        // backlog and notes congestion. So skip it then, if the message fits or belongs to a group.
+        // Try a write first. If the socket is blocked, a write sends nothing: it only copies the output out of the
+        // turn's shared buffer and checks for congestion. So skip the write then, if the message fits anyway or may be
+        // dropped under a `Shedding`.
         if !output.is_blocked || !(matches!(sender, SenderKind::Group(_)) || output.fits(bytes, limits)) {
             self.write();
             self.check_open()?;
@@ -247,7 +252,7 @@ impl ConnectionMut<'_> {
     }
 }
 
-/// Messages and control frames that are encoded for this connection only.
+/// Methods that encode and send a message or control frame for this connection only.
 impl ConnectionMut<'_> {
     /// Sends a message of the connection's own handler.
     pub(crate) fn send(&mut self, message: Message<'_>) -> Result<(), SendError> {
@@ -265,7 +270,8 @@ impl ConnectionMut<'_> {
         Ok(())
     }
 
-    /// Sends a message for which there is space. `compression` applies if compression was negotiated.
+    /// Sends a message. The caller must have made space for it in the output. `compression` applies if compression was
+    /// negotiated.
     pub(crate) fn send_compressed(&mut self, message: Message<'_>, compression: Compression) -> Result<(), SendError> {
         let (start, cork, protocol) = (self.turn.cork.len(), &mut self.turn.cork, &mut self.connection.protocol);
         match (self.connection.pool, message) {

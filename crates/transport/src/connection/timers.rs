@@ -64,7 +64,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Whether the entry for `tick` in the deadline queue is current, and a timeout of the connection is over.
+    /// Whether the connection's deadline or its message timeout has passed. Returns `false` if the connection's entry
+    /// for `tick` in the deadline queue is outdated.
     pub(crate) fn is_timing_out(&self, tick: Tick) -> bool {
         let message_by = self.connection.rare.as_ref().and_then(|rare| rare.message_by).unwrap_or(NEVER);
         self.connection.scheduled == tick && self.connection.deadline.min(message_by) <= self.turn.deadlines.now
@@ -116,10 +117,12 @@ impl ConnectionMut<'_> {
 
 /// Methods that handle a silent peer.
 impl ConnectionMut<'_> {
-    /// The peer was silent for the idle timeout.
+    /// Handles a peer that has sent nothing for the idle timeout: closes the connection, unless the peer is known to be
+    /// alive.
     fn handle_idleness(&mut self) {
         let idle_ticks = self.connection.idle_ticks;
-        // Restart the idle timeout if the application has paused reading, or if the peer still reads queued data.
+        // Restart the idle timeout if the peer's input waits because reading is paused, or if the peer still reads
+        // queued data.
         if self.connection.is_kept_waiting() || self.is_peer_reading(idle_ticks) {
             return self.set_deadline(self.turn.deadlines.now.saturating_add(idle_ticks));
         }
@@ -188,16 +191,17 @@ impl ConnectionMut<'_> {
 
 /// Methods for the timeout of the closing handshake.
 impl ConnectionMut<'_> {
-    /// The peer has not answered the server's Close in time, or not closed the TCP connection after it. While it still
-    /// reads earlier data, it may not have seen the Close.
+    /// Handles the end of the close timeout: the peer has not answered the server's Close, or has not closed the TCP
+    /// connection after it. A peer that still reads earlier data gets more time, because it may not have seen the Close
+    /// yet.
     #[cold]
     fn handle_overdue_close(&mut self) -> Option<EndAction> {
         let within = ticks(self.connection.options.close_timeout);
         if self.is_peer_reading(within) && self.prolong_closing() {
             return None;
         }
-        // Send a FIN first. If the peer still sends data, dropping the socket causes a reset, and the peer loses what
-        // it has not read.
+        // If the server has not sent its FIN yet, send it instead of dropping the socket. Dropping the socket while the
+        // peer still sends causes a reset, and the peer then loses what it has not read.
         Some(if self.connection.phase == ConnectionPhase::Closing { EndAction::Finish } else { EndAction::Lose })
     }
 
@@ -297,7 +301,7 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// The application pauses or resumes reading.
+    /// Pauses or resumes reading at the request of the application.
     pub(crate) fn set_paused(&mut self, paused: bool) {
         if self.connection.meter_mut().is_some_and(|meter| meter.record_pause(paused)) {
             return;

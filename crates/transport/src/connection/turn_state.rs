@@ -24,14 +24,14 @@ pub(crate) struct TurnState {
     pub(crate) cork: Vec<u8>,
     /// The messages that the current callback has sent to its own connection.
     pub(crate) answers: AnswerBuffer,
-    /// The output that sockets have not accepted, and how much memory it may take.
+    /// The output that sockets have not accepted yet. The next field limits its memory.
     pub(crate) store: OutputStore,
     pub(crate) budget_bytes: usize,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
     /// Connections with a large write that waits for a later turn. Their output is in `store`, not in `cork`.
     pub(crate) postponed: VecDeque<u32>,
-    /// Large writes are postponed once the worker has sent this many bytes in all.
+    /// Large writes are postponed once `stats.bytes_sent` has reached this value.
     postpones_from: u64,
     /// Connections that may have more input than the last read returned.
     pub(crate) unread: Vec<u32>,
@@ -52,8 +52,8 @@ pub(crate) struct TurnState {
     pub(crate) drop_listener: Option<Box<dyn Fn(u64)>>,
 }
 
-/// How many bytes a worker may write before it postpones large writes in favour of small ones. Without this limit,
-/// large writes to thousands of connections would take seconds.
+/// How many bytes a worker may write in a turn before it postpones large writes in favour of small ones. Without this
+/// limit, small messages would wait for seconds behind large writes to thousands of connections.
 const ALLOWANCE_BYTES: u64 = 4 << 20;
 
 /// What the worker has to do for a connection after the current callback.
@@ -102,8 +102,8 @@ impl TurnState {
         self.postpones_from = self.stats.bytes_sent + ALLOWANCE_BYTES;
     }
 
-    /// Whether the worker postpones large writes now. It does not while more than half of its output budget is used,
-    /// because the postponed output could make it drop slow peers.
+    /// Whether the worker postpones large writes now. It does not while more than half of its output budget is used:
+    /// postponed output counts in that budget, and a worker that exceeds the budget drops slow peers.
     #[inline]
     pub(crate) fn postpones_writes(&self) -> bool {
         self.stats.bytes_sent >= self.postpones_from && self.store.used_bytes() <= self.budget_bytes / 2

@@ -23,7 +23,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Calls `write` to append frames to the cork buffer, and adds these frames to the output, as `messages` messages.
+    /// Calls `write` to append frames to the turn's shared write buffer, and adds these frames to the output, as
+    /// `messages` messages.
     #[inline]
     pub(crate) fn write_corked(&mut self, messages: u32, write: impl FnOnce(&mut Connection, &mut Vec<u8>)) {
         let start = self.turn.cork.len();
@@ -31,8 +32,8 @@ impl ConnectionMut<'_> {
         self.take_corked(start, messages);
     }
 
-    /// Adds the bytes of the cork buffer from `start` on to the output, as `messages` messages. Control frames do not
-    /// count as messages.
+    /// Adds the bytes of the turn's shared write buffer from `start` on to the output, as `messages` messages. Control
+    /// frames do not count as messages.
     #[inline]
     pub(crate) fn take_corked(&mut self, start: usize, messages: u32) {
         let end = self.turn.cork.len();
@@ -42,13 +43,13 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Starts to collect the answers that the handler sends to its own connection. Call this before delivering a run of
-    /// messages. All earlier answers must already be in an output.
+    /// Starts to collect in the turn's `AnswerBuffer` the messages that the handler sends to its own connection. Call
+    /// this before delivering received messages to the handler. The buffer must be empty.
     #[inline]
     pub(crate) fn begin_answers(&mut self) {
         let connection = &*self.connection;
-        // With a rate limit, messages must be delivered one by one. A limit of 0 for the answers achieves that: the
-        // delivery then stops after each message.
+        // A limit of 0 turns the collection off, and also makes the worker stop after each delivered message. A
+        // connection with a rate limit needs that, because the rate is checked before each message.
         let is_free = connection.phase == ConnectionPhase::Open
             && !(connection.output.is_blocked | connection.is_streaming)
             && connection.pool.is_none()
@@ -57,8 +58,8 @@ impl ConnectionMut<'_> {
         self.turn.answers.begin(limit.saturating_sub(connection.output.len()), &self.turn.cork);
     }
 
-    /// Stops collecting the handler's answers. If they refer to payloads in `input`, which is about to change, they are
-    /// written now, else at the end of the turn.
+    /// Stops collecting the messages that the handler sends to its own connection. If some of them borrow their payload
+    /// from `input`, which is about to change, all are written now. Otherwise they are written at the end of the turn.
     #[inline]
     pub(crate) fn end_answers(&mut self, input: &[u8]) {
         if self.turn.answers.have_lent() {
@@ -68,7 +69,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Adds the answers to the output. Payloads from `input` are copied.
+    /// Moves the messages that the handler has sent from the turn's `AnswerBuffer` to the connection's output. Payloads
+    /// that they borrow from `input` are copied.
     #[inline]
     pub(crate) fn settle_answers(&mut self, input: &[u8]) {
         let (range, messages) = self.turn.answers.take(input, &mut self.turn.cork);
@@ -78,7 +80,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Writes the answers, without copying payloads from `input`.
+    /// Writes the messages in the turn's `AnswerBuffer` to the socket, without copying the payloads that they borrow
+    /// from `input`.
     #[inline(never)]
     fn write_answers(&mut self, input: &[u8]) {
         if !self.connection.output.is_empty() {
@@ -149,8 +152,8 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         if connection.output.is_blocked {
             connection.output.copy_from_cork(&self.turn.cork, &mut self.turn.store);
-            // A TLS stream can accept a whole write and be blocked afterwards. Its backlog then begins only now, so
-            // record the tick.
+            // A TLS stream can accept a whole write and be blocked afterwards. No output was left queued then, so the
+            // time since which the peer reads nothing was not recorded. Record it now.
             connection.output.note_blocked(0, self.turn.deadlines.now, connection.options.output_limits());
             return self.note_congestion();
         }
@@ -175,7 +178,7 @@ impl ConnectionMut<'_> {
             let taken = self.taken_of(offered);
             self.turn.watcher.note_written(self.index, [&self.turn.cork[range]], taken);
         } else {
-            // The backlog is freed while it is written, so the observer gets a copy.
+            // The write frees the queued bytes, so copy them first for the observer.
             let mut bytes = self.turn.watcher.take_buffer();
             output.for_each(&self.turn.cork, &self.turn.store, |slice| bytes.extend_from_slice(slice));
             self.write_now();
@@ -241,7 +244,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// The socket has failed, or the server gives it up. The worker ends the connection after the current callback.
+    /// Marks the connection as lost and discards its output, because its socket has failed or the server gives it up.
+    /// The worker ends the connection after the current callback.
     #[cold]
     pub(crate) fn mark_lost(&mut self) {
         let connection = &mut *self.connection;
@@ -259,7 +263,7 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// The socket is writable again.
+    /// Handles the event that the socket is writable again: writes the queued output, and resumes reading.
     pub(crate) fn handle_writable(&mut self) {
         if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.stream.has_unsent() {
             self.write();
@@ -284,7 +288,8 @@ impl ConnectionMut<'_> {
     }
 
     /// Tries a write to a socket that was full, or whose write is postponed. Returns whether the socket has accepted
-    /// some output. The operating system reports a socket as writable only when it has much free space.
+    /// some output. This finds a slow reader's progress before any event does, because the operating system reports a
+    /// socket as writable only when it has much free space.
     pub(crate) fn writes_more(&mut self) -> bool {
         let before = self.connection.output.len();
         if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.is_postponed {
@@ -293,7 +298,8 @@ impl ConnectionMut<'_> {
         self.connection.output.len() < before && !self.connection.lost
     }
 
-    /// The socket has accepted some of the queued data, so the peer is alive, even if it is slow.
+    /// Call this when the socket has accepted some of the queued data. Restarts the idle or close timeout, because the
+    /// peer is alive, even if it is slow.
     pub(crate) fn note_progress(&mut self) {
         match self.connection.phase {
             ConnectionPhase::Open if self.connection.idle_ticks != NEVER => {

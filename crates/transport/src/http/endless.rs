@@ -32,7 +32,8 @@ pub fn note_endless_wait() {
     WAS_POLLED.set(true);
 }
 
-/// The body of a response of the application.
+/// Wraps the body of a response of the application, so that a shutdown can cut it off if it waits for data that never
+/// ends, such as broadcasts.
 pub(super) struct MaybeEndless<B> {
     body: B,
     server: Arc<ServerState>,
@@ -63,7 +64,8 @@ impl<B> MaybeEndless<B> {
     }
 
     fn watch(&mut self, data: Bytes) -> Bytes {
-        // Do not watch empty data: hyper drops it at once, even before the earlier data is written.
+        // Empty data cannot signal that everything is written: hyper drops it at once, even before it has written the
+        // earlier data.
         if data.is_empty() {
             return data;
         }

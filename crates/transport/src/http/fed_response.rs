@@ -29,7 +29,8 @@ const MAX_STALL: Duration = Duration::from_secs(5);
 /// that has lost its network is disconnected after 60 s, as with a WebSocket.
 const MAX_UNACKNOWLEDGED: Duration = Duration::from_secs(45);
 
-/// A response whose head is not written yet.
+/// A streamed response, such as server-sent events, that the server has yet to write: its encoded head, and the source
+/// of its body.
 pub(super) struct FedResponse {
     head: Vec<u8>,
     feed: Box<BodyFeed>,
@@ -37,11 +38,11 @@ pub(super) struct FedResponse {
     is_chunked: bool,
 }
 
-/// The connection to the client.
+/// Writes a streamed response to the client's connection.
 struct FeedWriter {
     stream: AsyncStream,
     feed: Box<BodyFeed>,
-    /// [`BodyFeed::closed`] has finished.
+    /// The in-memory connection that supplies the body has ended: [`BodyFeed::closed`] has finished.
     is_closed: bool,
     /// Whether the client may close its sending side and still get the response.
     half_close: bool,

@@ -198,7 +198,7 @@ pub fn not_found() -> NotFound {
     NotFound
 }
 
-/// See [`not_found`].
+/// A service that responds with 404 to all requests; see [`not_found`].
 #[derive(Clone, Copy, Debug)]
 pub struct NotFound;
 

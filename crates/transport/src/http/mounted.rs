@@ -58,7 +58,8 @@ impl Server {
     pub fn into_service(self) -> Result<(Mounted, Running), Error> {
         let paths = self.paths();
         let (running, stopped) = self.start_workers(Vec::new(), |_, _, _| {
-            // These workers get only open WebSockets, and never pass them to hyper.
+            // The function that passes a connection to hyper can be empty, because these workers get only open
+            // WebSockets.
             Box::new(|_, _, _, _| {})
         })?;
         let source =

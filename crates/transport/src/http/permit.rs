@@ -37,16 +37,16 @@ impl HttpPermit {
         self.permit.as_ref()
     }
 
-    /// Stops counting the connection towards the limits and as an unfinished request, because the in-memory connection
-    /// that feeds its response counts instead. The worker still waits for the HTTP connection, as it does for the last
-    /// output of a WebSocket.
+    /// Stops counting the HTTP connection towards the connection limits and as an unfinished request. Call this for a
+    /// streamed response whose body comes from an in-memory connection, which is counted instead. At a shutdown, the
+    /// worker still waits for the HTTP connection to end.
     pub(crate) fn uncount(&mut self) {
         (self.permit, self.guard) = (None, None);
     }
 
-    /// Takes out the connection permit for the WebSocket that this connection becomes, and counts it for the address
-    /// `counted_for`. The worker still waits until `self` is dropped. If the address has too many connections, `self`
-    /// keeps the connection permit, because the HTTP connection continues.
+    /// Takes out the [`ConnectionPermit`] for the WebSocket that this connection becomes, and counts it for the address
+    /// `counted_for`. The worker still does not end before `self` is dropped. If the address has too many connections,
+    /// this fails and `self` keeps the permit, because the HTTP connection continues.
     pub(crate) fn take_for(
         &mut self,
         counted_for: Option<IpAddr>,

@@ -29,17 +29,18 @@ use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, PolledStream, Stream};
 use crate::system::{LocalStream, Socket};
 
-/// The response to a request.
+/// The HTTP response of a mount, in the form that hyper gets.
 pub(crate) type MountResponse = http::Response<ResponseBody>;
 
-/// The worker that gets an accepted WebSocket, with the permits and the guard that go with the connection.
+/// The worker that gets an accepted WebSocket, and the values that keep the connection counted for the limits and for a
+/// shutdown.
 pub(crate) struct Placement {
     pub(crate) worker: WorkerId,
     pub(crate) permit: ConnectionPermit,
     /// Keeps the worker from ending until it has taken over the connection. `None` over HTTP/2, where the HTTP
     /// connection stays open and keeps the worker running.
     pub(crate) served: Option<HttpPermit>,
-    /// Dropped when the connection ends.
+    /// A value that must live as long as the WebSocket. Over HTTP/2, it keeps the stream counted as open.
     pub(crate) guard: Option<Box<dyn Send>>,
 }
 
@@ -88,7 +89,7 @@ pub(crate) fn mount_request(
     request
 }
 
-/// The response to a request that the server cannot take now.
+/// Returns `refusal` as the response to a request that the server cannot take now. An HTTP mount may change it first.
 pub(crate) fn turn_away(route: &AnyMount, request: &Request, refusal: http::Response<Bytes>) -> MountResponse {
     match route {
         AnyMount::Socket(_) => refusal.map(ResponseBody::new),

@@ -41,8 +41,8 @@ impl Upgrade {
         Self { response, handler, options, deflate: None, request_head: None, client: (None, None) }
     }
 
-    /// Sets the client's address to that of `request`, and counts the connection for it. Use this only with
-    /// [`without_handshake`](Self::without_handshake).
+    /// Takes the client's address from `request`, and counts the connection towards the limit of that address. Use this
+    /// only with [`without_handshake`](Self::without_handshake).
     #[must_use]
     pub fn with_client_of(self, request: &Request) -> Self {
         Self { client: (request.peer_addr, request.counted_for), ..self }

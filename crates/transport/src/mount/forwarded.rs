@@ -37,7 +37,7 @@ const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
-/// The maximum number of hops that are followed.
+/// The maximum number of entries that are read from `X-Forwarded-For` or `Forwarded`, counted from the right.
 const MAX_HOPS: usize = 32;
 
 /// The client's address, scheme and host, as the trusted proxies report them.

@@ -42,8 +42,9 @@ pub trait HttpMount: Send + Sync + 'static {
     /// drops the future if the client closes the connection. If the mount panics, the response is 500.
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer;
 
-    /// The response to a request that the server refuses for now, without a call of
-    /// [`handle_request`](Self::handle_request). Default: `refusal`.
+    /// Returns the response to a request that the server refuses for now, for example during a shutdown.
+    /// [`handle_request`](Self::handle_request) is not called for such a request. `refusal` is the server's own
+    /// response, which the default returns unchanged.
     #[doc(hidden)]
     fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> http::Response<ResponseBody> {
         let _ = request;
@@ -64,7 +65,7 @@ type BoxedBody = UnsyncBoxBody<Bytes, BoxError>;
 /// sends would get a reset instead of the response.
 pub struct RequestBody {
     body: BoxedBody,
-    /// The smallest size in bytes that the request head allows.
+    /// The size of the body in bytes according to the request head; 0 if the head does not give a size.
     announced: u64,
     /// Whether the client is sending the body, or is about to. `false` while the client waits for `100 Continue`.
     is_arriving: bool,
@@ -198,22 +199,23 @@ impl fmt::Debug for RequestBody {
     }
 }
 
-/// The body of a response, with an optional callback that is called when the body is sent.
+/// The body of a response, with an optional callback that is called when the HTTP server takes the bytes to write them.
 #[derive(Default)]
 pub struct ResponseBody {
     pub(crate) bytes: Bytes,
     on_taken: Option<Box<dyn FnOnce() + Send>>,
     pub(crate) refusal: Option<StatusCode>,
-    /// Replaces `bytes` if the body counts in a memory budget.
+    /// The source of the body, instead of `bytes`, if the body counts in a memory budget.
     pieces: Option<BodyPieces>,
-    /// Replaces `bytes` if the length of the body is not known in advance.
+    /// The source of the body, instead of `bytes`, if its length is not known in advance.
     pub(crate) feed: Option<Box<BodyFeed>>,
 }
 
 /// Returns the next piece of a body, or `None` at its end.
 type PollPiece = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send>;
 
-/// The output of a connection in memory, as the body of a response.
+/// The source of a streamed response body, such as server-sent events: the messages that the server sends on an
+/// in-memory connection.
 pub(crate) struct BodyFeed {
     pub(crate) poll_piece: PollPiece,
     /// Ready when the in-memory connection has ended. The server then disconnects a client that does not read the rest
@@ -249,9 +251,9 @@ impl ResponseBody {
         Self { on_taken: Some(Box::new(on_taken)), ..self }
     }
 
-    /// For long polling: counts the bytes in `claim` until the HTTP server has taken the last of them. If the budget
-    /// ends the claim's holder before that, the response is cut off. hyper gets only copies of small pieces, because it
-    /// keeps each piece for as long as the client does not read.
+    /// For long polling: counts the body's memory in a budget, through `claim`, until the HTTP server has taken its
+    /// last byte. If the budget ends the client before that, the response is cut off. hyper gets only copies of small
+    /// pieces, because it keeps each piece for as long as the client does not read.
     #[doc(hidden)]
     #[must_use]
     pub fn with_claim(mut self, mut claim: Claim) -> Self {

@@ -166,7 +166,7 @@ impl fmt::Debug for Upgrade {
     }
 }
 
-/// A mount of either kind.
+/// A [`Mount`], which can open WebSockets, or an [`HttpMount`], which cannot.
 #[derive(Clone)]
 pub(crate) enum AnyMount {
     Socket(Arc<dyn Mount>),

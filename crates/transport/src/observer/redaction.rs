@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use http::header::{self, HeaderName};
 use http::{HeaderMap, HeaderValue, Uri};
 
-/// Replaces a secret.
+/// The text that is shown instead of a secret.
 const MASK: &str = "***";
 
 /// A value is a secret if its name contains one of these words.
@@ -162,7 +162,7 @@ impl Redaction {
         if self.is_secret(name.as_str()) { masked } else { value.clone() }
     }
 
-    /// The subprotocol that was agreed on, or the mask if it may be a token.
+    /// Returns the negotiated `subprotocol` for display, or `***` if it may be a token.
     pub(crate) fn agreed<'a>(&self, subprotocol: &'a str) -> &'a str {
         if subprotocol.len() < LONG_BYTES && !self.is_secret(subprotocol) { subprotocol } else { MASK }
     }

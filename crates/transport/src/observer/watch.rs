@@ -33,7 +33,7 @@ struct ReporterState {
     offered: Vec<u8>,
 }
 
-/// An open connection.
+/// The state for finding the frames of one open connection, in both directions.
 struct WatchedConnection {
     id: ConnectionId,
     received: FrameFinder,
@@ -136,7 +136,7 @@ impl FrameReporter {
         end
     }
 
-    /// The frame that was reported last was decoded.
+    /// Records that the worker has decoded the received frame that was last reported to the observer.
     pub(crate) fn note_taken(&mut self, index: u32) {
         if let Some((_, watched)) = self.0.as_mut().and_then(|watch| watch.watched(index)) {
             watched.untaken = None;
@@ -189,7 +189,7 @@ impl FrameReporter {
         });
     }
 
-    /// The connection is removed from the slab.
+    /// Reports to the observer that the connection is gone. Call this when the worker removes the connection.
     pub(crate) fn end(&mut self, index: u32) {
         self.with(|watch| {
             if let Some(watched) = watch.open.get_mut(index as usize).and_then(Option::take) {

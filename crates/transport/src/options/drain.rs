@@ -39,7 +39,8 @@ impl Default for Drain {
 }
 
 impl Drain {
-    /// The batch size for draining `total` connections, for a drainer with `has_growing_batches`.
+    /// How many of `total` connections to close at once, if the [`Drainer`] lets the server enlarge its batches so that
+    /// the drain ends in time.
     pub(crate) fn grown_batch(&self, total: usize) -> usize {
         /// The time in which the batches should be done. Docker kills a process 10 s after SIGTERM, and the last tasks
         /// need time, too.

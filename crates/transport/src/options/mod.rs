@@ -94,7 +94,8 @@ pub struct SocketOptions {
     /// Decides how these connections are closed when the server [drains](crate::Running::drain). Default: `None`, so
     /// the argument of `drain` applies.
     pub drainer: Option<Arc<dyn Drainer>>,
-    /// The application has called `with_max_output`, perhaps with the default values.
+    /// The application has called `with_max_output`. Its limits are then strict, even if they equal the defaults, which
+    /// a burst may exceed.
     is_output_limited: bool,
     pub(crate) reads_during_bursts: bool,
 }

@@ -12,45 +12,47 @@ use wingbeat_websocket::{Message, MessageKind, encode_server_frame, encode_serve
 
 use crate::output::SHARED_FROM_BYTES;
 
-/// The worker stops delivering messages after this many bytes of answers, and writes the answers before the end of the
-/// turn.
+/// Once a handler has sent this many bytes to its own connection, the worker interrupts the delivery of received
+/// messages and writes these bytes, without waiting for the end of the turn.
 const WRITE_FROM_BYTES: usize = 256 << 10;
-/// Payloads of at least this size are not copied from the input.
+/// If a handler sends back a received payload of at least this size, the payload is written from the input buffer
+/// without a copy.
 const LENT_FROM_BYTES: usize = 4 << 10;
 /// The maximum size of a frame header.
 pub(crate) const HEADER_BYTES: usize = 10;
-/// Extra space for the answer that exceeds [`WRITE_FROM_BYTES`]. It fits an echo of the largest payload on the fast
-/// path, 65,535 bytes.
+/// Extra space for the one message that crosses [`WRITE_FROM_BYTES`]. It fits an echo of 65,535 bytes, the largest
+/// payload that the fast decoder handles.
 const ONE_MORE_BYTES: usize = (64 << 10) + HEADER_BYTES;
 
 const _: () = assert!(LENT_FROM_BYTES <= SHARED_FROM_BYTES);
 
-/// The messages that a handler has sent to its own connection during the current run of received messages. Outside of a
-/// run, this is empty and accepts none.
+/// Collects the *answers* of a handler: the messages that it sends to its own connection while the worker delivers a
+/// series of received messages to it. At other times, this is empty and accepts nothing.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerBuffer {
-    /// Bytes that can still be added without a check of the connection.
+    /// How many more bytes can be added without checking the limits of the connection's output.
     space: usize,
-    /// The worker stops delivering messages once `space` is below this value.
+    /// The worker interrupts the delivery of received messages once `space` is below this value.
     low: usize,
-    /// The position in the cork buffer where the answers begin.
+    /// The position in the turn's shared write buffer where the collected messages begin.
     start: usize,
     messages: u32,
     lent: Vec<LentPayload>,
 }
 
-/// The payload of an answer that still lies in the input buffer, and was not copied.
+/// A received payload that the handler has sent back. It still lies in the input buffer, and was not copied.
 #[derive(Debug)]
 struct LentPayload {
-    /// The position in the cork buffer where the payload belongs.
+    /// The position in the turn's shared write buffer where the payload belongs, right after its frame header.
     at: usize,
     payload: Range<usize>,
-    /// The number of answers up to and including the one with this payload.
+    /// The number of collected messages up to and including the one with this payload.
     messages: u32,
 }
 
 impl AnswerBuffer {
-    /// Starts to collect answers, at the end of `cork`. The connection accepts `space` bytes without further checks.
+    /// Starts to collect the handler's messages, at the end of the write buffer `cork`. The connection's output accepts
+    /// `space` bytes without further checks.
     #[inline]
     pub(crate) fn begin(&mut self, space: usize, cork: &[u8]) {
         self.space = space.min(WRITE_FROM_BYTES + ONE_MORE_BYTES);
@@ -58,8 +60,9 @@ impl AnswerBuffer {
         self.start = cork.len();
     }
 
-    /// Adds `message` as an answer. A large payload is not copied; it must be part of `input`. Returns `false` if the
-    /// message has to be sent in another way.
+    /// Adds a message that the handler sends to its own connection. Returns `false` if the caller must add it to the
+    /// output itself: there is no space, or the payload is large and is not a part of `input`. A large payload from
+    /// `input` is not copied.
     #[inline]
     pub(crate) fn push(&mut self, message: Message<'_>, input: &[u8], cork: &mut Vec<u8>) -> bool {
         let payload = message.as_bytes();
@@ -81,8 +84,8 @@ impl AnswerBuffer {
         self.space >= HEADER_BYTES
     }
 
-    /// Adds the answer that `write` appends. Its size is known only afterwards, so it may exceed the space. The worker
-    /// then stops delivering messages.
+    /// Adds a message whose payload `write` appends. Its size is known only afterwards, so it may exceed `space`. The
+    /// worker then interrupts the delivery of received messages.
     #[inline]
     pub(crate) fn push_with<E>(
         &mut self,
@@ -115,32 +118,32 @@ impl AnswerBuffer {
         self.messages += 1;
     }
 
-    /// Whether there is space for more answers, so that the worker may deliver the next message.
+    /// Whether the handler has space to send more, so that the worker may deliver the next received message.
     #[inline]
     pub(crate) fn have_space(&self) -> bool {
         self.space >= self.low
     }
 
-    /// Whether all answers were added to the connection's output.
+    /// Whether all collected messages were moved to the connection's output.
     #[inline]
     pub(crate) fn are_settled(&self) -> bool {
         self.messages == 0
     }
 
-    /// Whether answers are being collected, or some are not added to the output yet.
+    /// Whether the handler's messages are being collected, or some of them are not in the connection's output yet.
     #[inline]
     pub(crate) fn are_open(&self) -> bool {
         self.space > 0 || self.messages > 0
     }
 
-    /// Whether some answers refer to payloads in the input buffer.
+    /// Whether some collected messages borrow their payload from the input buffer.
     #[inline]
     pub(crate) fn have_lent(&self) -> bool {
         !self.lent.is_empty()
     }
 
-    /// Stops collecting answers, and copies their payloads from `input` into `cork`. Returns the range of `cork` with
-    /// the answers, and their number.
+    /// Stops collecting messages, and copies the payloads that they borrow from `input` into `cork`. Returns the range
+    /// of `cork` with the messages, and their number.
     #[inline]
     pub(crate) fn take(&mut self, input: &[u8], cork: &mut Vec<u8>) -> (Range<u32>, u32) {
         if !self.lent.is_empty() {
@@ -159,7 +162,7 @@ impl AnswerBuffer {
         cork.extend_from_slice(&copy);
     }
 
-    /// The bytes of the answers, in order.
+    /// The frames of the collected messages, in order, as slices of `cork` and `input`.
     pub(crate) fn pieces<'a>(&'a self, cork: &'a [u8], input: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
         let starts = std::iter::once(self.start).chain(self.lent.iter().map(|lent| lent.at));
         let lent = self.lent.iter().map(|lent| (lent.at, &input[lent.payload.clone()]));
@@ -167,7 +170,7 @@ impl AnswerBuffer {
         starts.zip(ends).flat_map(|(start, (end, lent))| [&cork[start..end], lent])
     }
 
-    /// The size of the answers in bytes.
+    /// The size of the collected messages in bytes.
     pub(crate) fn len(&self, cork: &[u8]) -> usize {
         cork.len() - self.start + self.lent.iter().map(|lent| lent.payload.len()).sum::<usize>()
     }
@@ -176,8 +179,9 @@ impl AnswerBuffer {
         self.messages
     }
 
-    /// How many answers are not completely written after the first `written` bytes. Only the ends of uncopied payloads
-    /// are known, so all small answers after the last written one of these count as unwritten.
+    /// How many collected messages are not completely written after the first `written` bytes. The result may be too
+    /// high: this buffer knows only where the borrowed payloads end, so all messages after the last completely written
+    /// such payload count as unwritten.
     pub(crate) fn messages_after(&self, written: usize) -> u32 {
         let (mut end, mut begun, mut messages) = (0, self.start, self.messages);
         for lent in &self.lent {
@@ -190,7 +194,7 @@ impl AnswerBuffer {
         messages
     }
 
-    /// Removes the answers after they were written, and truncates `cork` to where they began.
+    /// Removes the collected messages after they were written, and truncates `cork` to where they began.
     pub(crate) fn discard(&mut self, cork: &mut Vec<u8>) {
         cork.truncate(self.start);
         self.clear();
@@ -203,7 +207,7 @@ impl AnswerBuffer {
 }
 
 /// Appends a frame with the payload that `write` appends. If `write` fails or panics, `cork` is restored, because an
-/// incomplete frame would otherwise be sent with the earlier answers.
+/// incomplete frame would otherwise be sent with the earlier messages.
 #[inline]
 pub(crate) fn try_append_frame<E>(
     kind: MessageKind,

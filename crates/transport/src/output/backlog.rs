@@ -18,13 +18,17 @@ pub(super) struct Backlog {
     /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first
     /// refused output.
     pub(super) progressed_at: Option<u32>,
-    /// The input that the connection keeps until this output is written, in bytes.
+    /// The size of the received input that the connection cannot handle yet, and keeps while this output waits. It
+    /// counts in the worker's output budget.
     pub(super) input_bytes: usize,
-    /// Counts the backlog's memory outside of the store's chunks: the list of segments, and `input_bytes`.
+    /// Counts in the worker's output budget the memory that this queue takes besides the queued bytes: its lists, and
+    /// `input_bytes`.
     charge: Option<Charge>,
-    /// The number of segments at the front that are known not to refer to the cork buffer.
+    /// The number of `segments` at the front that are known not to refer to the turn's shared write buffer. `keep` need
+    /// not check them again.
     kept: usize,
-    /// The size of the queued messages that may be dropped, for each group. There are few groups, usually one.
+    /// The number and size of the queued messages that may be dropped, for each message group (see `Shedding`). There
+    /// are few groups, usually one.
     droppable: Vec<Droppable>,
 }
 
@@ -39,7 +43,7 @@ pub(super) struct Droppable {
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) data: SegmentData,
-    /// Messages that end in this segment.
+    /// The number of messages whose last byte is in this part of the queue.
     messages: u32,
     /// If this is set, the segment is one message that may be dropped, and none of it is written yet.
     tag: Option<DropTag>,
@@ -124,7 +128,7 @@ impl Backlog {
         self.segments.push_back(Segment { data, messages, tag });
     }
 
-    /// The memory of the backlog, as if it shared no bytes with other connections.
+    /// The memory of this queue in bytes. Bytes that it shares with other connections count in full.
     pub(super) fn held(&self) -> usize {
         self.bytes + self.list_bytes()
     }
@@ -133,7 +137,8 @@ impl Backlog {
         self.segments.capacity() * size_of::<Segment>() + self.droppable.capacity() * size_of::<Droppable>()
     }
 
-    /// Updates the store's count of the memory that the backlog takes besides its chunks.
+    /// Updates the memory that `store` counts for this queue besides the queued bytes: its lists, and the input that
+    /// the connection keeps.
     pub(super) fn update_charge(&mut self, store: &OutputStore) {
         let bytes = self.list_bytes() + self.input_bytes;
         self.charge.get_or_insert_with(|| store.charge(0)).set(bytes);
@@ -150,7 +155,8 @@ impl Backlog {
         self.droppable.iter().filter(|droppable| droppable.group != 0).map(|droppable| droppable.bytes).sum()
     }
 
-    /// Whether this many bytes and messages may be dropped, of all groups together.
+    /// Whether the queue has enough droppable messages, of all groups together, to free the bytes and messages in
+    /// `excess`.
     pub(super) fn may_free(&self, excess: Excess) -> bool {
         let sum = |sum: (usize, usize), one: &Droppable| (sum.0 + one.bytes, sum.1 + one.messages);
         let all = self.droppable.iter().fold((0, 0), sum);
@@ -258,7 +264,8 @@ impl Backlog {
         }
     }
 
-    /// Copies the segments that still refer to the cork buffer into the store, so that the buffer can be cleared.
+    /// Copies the queued bytes that still lie in `cork`, the turn's shared write buffer, into `store`, so that the
+    /// buffer can be cleared.
     pub(super) fn keep(&mut self, cork: &[u8], store: &mut OutputStore) {
         let mut unkept = self.segments.iter().skip(self.kept);
         if let Some(first) = unkept.position(|segment| matches!(segment.data, SegmentData::Corked(_))) {
@@ -279,7 +286,8 @@ impl Backlog {
         self.update_charge(store);
     }
 
-    /// Appends a piece that `self.bytes` already includes. The piece is merged into the last segment if possible.
+    /// Appends `piece` to the queue, and merges it into the last entry of `segments` if possible. `self.bytes` must
+    /// already include the piece.
     fn append(&mut self, piece: ChunkSlice, messages: u32) {
         if let Some(Segment { data: SegmentData::Stored(last), messages: before, tag: None }) = self.segments.back_mut()
             && last.join(&piece)

@@ -26,13 +26,13 @@ use crate::stream::Stream;
 /// Frames of at least this size can be queued without a copy.
 pub(crate) const SHARED_FROM_BYTES: usize = 16 << 10;
 
-/// While more bytes than this are queued, the server does not read from the peer. Messages that a group may drop do not
-/// count: if the group sends faster than the peer reads, the server would never read again.
+/// While more bytes than this are queued, the server does not read from the peer. Messages that may be dropped under a
+/// `Shedding` do not count: if they kept arriving faster than the peer reads, the server would never read again.
 pub(crate) const PAUSE_OUTPUT_BYTES: usize = 64 << 10;
 
-/// If more than this is queued when a message of a group arrives, the worker first writes the output, to see whether
-/// the socket is full. This bounds the messages in the cork buffer, which cannot be dropped even if the socket refuses
-/// them.
+/// If more than this is queued when a message with a `Shedding` arrives, the worker first writes the output, to see
+/// whether the socket is full. Until then, small messages are copied into the turn's shared write buffer, and such
+/// copies can no longer be dropped. So this limits their number.
 const GROUPED: OutputLimits = OutputLimits { max_bytes: 16 << 10, max_messages: 64 };
 
 /// The maximum number of slices in one vectored write.
@@ -55,7 +55,7 @@ pub(crate) struct Output {
     corked_messages: u32,
     /// The socket accepts no data, and has not become writable again.
     pub(crate) is_blocked: bool,
-    /// The messages before those in `corked`.
+    /// The older messages, which are written before those in `corked`.
     backlog: Option<Box<Backlog>>,
 }
 
@@ -82,12 +82,13 @@ impl Output {
         self.corked_messages as usize + self.backlog.as_ref().map_or(0, |backlog| backlog.messages)
     }
 
-    /// The number of queued bytes, without the messages that belong to a group and may be dropped.
+    /// The number of queued bytes, without the messages that may be dropped under a `Shedding`.
     pub(crate) fn undroppable_bytes(&self) -> usize {
         self.len() - self.backlog.as_ref().map_or(0, |backlog| backlog.grouped_bytes())
     }
 
-    /// Whether the socket accepts data, and the next write includes a large frame from the worker's store.
+    /// Whether the socket accepts data, and the queue contains a piece of at least [`SHARED_FROM_BYTES`] that is kept
+    /// in the worker's [`OutputStore`].
     pub(crate) fn has_large_write(&self) -> bool {
         let is_large =
             |data: &SegmentData| matches!(data, SegmentData::Stored(piece) if piece.range.len() >= SHARED_FROM_BYTES);
@@ -102,7 +103,8 @@ impl Output {
         !self.is_blocked && self.len() + bytes <= limits.max_bytes
     }
 
-    /// As [`takes_at_once`](Self::takes_at_once), for a message of a group.
+    /// As [`takes_at_once`](Self::takes_at_once), for a message with a `Shedding`, to which the lower limits of
+    /// [`GROUPED`] also apply.
     #[inline]
     pub(crate) fn takes_grouped_at_once(&self, bytes: usize, limits: OutputLimits) -> bool {
         self.takes_at_once(bytes, OutputLimits { max_bytes: limits.max_bytes.min(GROUPED.max_bytes), ..limits })
@@ -167,7 +169,7 @@ impl Output {
     }
 }
 
-/// Adding messages.
+/// Methods that add messages to the queue.
 impl Output {
     /// Decides whether the caller may add a frame of `bytes`: if there is space, or if `policy` allows making space.
     /// Adds the dropped messages to `dropped`, which may include the new message itself.
@@ -247,7 +249,7 @@ impl Output {
         self.len() <= (most / 2).max(PAUSE_OUTPUT_BYTES.min(most))
     }
 
-    /// Adds `range` of the cork buffer to the queue, as `messages` messages.
+    /// Adds `range` of the turn's shared write buffer to the queue, as `messages` messages.
     #[inline]
     pub(crate) fn push_corked(&mut self, range: Range<u32>, messages: u32) {
         if self.corked.end == range.start && !self.corked.is_empty() {
@@ -275,7 +277,8 @@ impl Output {
         self.sealed().push(SegmentData::Stored(store.adopt(bytes)), messages, None);
     }
 
-    /// Moves the `corked` range into the backlog, so that other data can be queued after it. Returns the backlog.
+    /// Appends the range in `corked` to the list of older messages in `backlog`, so that other data can be queued after
+    /// it. Returns that list.
     fn sealed(&mut self) -> &mut Backlog {
         self.seal();
         self.backlog.get_or_insert_default()
@@ -292,7 +295,7 @@ impl Output {
     }
 }
 
-/// Writing the queue.
+/// Methods that write the queue to the socket.
 impl Output {
     /// Writes the queue. After this, nothing in it refers to the cork.
     ///
@@ -319,7 +322,7 @@ impl Output {
         Ok(self.note(is_blocked))
     }
 
-    /// Copies all queued bytes from the cork buffer into the backlog, without a write.
+    /// Copies the queued bytes that lie in `cork`, the turn's shared write buffer, into `store`. Nothing is written.
     pub(crate) fn copy_from_cork(&mut self, cork: &[u8], store: &mut OutputStore) {
         self.seal();
         if let Some(backlog) = &mut self.backlog {
@@ -372,7 +375,8 @@ impl Output {
         }
     }
 
-    /// The range of the cork buffer with all queued bytes; `None` if some are in the backlog.
+    /// The range of the turn's shared write buffer that holds all queued bytes; `None` if some of them are stored
+    /// elsewhere.
     pub(crate) fn corked_only(&self) -> Option<Range<usize>> {
         self.backlog.is_none().then_some(self.corked.start as usize..self.corked.end as usize)
     }

@@ -96,7 +96,7 @@ pub(crate) enum SpaceVerdict {
     Full,
 }
 
-/// Messages of a group that were dropped.
+/// How many messages of one group (see [`Shedding`]) were dropped. Group 0 stands for messages without a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DroppedMessages {
     pub(crate) group: u32,

@@ -25,8 +25,8 @@ pub(crate) struct OutputStore {
     /// The chunk that the next copies are appended to. Its bytes are in `open_bytes` until it is full.
     open: Option<Rc<StoreChunk>>,
     open_bytes: Vec<u8>,
-    /// The parts of the cork buffer that were already copied into chunks, sorted by their start in the buffer. They do
-    /// not overlap.
+    /// The parts of the turn's shared write buffer that were already copied into this store, each with its start in
+    /// that buffer. They are sorted by start, and do not overlap.
     copies: Vec<(usize, ChunkSlice)>,
 }
 
@@ -34,7 +34,8 @@ pub(crate) struct OutputStore {
 struct StoreLedger {
     /// The memory that the store uses, in bytes: the sum of all [`Charge`]s.
     bytes: Cell<usize>,
-    /// The chunks of shared frames, by the address of their bytes.
+    /// The stored frames that several connections may share, by the memory address of their bytes, so that each frame
+    /// is counted once.
     frames: RefCell<HashMap<*const u8, Weak<StoreChunk>>>,
 }
 
@@ -53,7 +54,7 @@ struct StoreChunk {
     is_frame: bool,
 }
 
-/// A part of a chunk.
+/// A range of one block of stored output, a [`StoreChunk`]. The block stays allocated while this value exists.
 #[derive(Clone, Debug)]
 pub(super) struct ChunkSlice {
     chunk: Rc<StoreChunk>,
@@ -67,8 +68,8 @@ impl OutputStore {
         self.ledger.bytes.get()
     }
 
-    /// Forgets which parts of the cork buffer were copied. Call this when the buffer is cleared. A call at another time
-    /// is harmless, but the same bytes may then be copied again.
+    /// Forgets which parts of the turn's shared write buffer were copied. Call this when that buffer is cleared. A call
+    /// at another time is harmless, but the same bytes may then be copied again.
     #[inline]
     pub(crate) fn forget_cork(&mut self) {
         if !self.copies.is_empty() {
@@ -104,8 +105,8 @@ impl OutputStore {
         ChunkSlice { chunk: self.chunk(Bytes::from(bytes).into(), capacity, false), range }
     }
 
-    /// Stores the beginning of `range` of `cork`, at least one byte. The bytes are copied only if no chunk has a copy
-    /// of them yet.
+    /// Stores as much of the beginning of `cork[range]` as fits into one [`ChunkSlice`], at least one byte. The bytes
+    /// are copied only if the store has no copy of them yet, from another connection.
     pub(super) fn copy(&mut self, cork: &[u8], range: Range<usize>) -> ChunkSlice {
         let place = self.copies.partition_point(|(start, copy)| start + copy.range.len() <= range.start);
         let end = match self.copies.get(place) {
@@ -121,7 +122,7 @@ impl OutputStore {
         piece
     }
 
-    /// Copies as much of `bytes` as the open chunk has space for.
+    /// Copies as much of `bytes` as fits into the [`StoreChunk`] that is being filled.
     fn append(&mut self, bytes: &[u8]) -> ChunkSlice {
         let chunk = match self.open.take() {
             Some(unused) if Rc::strong_count(&unused) == 1 => {

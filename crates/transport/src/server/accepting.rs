@@ -43,7 +43,7 @@ pub(crate) fn is_listener(token: usize) -> bool {
     token >= FIRST_LISTENER
 }
 
-/// The listening sockets of one worker, or of the distributor.
+/// The listening sockets of one worker, or of the thread that accepts connections for all workers.
 pub(crate) struct Acceptors {
     acceptors: Vec<Acceptor>,
     /// When to accept again, if more connections may be waiting.
@@ -77,7 +77,7 @@ impl Acceptors {
     pub(crate) fn accept_the_last(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
         for _ in 0..ACCEPTS_PER_BATCH {
             self.accept(server, &mut take);
-            // No connection is left, or accepting has failed.
+            // Stop if no connection is left to accept, or if accepting has failed.
             if self.retry_at.is_none_or(|at| at > clock::now()) {
                 break;
             }
@@ -157,7 +157,7 @@ impl Arrival {
         self.stream.is_some()
     }
 
-    /// Counts the connection, and adds it to the worker.
+    /// Counts the connection in the statistics, and adds it to the worker.
     pub(crate) fn enter(self, turn: &mut Turn) {
         turn.state.stats.accepted += 1;
         turn.state.stats.turned_away += u64::from(self.phase.is_none());

@@ -31,8 +31,9 @@ pub(crate) fn bind(
 
 fn bind_tcp(address: SocketAddr, count: usize, config: &Config) -> Result<(Vec<Acceptor>, SocketAddr), Error> {
     let fail = |source| Error::Listen { address, source };
-    // The workers' sockets share their port, which would also share it with other processes of the same user. So unless
-    // `shared_port` allows that, first bind a socket that does not share, to check that the port is free.
+    // The workers' sockets share one port through SO_REUSEPORT. That option would also let them bind a port that
+    // another process of the same user listens on. So unless `shared_port` allows this, first bind a socket without the
+    // option, to check that the port is free.
     let first = bind_one(address, config.shared_port).map_err(fail)?;
     let local = first.local_addr().map_err(fail)?;
     let listeners = listen(first, count).map_err(fail)?;
@@ -88,8 +89,8 @@ mod tests {
         }
     }
 
-    /// A child process has a copy of each socket until it calls `exec`. So binding must work even if the first socket
-    /// is still open.
+    /// A child process has a copy of each socket until it calls `exec`. So the workers must be able to bind their port
+    /// even while the socket that first reserved it is still open.
     #[test]
     #[cfg(target_os = "linux")]
     fn workers_listen_without_a_release_of_the_port() {

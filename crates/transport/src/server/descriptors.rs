@@ -15,7 +15,7 @@ use wingbeat_base::LogThrottle;
 use crate::mount::refusal::refuse;
 use crate::system::{self, Acceptor, Socket};
 
-/// The reserve is an eighth of the limit, but at most this number of descriptors.
+/// The server reserves an eighth of the process's file descriptors, but at most this many.
 const MAX_RESERVE: u64 = 128;
 
 /// How long a connection with a reserved file descriptor may take for its request.
@@ -24,11 +24,12 @@ pub(crate) const RESERVE_TIME: Duration = Duration::from_secs(1);
 /// How many descriptors were left when a socket was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DescriptorSupply {
-    /// More descriptors were left than the reserve has.
+    /// The socket's descriptor is not one of the reserved ones.
     Ample,
     /// The socket has one of the reserved descriptors.
     Reserve,
-    /// The socket is in the last quarter of the reserve, which is not for connections.
+    /// The socket's descriptor is in the last quarter of the reserved ones. The server accepts no connections then, and
+    /// leaves these descriptors to files and the broker.
     Exhausted,
 }
 
@@ -68,7 +69,7 @@ impl Descriptors {
         self.supply(descriptor) != DescriptorSupply::Ample
     }
 
-    /// Call this for each accepted connection.
+    /// Records whether the socket has got one of the reserved descriptors. Call this for each accepted connection.
     pub(crate) fn note_accepted(&self, socket: &Socket) {
         if self.is_in_reserve(socket.descriptor()) {
             self.are_short.store(true, Ordering::Relaxed);

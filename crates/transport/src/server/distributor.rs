@@ -16,7 +16,7 @@ use crate::server::state::ServerState;
 use crate::system::Acceptor;
 use crate::worker::inbox::{Command, Inbox};
 
-/// The thread that accepts. Dropping this value does not stop it.
+/// A handle to the thread that accepts connections for all workers. Dropping the handle does not stop the thread.
 #[derive(Debug)]
 pub(crate) struct Distributor {
     is_stopped: Arc<AtomicBool>,
@@ -57,8 +57,8 @@ fn distribute(
     let mut workers = workers.iter().cycle();
     let mut pass_on = |arrival: Arrival| {
         let inbox = workers.next().expect("there is at least one worker");
-        // An open connection may exceed the inbox's limit, because the connection limit already bounds their number. A
-        // closed connection is posted only for the statistics, and only if the inbox has space.
+        // Post an open connection even if the inbox is full, because the connection limit already bounds their number.
+        // A connection that was refused and closed is posted only for the statistics, and only if the inbox has space.
         let post = if arrival.is_open() { Inbox::post_always } else { Inbox::post };
         let _ = post(inbox, Command::RunLater(Box::new(|turn| arrival.enter(turn))));
     };

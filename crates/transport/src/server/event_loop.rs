@@ -39,7 +39,7 @@ use crate::worker::watchdog::{SLOW, Watchdog, WorkerActivity};
 
 /// The maximum number of readiness events that the worker takes in one turn.
 const EVENTS_PER_BATCH: usize = 1024;
-/// The free space for each read, even if the buffer already holds the largest unfinished request head.
+/// The minimum free space in the read buffer, in addition to the largest unfinished request head.
 const MIN_READ_BYTES: usize = 4 << 10;
 /// The number of connections that are written at the end of a turn, before the worker checks for ready sockets again.
 /// During a large broadcast, the reply to a push waits for this many writes. With half as many, the broadcast would be
@@ -297,8 +297,8 @@ impl EventLoop {
         if event.is_writable {
             connection.handle_writable();
         }
-        // After a hangup, a write may fail and end the connection. So read its last messages at once, instead of
-        // putting it into a read queue.
+        // If the peer has closed its side, a write may fail and end the connection. So read the peer's last messages at
+        // once, instead of queueing the connection for later.
         let is_last_input = event.has_ended && CostlyInput::of(&connection) != Some(CostlyInput::Handshake);
         if is_last_input || (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
             self.serve_connection(index);
@@ -312,8 +312,8 @@ impl EventLoop {
         self.turn.flush_one(index);
     }
 
-    /// Reads once. Returns whether the caller should try another read at once. After a hangup, that read finds the end
-    /// of the stream.
+    /// Reads once from the connection. Returns whether the caller should try another read at once. If the peer has
+    /// closed its side, that read finds the end of the stream.
     fn read(&mut self, index: u32) -> bool {
         self.take_left_over(index);
         let Some(mut connection) = self.turn.connection(index) else { return false };
@@ -431,8 +431,8 @@ impl EventLoop {
     }
 
     /// Reads a connection that is about to time out. Its input may have arrived without an event so far, or the event
-    /// may not have fitted into this turn. A new connection that still waits in the queue of handshakes is not read,
-    /// because the worker then cannot keep up with the handshakes.
+    /// may not have fitted into this turn. A new connection that still waits in the queue of handshakes is left to time
+    /// out, because such a long wait shows that the worker cannot keep up with the handshakes.
     fn read_before_timeout(&mut self, index: u32, tick: Tick) {
         if let Some(mut connection) = self.turn.connection(index)
             && connection.is_timing_out(tick)

@@ -11,12 +11,14 @@ use tokio::sync::watch;
 
 use crate::clock;
 
-/// The time that the last task gets even if the workers have used up the time of the shutdown.
+/// The minimum time for the task that runs after all workers have ended, even if the deadline of the shutdown has
+/// passed.
 const MIN_TIME: Duration = Duration::from_secs(1);
 
 type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The task that runs after all workers have ended; see the [module](self). By default there is no task.
+/// The task that runs after all workers have ended, for example to send their last broadcasts to the broker. By default
+/// there is no task.
 #[derive(Default)]
 pub(crate) struct LastTask {
     task: Mutex<Option<BoxedTask>>,
@@ -54,7 +56,7 @@ impl LastTask {
                     biased;
                     () = &mut task => return,
                     () = tokio::time::sleep_until(end.into()) => return,
-                    // A shutdown has replaced the drain.
+                    // A shutdown has replaced the deadline of the drain, so compute `end` again.
                     Ok(()) = deadline.changed() => {}
                 }
             }

@@ -88,7 +88,8 @@ impl Running {
         let worker = WorkerId(0);
         let unavailable = || refuse(StatusCode::SERVICE_UNAVAILABLE, "the server has ended, or is full");
         workers.open(worker, upgrade, stream).map_err(|_| unavailable())?;
-        // There is no `await` between these two commands, so the newest connection is the one that was just opened.
+        // This job directly follows the command that `open` has posted, without an `await` in between. So the worker's
+        // newest connection is the one that was just opened.
         let newest = move |turn: &mut Turn| {
             let newest = turn.slots.iter().max_by_key(|(_, slot)| slot.connection.generation);
             let newest = newest.map(|(index, _)| index as u32);

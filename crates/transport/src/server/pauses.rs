@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 
 use crate::clock::MAX_RESPITE;
 
-/// A busy worker may wake this late, or take this long for a turn. Only a longer delay counts as a pause.
+/// A busy worker may wake this late, or take this long for a turn. Only a longer delay shows that the worker was
+/// stopped or blocked.
 const MAX_DELAY: Duration = Duration::from_millis(200);
 
-/// Detects pauses of a worker. `begin_batch` and `end_batch` return how much time must not count towards deadlines.
+/// Detects times in which a worker was stopped or blocked. `begin_batch` and `end_batch` return how much time must not
+/// count towards the deadlines of connections.
 #[derive(Clone, Copy)]
 pub(crate) struct Pauses {
     /// When the last turn ended.
@@ -28,16 +30,16 @@ impl Pauses {
         self.expected = alarm.map(|alarm| alarm.max(self.ended));
     }
 
-    /// Call this when a turn begins. If the worker is late, returns the time that must not count towards deadlines.
-    /// That time is up to [`MAX_RESPITE`] longer than the delay, so that the worker can read its input before the
-    /// overdue deadline expires.
+    /// Call this when a turn begins. If the worker has woken late, returns the time that must not count towards
+    /// deadlines. That time is up to [`MAX_RESPITE`] longer than the delay, so that the worker can read the input that
+    /// arrived meanwhile before a deadline expires.
     pub(crate) fn begin_batch(&self, now: Instant) -> Duration {
         let late = self.expected.map_or(Duration::ZERO, |expected| now.saturating_duration_since(expected));
         if late <= MAX_DELAY {
             return Duration::ZERO;
         }
-        // At least `MAX_DELAY` of the time since the last turn counts, so that deadlines expire even if the worker is
-        // always late.
+        // Always let `MAX_DELAY` of the time since the last turn count towards the deadlines. Otherwise they would
+        // never expire on a worker that is always late.
         (late + late.min(MAX_RESPITE)).min(now.saturating_duration_since(self.ended) - MAX_DELAY)
     }
 

@@ -26,12 +26,13 @@ pub(crate) struct StatsPublisher {
 }
 
 impl StatsPublisher {
-    /// When to publish next, if anything may have changed.
+    /// When to publish the statistics next; `None` if they cannot have changed.
     pub(crate) fn next(&self, turn: &Turn) -> Option<Instant> {
         self.is_stale.then(|| turn.state.deadlines.instant(self.publish_at))
     }
 
-    /// Publishes if the interval is over. The worker calls this at the end of each turn.
+    /// Publishes the statistics if 100 ms have passed since the last time. The worker calls this at the end of each
+    /// turn.
     #[inline]
     pub(crate) fn publish_in_time(&mut self, turn: &mut Turn) {
         if turn.state.deadlines.now >= self.publish_at {

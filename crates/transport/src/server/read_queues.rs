@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use crate::clock;
 use crate::connection::{Connection, ConnectionPhase, InputVolume};
 
-/// The time that each queue gets at least in a turn, even if the turn has little other work.
+/// The minimum time that a turn may spend reading the connections of each queue, even if the turn has little other
+/// work.
 const MIN_SHARE: Duration = Duration::from_millis(2);
-/// The longest time that a turn spends on a queue of uploads. A turn that begins with empty queues also reads uploads
-/// without queueing them for this long, which gives more throughput to a few clients with large messages.
+/// The longest time that a turn spends on one queue of connections that send much. If the queues are empty when a turn
+/// begins, the worker also reads such connections at once during the first `UPLOAD_TIME` of the turn. This gives more
+/// throughput to a few clients with large messages.
 const UPLOAD_TIME: Duration = Duration::from_millis(6);
 /// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog
 /// instead, where their handshake timeout has not begun.
@@ -46,7 +48,8 @@ impl CostlyInput {
 #[derive(Default)]
 pub(crate) struct ReadQueues {
     queues: [VecDeque<u32>; CostlyInput::ALL.len()],
-    /// When the current turn began; `None` if the queues were not empty then.
+    /// When the current turn began, if all queues were empty then. For [`UPLOAD_TIME`] from then on, the worker reads
+    /// uploads at once instead of queueing them.
     prompt_since: Option<Instant>,
 }
 

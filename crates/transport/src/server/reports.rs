@@ -39,7 +39,7 @@ fn log_refusal(connection: Option<ConnectionId>, request: Option<&RequestHead>, 
     );
 }
 
-/// Requests that hyper has read.
+/// Methods that report the handshakes whose request hyper has read.
 impl ServerState {
     pub(crate) fn note_request(&self, request: &Request) -> Option<Box<RequestHead>> {
         report(request, &self.config.redaction, self.observer.is_some())
@@ -63,7 +63,7 @@ impl ServerState {
     }
 }
 
-/// Requests that a worker has read.
+/// Methods that report the handshakes whose request the worker itself has read, and every connection that opens.
 impl ConnectionMut<'_> {
     pub(crate) fn note_request(&mut self, request: &Request) {
         if let Some(request) = report(request, &self.turn.redaction, self.turn.watcher.is_on()) {

@@ -109,8 +109,9 @@ impl Running {
     }
 
     /// Stops accepting, closes all connections with `code` and `reason`, and waits for at most `within` until they and
-    /// all [tasks](crate::TaskGuard) have ended. Then it drops the rest. If you drop the future after it was polled,
-    /// the server still shuts down. As in a [drain](Self::drain), a broker may take 1 s more.
+    /// all [tasks](crate::TaskGuard) have ended. Then it drops the remaining connections and tasks. If you drop the
+    /// future after it was polled, the server still shuts down. As in a [drain](Self::drain), sending the last
+    /// broadcasts to a broker may take 1 s more.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
         let by = clock::now() + within;
         self.server.last_task.handle_shutdown(by);
@@ -188,8 +189,8 @@ impl Running {
     }
 
     fn order(&mut self, order: &ShutdownOrder) {
-        // Stop the distributor first. A worker without connections ends as soon as it gets the order, so it must get
-        // its last connections before that.
+        // First stop the thread that accepts connections for the workers. A worker without connections ends as soon as
+        // it gets the order to shut down, so that thread must pass on its last connections before.
         self.distributor.take().into_iter().for_each(Distributor::stop);
         order.post(self.workers());
         let _ = self.stop.send(true);

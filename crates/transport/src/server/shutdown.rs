@@ -24,7 +24,7 @@ use crate::server::opening::respond;
 use crate::worker::inbox::{Command, Workers};
 use crate::worker::turn::Turn;
 
-/// How long a drain waits at most for the requests of connections that were accepted last.
+/// How long a drain waits at most for a connection that was just accepted to send its request.
 const MAX_HEAD_TIME: Duration = Duration::from_secs(1);
 /// How often a worker checks whether all workers have stopped accepting, or have finished.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -78,7 +78,8 @@ struct ShutdownProgress {
     groups: Vec<DrainGroup>,
 }
 
-/// Connections of one worker that a drain closes by the same plan.
+/// The connections of one worker that have the same `Drainer`. A drain closes them with the same code and at the same
+/// pace.
 struct DrainGroup {
     /// The drainer of these connections; `None` for all connections without a drainer.
     drainer: Option<Arc<dyn Drainer>>,
@@ -92,7 +93,8 @@ struct DrainGroup {
     close_all_at: Instant,
     /// The slab index where the next batch starts.
     cursor: u32,
-    /// The last batch reached the end of the slab, so all connections of the group are closed.
+    /// The last batch has reached the end of the worker's connections, so the drain has started to close every open
+    /// connection of this group.
     is_idle: bool,
     /// The number of the group's connections. The next two fields count the connections and the batches closed so far.
     total: usize,
@@ -101,13 +103,14 @@ struct DrainGroup {
 }
 
 impl Shutdown {
-    /// Takes a new order, if there is one. A drain is ignored if the shutdown has already started.
+    /// Takes the pending order to shut down, if there is one. An order to drain is ignored if the worker is already
+    /// draining or shutting down.
     pub(crate) fn take_order(&self) -> Option<ShutdownOrder> {
         let is_begun = self.progress.borrow().is_some();
         self.order.take().filter(|order| !is_begun || matches!(order, ShutdownOrder::Stop { .. }))
     }
 
-    /// When the shutdown next needs the worker; `None` if no shutdown has begun.
+    /// When the worker must wake next to continue the shutdown; `None` if no shutdown has begun.
     pub(crate) fn next(&self) -> Option<Instant> {
         let progress = self.progress.borrow();
         let progress = progress.as_ref()?;
@@ -164,7 +167,7 @@ impl Shutdown {
         *self.progress.borrow_mut() = Some(progress);
     }
 
-    /// Closes the batches that are due.
+    /// Continues a shutdown: closes the batches of connections that are due, and gives up on peers whose time is over.
     pub(crate) fn proceed(&self, turn: &mut Turn, now: Instant) {
         let Some(mut progress) = self.progress.take() else { return };
         for index in 0..progress.groups.len() {
@@ -208,7 +211,8 @@ impl ShutdownProgress {
         let (to, closed) = self.close_batch(from, most, index, turn);
         let group = &mut self.groups[index];
         group.cursor = to;
-        // The next batch starts from the beginning again, for connections that open late.
+        // `to` is 0 if this batch has reached the end of the slab. The next batch then starts from the beginning again,
+        // to find connections that have opened meanwhile.
         group.is_idle = to == 0;
         group.next = group.after(now);
         if closed > 0 {
@@ -330,8 +334,9 @@ impl DrainGroup {
         }
     }
 
-    /// When the next batch is due. Once the group only waits for connections that open late, the pause is
-    /// [`LATE_INTERVAL`] or longer, so that an interval of zero does not keep the worker busy.
+    /// When the next batch of connections is due to be closed. Once all are closed, the worker only looks for
+    /// connections that have opened since. It then waits [`LATE_INTERVAL`] or longer, so that an interval of zero does
+    /// not keep it busy.
     fn after(&self, now: Instant) -> Instant {
         let least = if self.is_idle { LATE_INTERVAL } else { Duration::ZERO };
         if self.close_all_at <= now {

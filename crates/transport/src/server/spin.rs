@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
-/// The upper limit of `credit`, which grows with each short wait for work and is halved by each long wait. The limit
-/// lets a few long waits stop the polling.
+/// The upper limit of `credit`, a score that decides whether the worker polls before it sleeps. The score grows with
+/// each short wait for work and is halved by each long wait. With this limit, a few long waits are enough to stop the
+/// polling.
 const MAX_CREDIT: u8 = 16;
 /// The worker polls before it sleeps only while `credit`, a score of its recent short waits, is at least this high.
 const MIN_CREDIT: u8 = 4;

@@ -18,7 +18,7 @@ pub(crate) struct ServerState {
     pub(crate) config: Config,
     pub(crate) listeners: Vec<Listener>,
     pub(crate) head_limits: HeadLimits,
-    /// Options of connections that have not reached a mount.
+    /// The options that a connection has until a mount accepts it and sets its own.
     pub(crate) default_options: Arc<SocketOptions>,
     pub(crate) routes: MountTable,
     pub(crate) workers: Workers,

@@ -149,7 +149,7 @@ impl PemFiles {
     }
 }
 
-/// A text in PEM.
+/// A certificate chain or a private key in PEM format.
 struct Pem<'a> {
     /// The name of the text in error messages: a file path or a description.
     place: &'a str,
@@ -230,7 +230,8 @@ pub enum TlsError {
     OutOfDate {
         /// The path of the file.
         path: PathBuf,
-        /// The fault of the certificate, with the date.
+        /// Why the certificate is not valid: `expired at` or `is not valid before`, followed by that date from the
+        /// certificate.
         fault: String,
     },
 }

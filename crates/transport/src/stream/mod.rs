@@ -1,8 +1,8 @@
 //! The byte streams under the connections.
 //!
 //! A [`Socket`] is a plain TCP or Unix socket. TLS works over both. A stream that other code reads and writes, such as
-//! an HTTP/2 stream or [`memory`], is [`PolledStream`]. A connection does not know which of these it uses. Readiness is
-//! edge-triggered: a stream that may have more data or space does not report it again, so callers must heed
+//! an HTTP/2 stream or [`memory`], is a [`PolledStream`]. A connection does not know which of these it uses. Readiness
+//! is edge-triggered: a stream that may have more data or space does not report it again, so callers must heed
 //! [`ReadOutcome::is_drained`] and `has_unsent`.
 
 mod asynchronous;
@@ -35,7 +35,7 @@ impl Stream {
         self.socket().map_or(Ok(()), |socket| poller.register(socket, index))
     }
 
-    /// Sets the waker of a [`PolledStream`] stream, which has no socket to register. Other streams need none.
+    /// Sets the waker of a [`PolledStream`], which has no socket to register. Other streams need none.
     pub(crate) fn set_waker(&mut self, waker: impl FnOnce() -> Waker) {
         if let Self::Polled(stream) = self {
             stream.waker = waker();
@@ -47,7 +47,7 @@ impl Stream {
         self.socket().map_or(Ok(()), |socket| poller.deregister(socket))
     }
 
-    /// The socket under the stream; `None` for a [`PolledStream`] stream.
+    /// The socket under the stream; `None` for a [`PolledStream`].
     fn socket(&mut self) -> Option<&mut Socket> {
         match self {
             Self::Plain(socket) => Some(socket),

@@ -23,7 +23,8 @@ const MAX_PIECE_BYTES: usize = 16 << 10;
 pub(crate) trait PollableIo: AsyncRead + AsyncWrite + Send + Any {}
 impl<T: AsyncRead + AsyncWrite + Send + 'static> PollableIo for T {}
 
-/// A stream that its worker polls.
+/// A stream that the worker cannot register as a socket, such as an HTTP/2 stream. The worker polls it through
+/// `AsyncRead` and `AsyncWrite`.
 pub(crate) struct PolledStream {
     io: Pin<Box<dyn PollableIo>>,
     pub(super) peer_addr: Option<SocketAddr>,
@@ -31,7 +32,7 @@ pub(crate) struct PolledStream {
     pub(super) waker: Waker,
     /// The written data is not completely flushed.
     pub(super) has_unsent: bool,
-    /// Dropped together with the stream.
+    /// A value that must live as long as the stream, such as the guard that counts an HTTP/2 stream as open.
     _guard: Option<Box<dyn Send>>,
 }
 

@@ -29,7 +29,8 @@ impl Turn {
         }
     }
 
-    /// Removes duplicates from the list of stalled connections, and those whose socket accepts data again.
+    /// Cleans up the list of connections whose socket has refused data: removes duplicates, and connections that are
+    /// gone or whose socket accepts data again.
     pub(crate) fn prune_stalled(&mut self) {
         let (stalled, slots) = (&mut self.state.stalled, &self.slots);
         stalled.sort_unstable();

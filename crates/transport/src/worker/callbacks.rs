@@ -23,7 +23,7 @@ use crate::worker::watchdog::WorkerActivity;
 /// connections.
 const CALLBACKS_PER_TURN: usize = 4096;
 
-/// A callback panicked.
+/// The error that shows that a callback has panicked.
 pub(crate) struct Panicked;
 
 impl Turn {
@@ -113,7 +113,7 @@ impl Turn {
         }
     }
 
-    /// If the connection is gone, `written` is dropped, which notifies its receiver.
+    /// Executes a `Command::Send`. If the connection is gone, `written` is dropped, which notifies its receiver.
     fn send_command(&mut self, to: ConnectionId, message: &EncodedMessage, written: Option<SpaceNotifier>) {
         self.relieve_cork();
         let Some(mut connection) = self.find(to) else { return };
@@ -159,7 +159,7 @@ impl Turn {
 }
 
 impl Context<'_> {
-    /// Calls the connection's handler, if it has one. Commands of the callback are executed later.
+    /// Calls the connection's handler, if it has one. Commands that the callback posts are executed later.
     #[inline]
     pub(crate) fn call(&mut self, activity: WorkerActivity, callback: impl FnOnce(&mut dyn Handler, &mut Context<'_>)) {
         self.turn.watchdog.note(activity, self.index);
@@ -190,7 +190,7 @@ impl Context<'_> {
         self.finish_unanswered();
     }
 
-    /// Ends the connection. [`End::Lose`] also removes it.
+    /// Ends the connection. [`EndAction::Lose`] also removes it from the worker.
     pub(crate) fn end(mut self, end: EndAction) {
         match end {
             EndAction::Finish => self.finish_unanswered(),

@@ -10,11 +10,13 @@ use crate::connection::{ConnectionMut, ConnectionPhase};
 use crate::context::Context;
 use crate::worker::turn::Turn;
 
-/// How often the runtime runs its ready tasks again before held output is written. A task that sends a request to
-/// another task needs two more passes: one for the other task, and one to receive the answer.
+/// How many more times the runtime runs its ready tasks before the worker writes output that a handler has held back. A
+/// task that sends a request to another task needs two more passes: one for the other task, and one to receive the
+/// answer.
 const MORE_PASSES: usize = 2;
 
-/// At most this many turns share a write. So a peer gets its answers even if it never stops sending requests.
+/// A connection's output is held back at most this many times before it is written. So a peer gets its answers even if
+/// it never stops sending requests.
 const HOLDS_PER_WRITE: u8 = 32;
 
 /// Output of more bytes than this is not held, because it is worth a write of its own.
@@ -24,7 +26,8 @@ const MAX_HELD_BYTES: usize = 16 << 10;
 /// index in the slab. If a new connection has taken the index, the worst result is an early write.
 #[derive(Default)]
 pub(crate) struct Holds {
-    /// How often each connection's output was held. A count wraps around, and identifies the newest hold.
+    /// For each connection, how often its output was held back, modulo 256. `release` uses the count to see whether the
+    /// output was held back again in the meantime.
     counts: RefCell<Vec<u8>>,
     /// The connections whose output was held in this turn: the index of each, and its value in `counts`.
     new: RefCell<Vec<(u32, u8)>>,
@@ -42,12 +45,12 @@ impl Context<'_> {
 }
 
 impl Holds {
-    /// Spawns a task that releases the output held in this turn, after the ready tasks have run. Call this at the end
-    /// of a turn.
+    /// Spawns a task that makes the worker write the output that was held back in this turn. Call this at the end of a
+    /// turn.
     ///
     /// Tokio runs tasks in the order in which they became ready, so the new task runs after all tasks that this turn
-    /// has started. Its job therefore enters the inbox after their commands. A different order would only cost extra
-    /// writes.
+    /// has started. The job that it posts therefore enters the inbox after the messages of those tasks. A different
+    /// order would only cost extra writes.
     #[inline]
     pub(crate) fn release_later(&self, turn: &Turn) {
         if self.new.borrow().is_empty() {
@@ -79,9 +82,9 @@ impl Holds {
         self.new.borrow_mut().push((index, count));
     }
 
-    /// Counts that a connection's output is held once more, and returns the new count. After a write, the count
-    /// continues from the next multiple of [`HOLDS_PER_WRITE`]. If it began at 0 again, a pending release could take
-    /// the new hold for its own.
+    /// Counts that a connection's output is held back once more, and returns the new count. After a write, the count
+    /// continues from the next multiple of [`HOLDS_PER_WRITE`]. If it began at 0 again, it could equal the count that a
+    /// pending `release` waits for, and the new output would be written early.
     fn count(&self, index: usize, is_first: bool) -> u8 {
         let mut counts = self.counts.borrow_mut();
         if counts.len() <= index {

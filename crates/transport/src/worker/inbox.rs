@@ -271,8 +271,8 @@ impl Inbox {
         if !self.is_current() {
             return self.post(Command::Run(job));
         }
-        // The caller is a job that `catch_up` is running. Append the new job to the inbox, because another `catch_up`
-        // would nest once for each such job.
+        // If the caller is a job that `catch_up` is running, append the new job to the inbox. Calling `catch_up` again
+        // would deepen the stack once for each such job.
         if IS_CATCHING_UP.get() {
             return self.post_always(Command::Run(job));
         }
@@ -299,7 +299,8 @@ impl Inbox {
 }
 
 impl InboxReceiver {
-    /// Takes the commands of the next batch. Returns whether there were any; if not, `cx` is woken for the next one.
+    /// Takes up to [`COMMANDS_PER_BATCH`] commands from the inbox. Returns whether there were any; if not, the task of
+    /// `cx` is woken when a command arrives.
     pub(crate) fn poll_batch(&mut self, cx: &mut Context<'_>) -> bool {
         debug_assert!(self.taken.is_empty(), "the last batch is executed");
         if self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_BATCH).is_pending() {

@@ -8,8 +8,9 @@ use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
 
 impl Context<'_> {
-    /// For `wingbeat-channels`: an empty claim for messages of this connection that wait to be handled. If the budget
-    /// ends the connection, the handler gets [`Cause::TooBig`](crate::Cause::TooBig), and must drop these messages.
+    /// For `wingbeat-channels`: returns an empty `Claim`, with which the handler counts its queued messages of this
+    /// connection in the server's budget for input. If the budget ends the connection, the handler gets
+    /// [`Cause::TooBig`](crate::Cause::TooBig), and must drop these messages.
     #[doc(hidden)]
     pub fn claim_input(&mut self) -> Claim {
         let own = self.take_claim().unwrap_or_else(|| self.add_holder());
@@ -29,8 +30,8 @@ impl Context<'_> {
     }
 
     /// Checks the input budget before a message of `bytes` is delivered. Returns `false` if this message and all later
-    /// ones must be dropped. A decompressed message is counted for a moment, because it has not counted so far and its
-    /// handler may keep it.
+    /// ones must be dropped. On a compressed connection, `bytes` is counted for a moment, because only the compressed
+    /// size has counted so far, and the handler may keep the decompressed message.
     #[inline]
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
         bytes <= Claim::UNCOUNTED_BYTES || (!self.is_compressed() || self.count(bytes)) && self.count(0)

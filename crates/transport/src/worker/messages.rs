@@ -18,7 +18,8 @@ use crate::worker::watchdog::WorkerActivity;
 enum RunEnd {
     /// No further message can be delivered now.
     Over,
-    /// Something has to be done before the next message, such as a command.
+    /// The worker must do other work before it delivers the next message, such as executing a command or checking the
+    /// rate limit.
     Interrupted,
     Closed(Option<CloseFrame>),
     Failed(ProtocolError),
@@ -26,9 +27,10 @@ enum RunEnd {
 
 /// Why the fast path for messages in one frame has ended.
 enum FastPathEnd {
-    /// The next frame is incomplete, or not a complete message.
+    /// The next frame needs the general decoder: for example, it is incomplete, a fragment or a control frame.
     NotWhole,
-    /// The handler has done something other than send an answer, or its answers are large enough for a write.
+    /// The handler has done more than send messages to its own connection, or has sent so much that the worker should
+    /// write it now.
     Interrupted,
     Failed(ProtocolError),
 }
@@ -73,7 +75,7 @@ impl Context<'_> {
                     used = input.len();
                 }
                 Some(Err(Panicked)) => {
-                    // The answers so far are sent before the Close.
+                    // Queue the messages that the handler has sent before its panic, so that they precede the Close.
                     self.connection().end_answers(input);
                     self.handle_panic();
                     break;
@@ -110,9 +112,10 @@ impl Context<'_> {
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
     #[cold]
     fn take_watched(&mut self, input: &mut [u8]) -> Option<usize> {
-        // Empty the cork buffer before the observer sees the frame. That may write and find the socket full. The
-        // connection then stops receiving messages, and the observer must not see the frame yet. No test covers this:
-        // it would need 1 MiB in the buffer, and a socket that becomes full between two frames of one read.
+        // If the turn's shared write buffer is too large, empty it before the observer sees the frame. That writes, and
+        // may find the socket full. The connection then stops receiving messages, and the observer must not see the
+        // frame yet. No test covers this: it would need 1 MiB in the buffer, and a socket that becomes full between two
+        // frames of one read.
         self.turn.relieve_cork();
         let index = self.index;
         // Report the frame only if it is decoded now. Otherwise it stays in the input, and is reported in a later call.
@@ -132,7 +135,8 @@ impl Context<'_> {
         })
     }
 
-    /// Delivers messages until all input is used, or something else has to be done first.
+    /// Delivers messages to the handler until all input is used, or the worker has other work to do first, such as a
+    /// command.
     fn deliver_messages(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> RunEnd {
         while *used < input.len() {
             self.turn.relieve_cork();
@@ -159,15 +163,16 @@ impl Context<'_> {
         RunEnd::Over
     }
 
-    /// Whether something has to be done before the next message.
+    /// Writes the output if it is large. Returns whether the worker must check the rate limit, or execute pending
+    /// commands and callbacks, before it delivers the next message.
     fn must_pause(&mut self) -> bool {
         let mut connection = self.connection();
         connection.write_early();
         connection.is_metered() || self.turn.has_pending()
     }
 
-    /// The fast path: delivers messages that consist of one frame, as nearly all do, until something else has to be
-    /// done.
+    /// The fast path: delivers messages that consist of one frame, as nearly all do. It stops at any other frame, and
+    /// when the worker has to write or to execute a command.
     #[inline]
     fn deliver_whole(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> FastPathEnd {
         if self.connection_ref().pool.is_some() {
@@ -189,8 +194,8 @@ impl Context<'_> {
         }
     }
 
-    /// Decodes the next part of the input, whatever it is, and delivers what is complete. Returns `Some` if the run
-    /// ends.
+    /// Decodes the next frame of any kind, or as much of it as has arrived, and delivers a message that is then
+    /// complete. Returns `Some` if the delivery must stop: after a Close or an error, or if more input is needed.
     #[inline(never)]
     fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Option<RunEnd> {
         let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);

@@ -20,7 +20,7 @@ struct CountedTask(Arc<TaskCounts>);
 pub(crate) struct TaskCounts {
     begun: AtomicUsize,
     ended: AtomicUsize,
-    /// The worker has ended.
+    /// The worker has ended, so its remaining tasks must stop.
     are_cancelled: AtomicBool,
 }
 

@@ -36,8 +36,8 @@ use crate::worker::watchdog::Watchdog;
 /// in the middle of a turn.
 const MAX_CORK_BYTES: usize = 1 << 20;
 
-/// How many connections the worker accesses before it writes the first of them. The processor then loads these
-/// connections from memory in parallel, which it cannot do across a system call.
+/// The worker first reads a flag of this many connections, and only then writes to their sockets. The processor then
+/// loads these connections from memory in parallel, which it cannot do across a system call.
 const WRITES_PER_GROUP: usize = 16;
 
 /// A worker during a turn, in which it handles input, commands and deadlines.
@@ -53,7 +53,8 @@ pub struct Turn {
     pub(crate) watchdog: Watchdog,
     /// Commands that wait until the current callback has returned.
     pub(crate) deferred_commands: VecDeque<Command>,
-    /// The generation of the newest connection.
+    /// The sequence number of the newest connection. It distinguishes the ids of connections that have had the same
+    /// index in `slots`.
     pub(crate) generation: u32,
     /// The values of [`local`](Self::local), by type. There are so few that a search is faster than a hash map.
     locals: Vec<(TypeId, Rc<dyn Any>)>,
@@ -66,7 +67,7 @@ pub(crate) struct ConnectionSlot {
     pub(crate) handler: Option<Box<dyn Handler>>,
 }
 
-/// What an application can do with the worker.
+/// Methods for the worker as a whole: its id, its local state, its handlers and its statistics.
 impl Turn {
     /// The worker's id.
     #[must_use]
@@ -102,7 +103,8 @@ impl Turn {
         self.deferred_commands.push_back(Command::Info { to: id, info });
     }
 
-    /// Runs `job` after the current callback. [`handlers`](Self::handlers) then returns every handler.
+    /// Runs `job` after the current callback. No callback is running then, so [`handlers`](Self::handlers) leaves out
+    /// no handler.
     pub fn run_later(&mut self, job: impl FnOnce(&mut Self) + Send + 'static) {
         self.deferred_commands.push_back(Command::Run(Box::new(job)));
     }
@@ -142,7 +144,7 @@ impl Turn {
     }
 }
 
-/// What an application can do with connections of the worker.
+/// Methods that act on connections of this worker, by their ids.
 impl Turn {
     /// Sends a message to a connection of this worker. Returns `false` if it was not sent, because the connection is
     /// closed, or because its output queue is full, see [`WhenFull`](crate::WhenFull).
@@ -166,8 +168,10 @@ impl Turn {
     }
 
     /// As [`send_many`](Self::send_many), but `shedding` decides what happens if a peer does not read. `shedding` is
-    /// called at most once, and only if there is such a peer or the frame has 16 KiB or more. `to` lists each
-    /// connection with the group that the message has on that connection. A group's number must be above 0.
+    /// called at most once, and only if there is such a peer or the frame has 16 KiB or more.
+    ///
+    /// `to` lists each connection with a group number above 0, which you choose. The messages that are queued on one
+    /// connection with the same number share the limits of `shedding`.
     pub fn send_many_shed(
         &mut self,
         to: impl IntoIterator<Item = (ConnectionId, u32)>,
@@ -228,7 +232,7 @@ impl Turn {
     }
 }
 
-/// Methods for the worker itself.
+/// Methods that only this crate uses.
 impl Turn {
     pub(crate) fn new(
         state: TurnState,
@@ -298,15 +302,15 @@ impl Turn {
         (0..self.slots.capacity() as u32).for_each(|index| self.context(index).into_iter().for_each(&mut each));
     }
 
-    /// Executes earlier commands, and makes space in the cork buffer. Call this before sending anything.
+    /// Executes earlier commands, and makes space in the turn's shared write buffer. Call this before sending anything.
     #[inline]
     pub(crate) fn prepare(&mut self) {
         self.apply_commands();
         self.relieve_cork();
     }
 
-    /// If the cork buffer is too large, writes all output and empties the buffer. Never call this while the buffer has
-    /// bytes that are not yet part of a connection's output.
+    /// If the turn's shared write buffer is too large, writes all output and empties the buffer. Never call this while
+    /// the buffer has bytes that are not yet part of a connection's output.
     #[inline]
     pub(crate) fn relieve_cork(&mut self) {
         if self.state.cork.len() > MAX_CORK_BYTES {
@@ -314,8 +318,8 @@ impl Turn {
         }
     }
 
-    /// Writes or postpones the output of at most `most` connections in the `touched` list. Clears the cork buffer once
-    /// that list is empty.
+    /// Writes or postpones the output of at most `most` connections that have new output. Clears the turn's shared
+    /// write buffer once no such connection is left.
     pub(crate) fn flush(&mut self, most: usize) {
         debug_assert!(self.state.answers.are_settled(), "the cork holds answers that no output knows of");
         let mut left = most;

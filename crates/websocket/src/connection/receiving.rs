@@ -50,7 +50,7 @@ impl Connection {
     }
 
     /// Handles all input that the fast path of `handle_input` does not. It is not inlined, so that the caller's loop
-    /// over small frames needs no register for the `lend` closure.
+    /// over small frames needs no register for the closure that `handle_input_lending` takes.
     #[inline(never)]
     fn handle_any<'a>(
         &mut self,
@@ -303,7 +303,8 @@ impl Connection {
         self.check_frame_in(header, Self::is_gathering)
     }
 
-    /// The same as [`check_frame`](Self::check_frame), but `is_inside` decides whether a message is incomplete.
+    /// The same as [`check_frame`](Self::check_frame), but the caller's `is_inside` says whether an earlier message is
+    /// still incomplete.
     #[inline]
     pub(super) fn check_frame_in(
         &self,

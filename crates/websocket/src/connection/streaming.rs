@@ -28,7 +28,8 @@ pub(super) type InflaterPool = DeflatePool;
 #[cfg(not(feature = "deflate"))]
 pub(super) type InflaterPool = ();
 
-/// An incomplete message that is received in parts. Only the start of an incomplete character is stored.
+/// An incomplete message that is returned to the caller in parts. Its payload is not stored, except for the first bytes
+/// of a UTF-8 character that is split between two parts.
 #[derive(Debug)]
 pub(super) struct StreamedMessage {
     kind: MessageKind,
@@ -161,7 +162,8 @@ impl Connection {
         #[cfg(not(feature = "deflate"))]
         let () = *pool;
         let Some(streamed) = self.heap.as_mut().and_then(|heap| heap.streamed.as_mut()) else { return Ok(()) };
-        // The largest value of a limit means "no limit": the counters stop there instead of overflowing.
+        // The counters saturate instead of overflowing. So they never exceed a limit of `u32::MAX` or `usize::MAX`,
+        // which thus means "no limit".
         streamed.fragments = streamed.fragments.saturating_add(1);
         if streamed.fragments > limits.max_fragments {
             return Err(ProtocolError::TooManyFragments { limit: limits.max_fragments });
@@ -230,7 +232,8 @@ impl StreamedMessage {
         if self.inflating.is_some() {
             return MAX_DEFLATED_BYTES;
         }
-        // The rest of an incomplete character is a part of its own, so that the text after it can be borrowed.
+        // If a character is incomplete, take only its missing bytes. That character must be copied, but the text after
+        // it can then be borrowed from the input as the next part.
         if self.pending.is_empty() { usize::MAX } else { self.pending.missing_bytes() }
     }
 

@@ -11,7 +11,8 @@ const TAIL: [u8; 4] = [0x00, 0x00, 0xFF, 0xFF];
 /// The bytes that are inflated after each message: the tail that the sender has removed, and an empty final block. The
 /// DEFLATE stream ends exactly at the end of these bytes only if the message is complete.
 pub(crate) const END: [u8; 9] = [0x00, 0x00, 0xFF, 0xFF, 0x01, 0x00, 0x00, 0xFF, 0xFF];
-/// The compressed form of an empty message: a stored block without its tail (RFC 7692 §7.2.3.6).
+/// The compressed form of an empty message: an empty uncompressed block, without the last four bytes that every message
+/// omits (RFC 7692 §7.2.3.6).
 const EMPTY: u8 = 0x00;
 /// Smallest free space in the output buffer for zlib, in bytes: a flush needs some.
 const MIN_SPACE_BYTES: usize = 64;
@@ -78,7 +79,8 @@ pub(crate) enum InflateError {
     TooBig,
 }
 
-/// Inflates one message at a time. The caller keeps the history for context takeover.
+/// Inflates one message at a time. With context takeover, the caller keeps the data of earlier messages, and passes it
+/// in for each message.
 #[derive(Debug)]
 pub(crate) struct Inflater(Decompress);
 
@@ -174,8 +176,8 @@ fn reserve(output: &mut Vec<u8>, input_bytes: usize, max_bytes: usize) -> Result
         return Err(InflateError::TooBig);
     }
     let wanted = output.len().saturating_mul(2).max(input_bytes.saturating_mul(4)).max(MIN_SPACE_BYTES);
-    // Growing needs the old and the new buffer at the same time. The last step starts at a quarter of the limit or
-    // less, so both together stay below 1.25 times the limit.
+    // Growing needs the old and the new buffer at the same time. So once more than a quarter of the limit is wanted,
+    // grow to the whole limit in one step. Both buffers together then stay below 1.25 times the limit.
     let capacity = if wanted > max_bytes / 4 { max_bytes.saturating_add(1) } else { wanted };
     output.reserve_exact(capacity - output.len());
     Ok(())

@@ -10,7 +10,7 @@
 //! - **With context takeover each connection has its own compressor** and the last data from the peer, up to the size
 //!   of the window. A [`DeflateBudget`] limits the memory of all connections together.
 //! - **Inflated messages have limits** on their size and, if they are large, on their ratio. The limits apply while a
-//!   message is inflated, so a decompression bomb costs no memory.
+//!   message is inflated, so a decompression bomb costs little memory.
 //! - **A broadcast is compressed once for each window size**: [`DeflatePool::encode_server_frame`].
 //!
 //! ```

@@ -18,7 +18,7 @@ pub(crate) struct InflateStream {
     window_bytes: usize,
     deflated_bytes: usize,
     inflated_bytes: usize,
-    /// Whether a final block ended exactly at the end of the last part.
+    /// Whether the input so far ends exactly at the end of a DEFLATE block that is marked as final.
     is_whole: bool,
 }
 

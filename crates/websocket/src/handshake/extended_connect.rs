@@ -123,7 +123,7 @@ impl ConnectRequest {
         if !protocol.eq_ignore_ascii_case(WEBSOCKET_PROTOCOL) {
             return Err(ConnectError::Protocol(quoted(protocol.as_bytes())));
         }
-        // The stream carries frames after the request, and their length is not known in advance.
+        // Refuse a Content-Length: after the request the stream carries frames, whose length is not known in advance.
         if headers.contains_key(CONTENT_LENGTH) {
             return Err(ConnectError::Body);
         }

@@ -156,7 +156,7 @@ mod tests {
         }
     }
 
-    /// Granian panicked on such headers (2026).
+    /// The web server Granian panicked on headers with bytes above 0x7F (2026).
     #[test]
     fn ws_sec36_bytes_over_7f_are_refused() {
         for byte in 0x80..=0xFF {
@@ -165,7 +165,8 @@ mod tests {
         }
     }
 
-    /// The regular expression of ws took minutes for such a line (CVE-2021-32640).
+    /// The Node.js library `ws` parsed this header with a regular expression, which took minutes for a long run of
+    /// spaces (CVE-2021-32640).
     #[test]
     fn ws_sec19_a_line_of_spaces_is_read_once() {
         let line = [b" ".repeat(32 << 10), b"a".to_vec(), b" ".repeat(32 << 10), b";b".to_vec()].concat();

@@ -59,7 +59,8 @@ fn ws_sec_forwarded_spoofed_entries_are_left_of_the_truth() {
         "http",
         "inner:4000",
     );
-    // The client claims to be a proxy. The address that the real proxy has seen counts.
+    // The client has sent the address of a trusted proxy as the first entry. The result is still the address that the
+    // real proxy has appended.
     check(trust, &[("x-forwarded-for", "10.0.0.5, 192.0.2.7")], "192.0.2.7:0", "http", "inner:4000");
     // All entries are trusted, so the leftmost one is the client.
     check(trust, &[("x-forwarded-for", "10.1.1.1, 10.2.2.2")], "10.1.1.1:0", "http", "inner:4000");

@@ -38,7 +38,7 @@ fn parts(sequence: AnyRef<'_>) -> impl Iterator<Item = AnyRef<'_>> {
     std::iter::from_fn(move || reader.as_mut()?.decode().ok())
 }
 
-/// RFC 5280 §4.1.2.5 has one form for the years up to 2049, and one for later years.
+/// Reads a date of a certificate. RFC 5280 §4.1.2.5 has one form for the years up to 2049, and one for later years.
 fn date(value: AnyRef<'_>) -> Option<DateTime> {
     let short = UtcTime::try_from(value).map(|time| time.to_date_time());
     short.or_else(|_| GeneralizedTime::try_from(value).map(|time| time.to_date_time())).ok()

@@ -17,15 +17,16 @@ pub(super) struct SessionClaims {
     end: EndSession,
     input: Option<Claim>,
     output: Option<Claim>,
-    /// The size of the message that is being copied, once the budget has allowed the copy; otherwise 0.
+    /// The size of the large message that the worker is copying to this session, once the budget has allowed the copy;
+    /// otherwise 0.
     pub(super) copying_bytes: usize,
-    /// The size of the messages that the client has received and still keeps.
+    /// The size of the messages that long polling has taken from the in-memory connection, and still keeps in memory.
     pub(super) kept_bytes: usize,
     /// Whether the worker's next write waits for memory in the budget.
     pub(super) is_waiting: bool,
     /// Whether the worker's next write waits until the client [asks for more messages](Self::is_needed).
     pub(super) is_held: bool,
-    /// The client has a poll open.
+    /// The client has a long-poll request open, which waits for messages.
     pub(super) is_polling: bool,
 }
 
@@ -50,8 +51,8 @@ impl SessionClaims {
         let (budgets, end) = (&self.budgets, &self.end);
         Budget::count(&mut self.input, unread_bytes, || add_holder(&budgets.input, end, "input_budget"));
         let output_bytes = self.copying_bytes + waiting_bytes + self.kept_bytes;
-        // `Budget::count` drops a small claim. A session that waits for memory must keep its claim, or it would lose
-        // its place in the budget's queue.
+        // `Budget::count` drops the `Claim` if little memory is in use. A session that waits for memory must keep its
+        // `Claim`, or it would lose its place in the budget's queue.
         if output_bytes > Claim::UNCOUNTED_BYTES || !self.is_waiting {
             Budget::count(&mut self.output, output_bytes, || add_holder(&budgets.copies, end, "output_budget"));
         } else {
@@ -64,9 +65,10 @@ impl SessionClaims {
         self.is_polling && waiting_bytes + self.kept_bytes == 0
     }
 
-    /// Whether the worker's next `bytes` must wait until the client asks for them. Otherwise clients that have left
-    /// would get memory before active clients, and a burst of small messages would fill the budget with copies that
-    /// nobody reads yet. A control frame does not wait, because a drain waits for the answer to its Close.
+    /// Whether the worker must wait with writing `bytes` until the client polls for them, because the budget has no
+    /// memory to spare. Without this wait, clients that have left would get memory before active clients, and a burst
+    /// of small messages would fill the budget with copies that nobody reads yet. A control frame never waits, because
+    /// a drain needs the client's answer to its Close.
     pub(super) fn holds_back(&mut self, bytes: usize, is_control: bool, waiting_bytes: usize) -> bool {
         let is_answered_now = self.is_polling && self.kept_bytes == 0 && !self.budgets.copies.is_short();
         self.is_held = self.copying_bytes == 0

@@ -14,8 +14,8 @@ use crate::budget::{Budgets, Claim};
 use crate::clock;
 use crate::send_error::SendError;
 
-/// The client's end. It sends and receives complete messages, from any thread. Dropping it closes the connection
-/// without a Close.
+/// The client's end of an in-memory connection. It sends and receives complete messages, from any thread. Dropping it
+/// closes the connection without a Close.
 ///
 /// Only one task at a time can wait for messages, and only one for space or a Pong. If another task waits, it replaces
 /// the first.
@@ -82,9 +82,9 @@ impl MemoryClient {
         self.poll_until(|state| state.pongs >= ping, cx)
     }
 
-    /// As [`poll_pong`](Self::poll_pong), but also returns when the worker has read everything and cannot answer,
-    /// because too many messages wait for the client. The worker reads only while little is queued in the connection's
-    /// output.
+    /// As [`poll_pong`](Self::poll_pong), but also returns when the worker has read everything and cannot write the
+    /// Pong, because too many messages wait for the client. A client that receives nothing is still slowed down,
+    /// because the worker reads only while little is queued in the connection's output.
     ///
     /// # Errors
     /// [`SendError::Closed`] if the connection is closed before that.
@@ -114,8 +114,8 @@ impl MemoryClient {
                 return Poll::Ready(message);
             }
             woken.receiver = wait_in(&mut state.receiver, cx);
-            // Wake the worker, so that it asks the budget for memory again. That call ends the stalled holders that
-            // keep this client waiting.
+            // Wake the worker, so that it asks the budget for memory again. That request makes the budget end other
+            // clients that hold much memory and free none, and so keep this client waiting.
             if state.waits_for_budget() {
                 woken.worker = state.worker.take();
             }
@@ -168,14 +168,14 @@ impl MemoryClient {
         self.0.lock().charges = Some(Box::new(SessionClaims::new(budgets, end)));
     }
 
-    /// Sets how many bytes of its received messages the client still keeps. Received messages count in the budget until
-    /// this call releases them.
+    /// Sets how many bytes of the received messages the caller still keeps in memory. Received messages count in the
+    /// server's budget until this call lowers the number.
     pub fn set_kept_bytes(&self, bytes: usize) {
         change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.kept_bytes = bytes));
     }
 
-    /// Sets whether the client has a poll open. If the budget is nearly used up, only a client with an open poll gets
-    /// copies of messages.
+    /// Sets whether the client has a long-poll request open. If the budget is nearly used up, only a client with an
+    /// open request gets copies of messages.
     pub fn set_polling(&self, is_polling: bool) {
         change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.is_polling = is_polling));
     }
@@ -211,7 +211,8 @@ impl MemoryClient {
         })
     }
 
-    /// An empty claim for a further copy of received messages, if the client counts in a budget.
+    /// Returns an empty `Claim`, with which the caller can count a further copy of the received messages in the
+    /// server's budget. `None` if this client's memory is not counted.
     #[must_use]
     pub fn claim_output(&self) -> Option<Claim> {
         Some(self.0.lock().charges.as_mut()?.output().sibling())
@@ -223,7 +224,8 @@ impl MemoryClient {
         self.0.lock().transfer = time.map(|time| Transfer { until: clock::now() + time, has_urgent_input: false });
     }
 
-    /// Until the current transfer ends, the worker reads the client's messages even if much output is queued.
+    /// Makes the worker read the client's messages even if much output is queued, until the transfer that
+    /// `set_transfer` has begun is over.
     pub fn read_during_transfer(&self) {
         change(&self.0, |state, woken| {
             if let Some(transfer) = &mut state.transfer {

@@ -29,7 +29,8 @@ pub(super) struct MemoryState {
     pub(super) unfinished: Vec<u8>,
     pub(super) messages: VecDeque<OwnedMessage>,
     pub(super) waiting_bytes: usize,
-    /// See [`MemoryClient::receive_as_lines`](super::MemoryClient::receive_as_lines).
+    /// The client receives payloads in pieces, with a line break after each message; see
+    /// [`MemoryClient::receive_as_lines`](super::MemoryClient::receive_as_lines).
     pub(super) takes_lines: bool,
     pub(super) pings: u64,
     pub(super) pongs: u64,
@@ -39,7 +40,7 @@ pub(super) struct MemoryState {
     pub(super) closed: Option<CloseFrame>,
     /// The client sends nothing more.
     pub(super) has_hung_up: bool,
-    /// The worker has dropped its end.
+    /// The worker has dropped its end of the connection, or the client has aborted the connection.
     pub(super) is_over: bool,
     pub(super) transfer: Option<Transfer>,
     /// Counts the connection's memory in the server's budgets. Only long polling sets this.
@@ -73,8 +74,8 @@ impl Drop for PendingWakers {
     }
 }
 
-/// Changes the state. Tasks are woken after the lock is released, because a waker may use the connection at once. For
-/// this, `woken` must be declared before the guard.
+/// Locks the state and calls `change` with it. Tasks are woken only after the lock is released, because a waker may use
+/// the connection at once. So `woken`, which wakes them when it is dropped, must be declared before the lock's guard.
 pub(super) fn change<R>(
     shared: &Mutex<MemoryState>,
     change: impl FnOnce(&mut MemoryState, &mut PendingWakers) -> R,
@@ -182,7 +183,8 @@ impl MemoryState {
         self.unfinished.shrink_to_fit();
     }
 
-    /// Decodes the next part of `input`, and returns its size. If the client takes lines, payloads go to `lines`.
+    /// Decodes the next part of `input`, and returns its size. If `takes_lines` is set, payloads are appended to
+    /// `lines` instead of being queued as messages.
     fn decode(&mut self, input: &mut [u8], lines: &mut Vec<u8>) -> Result<usize, ProtocolError> {
         let (count, received) = match self.takes_lines {
             false => self.protocol.handle_input(input, &mut self.unread)?,

@@ -17,8 +17,9 @@ use crate::clock;
 pub struct MemoryStream(pub(super) Arc<Mutex<MemoryState>>);
 
 impl MemoryStream {
-    /// The transfer of the client's last messages to its remote peer, unless its time is over. A wait for memory in the
-    /// budget also counts as a transfer, because the delay is not the client's fault.
+    /// Returns `Some` while the client is passing its last messages on to a remote peer, as long polling does with a
+    /// response, and the time for that is not over. Also returns `Some` while the client waits for memory in the
+    /// budget, because that delay is not the client's fault either.
     pub(crate) fn transfer(&self) -> Option<Transfer> {
         let state = self.0.lock();
         if state.waits_for_budget() {
@@ -84,7 +85,8 @@ impl AsyncWrite for MemoryStream {
         Poll::Ready(Ok(()))
     }
 
-    /// The server closes the connection first (RFC 6455 §7.1.1), then the client.
+    /// Ends the client's sending side, too, as a real client does after the server has closed the connection (RFC 6455
+    /// §7.1.1).
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         change(&self.0, |state, woken| {
             state.has_hung_up = true;
@@ -104,8 +106,9 @@ impl Drop for MemoryStream {
     }
 }
 
-/// Whether `bytes`, which begin with a frame, hold little more than a Pong and a Close. The opcodes of control frames
-/// have their highest bit set (RFC 6455 §5.5).
+/// Whether `bytes`, which must start at a frame boundary, begin with a control frame and are about as short as a Pong
+/// and a Close together. Later frames are not checked. The opcodes of control frames have their highest bit set (RFC
+/// 6455 §5.5).
 fn are_control_frames(bytes: &[u8]) -> bool {
     bytes.len() <= 256 && bytes.first().is_some_and(|first| first & 0x08 != 0)
 }

@@ -153,8 +153,8 @@ fn input_may_come_in_pieces_of_any_size_and_be_asked_for_so() {
     }
 }
 
-/// The socket reports the second message only once, while the first is still being read. So a read of buffered input
-/// must not claim that the socket is empty.
+/// The second message arrives while the first is still being read, and the kernel reports it only once. So a read that
+/// returns only buffered input must not set `is_drained`, or the second message would never be read.
 #[test]
 fn a_read_of_held_input_does_not_drain_the_stream() {
     for first in [&["one record"][..], &["two r", "ecords"]] {

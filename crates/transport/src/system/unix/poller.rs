@@ -13,7 +13,7 @@ use tokio::io::unix::AsyncFd;
 use super::Socket;
 use crate::system::ReadinessEvent;
 
-/// The sockets of one worker.
+/// Reports which sockets of one worker are ready.
 pub(crate) struct Poller {
     /// This field comes first, so that it is dropped before the descriptor that it watches.
     watch: Option<AsyncFd<RawFd>>,
@@ -28,7 +28,7 @@ impl Poller {
         Ok(Self { watch: None, poll: mio::Poll::new()? })
     }
 
-    /// Call this first, on the runtime of the worker.
+    /// Makes tokio watch this poller. Call this before the other methods, on the runtime of the worker.
     pub(crate) fn start(&mut self) -> io::Result<()> {
         self.watch = Some(watch(self.poll.as_raw_fd(), tokio::io::Interest::READABLE)?);
         Ok(())

@@ -21,11 +21,11 @@ pub(super) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<DeliveryPr
     parse(answer.get(..count)?)
 }
 
-/// `struct nlmsghdr`.
+/// The size of the kernel's `struct nlmsghdr`.
 const HEADER_BYTES: usize = 16;
-/// `struct inet_diag_req_v2`.
+/// The size of the kernel's `struct inet_diag_req_v2`.
 const REQUEST_BYTES: usize = 56;
-/// `struct inet_diag_msg`.
+/// The size of the kernel's `struct inet_diag_msg`.
 const MESSAGE_BYTES: usize = 72;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const NLM_F_REQUEST: u16 = 1;
@@ -56,7 +56,7 @@ fn request(local: SocketAddr, peer: SocketAddr) -> [u8; HEADER_BYTES + REQUEST_B
     put(&octets(peer.ip()));
     let interface = if let SocketAddr::V6(peer) = peer { peer.scope_id() } else { 0 };
     put(&interface.to_ne_bytes());
-    // INET_DIAG_NOCOOKIE.
+    // INET_DIAG_NOCOOKIE: find the socket by its addresses alone, not by the kernel's id for it.
     put(&[0xFF; 8]);
     bytes
 }
@@ -77,14 +77,15 @@ fn parse(answer: &[u8]) -> Option<DeliveryProgress> {
     if u16_at(answer, 4)? != SOCK_DIAG_BY_FAMILY {
         return None;
     }
-    // `idiag_wqueue`.
+    // The field `idiag_wqueue`: the written bytes that the peer has not acknowledged.
     let waiting = u32_at(answer, HEADER_BYTES + 60)?;
     let mut attributes = answer.get(HEADER_BYTES + MESSAGE_BYTES..)?;
     loop {
         let (length, kind) = (usize::from(u16_at(attributes, 0)?), u16_at(attributes, 2)?);
         if kind == INET_DIAG_INFO {
             let info = attributes.get(4..length)?;
-            // `tcpi_last_ack_recv` and `tcpi_bytes_acked` (Linux 4.1).
+            // The fields `tcpi_last_ack_recv` (milliseconds since the last acknowledgement) and `tcpi_bytes_acked`,
+            // which exists since Linux 4.1.
             let silence = Duration::from_millis(u32_at(info, 56)?.into());
             return Some(DeliveryProgress { waiting, acknowledged: u64_at(info, 120)?, silence });
         }

@@ -12,7 +12,7 @@ use tokio::io::Interest;
 use super::Socket;
 use crate::system::ReadinessEvent;
 
-/// The sockets of one worker. Its methods are those of the poller for Unix.
+/// Reports which sockets of one worker are ready. It has the same methods as the `Poller` for Unix.
 pub(crate) struct Poller(Arc<Mutex<ReadinessQueue>>);
 
 /// The events for a worker. A socket waits for an event only after the worker has found it empty or full, so the queue

@@ -24,7 +24,7 @@ pub(crate) struct Socket(SocketRegistration);
 enum SocketRegistration {
     Free(TcpStream),
     Watched(Box<RegisteredStream>),
-    /// tokio has failed to take or to return the stream, and has closed it.
+    /// Registering the stream with tokio, or deregistering it, has failed, and tokio has closed the stream.
     Lost,
 }
 
@@ -138,7 +138,7 @@ impl Socket {
     }
 }
 
-/// The readiness of the socket.
+/// Methods that ask tokio to report when the socket is ready.
 impl Socket {
     /// Makes the runtime of this thread watch the socket.
     pub(super) fn watch(&mut self, wakers: Option<[Waker; 2]>) -> io::Result<()> {

@@ -10,13 +10,14 @@ use crate::id::WorkerId;
 use crate::worker::inbox::Workers;
 use crate::worker::turn::Turn;
 
-/// The time between two checks.
+/// How often the watchdog thread checks what each worker is doing.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// After this many checks at which all workers slept, the thread sleeps until a worker wakes it.
 const MAX_IDLE_CHECKS: u32 = 50;
-/// An activity blocks its worker if the thread sees it at this many checks in a row.
+/// A callback or other work counts as blocking its worker if the watchdog thread sees it at this many checks in a row.
 const BLOCKING_CHECKS: u32 = 3;
-/// A worker is stuck if it stays in one activity for this time. The messages of one read are one activity.
+/// A worker is stuck if it stays in one `WorkerActivity`, such as one callback, for this time. The callbacks for all
+/// messages of one read count as one.
 const STUCK: Duration = Duration::from_secs(5);
 
 /// Starts the watchdog thread, and returns a [`Watchdog`] for each of the `workers`. If the thread cannot start, the

@@ -78,12 +78,12 @@ impl Watchdog {
     pub(crate) fn observe(&self, runtime: &mut tokio::runtime::Builder) {
         let (observed, thread) = (self.observed.clone(), self.thread.clone());
         let count = move || {
-            // See `WatchdogThread::sleep` for the ordering.
+            // `SeqCst` ensures that the watchdog thread misses no wake-up; see `WatchdogThread::sleep`.
             if observed.wakes.fetch_add(1, Ordering::SeqCst).is_multiple_of(2) {
                 thread.wake_if_asleep();
             }
         };
-        // The worker is awake from the start.
+        // Count one wake-up now, because the thread is awake from the start and the runtime reports only changes.
         count();
         runtime.on_thread_park(count.clone()).on_thread_unpark(count);
     }
