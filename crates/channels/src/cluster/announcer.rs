@@ -84,7 +84,7 @@ impl Cluster {
         }
     }
 
-    /// Sends to the node `to`, or to all. Returns whether the adapter has taken the announcement.
+    /// Sends `announcement` to the node `to`, or to all nodes. Returns whether the adapter has accepted it.
     pub(super) fn send_announcement(&self, to: Option<&str>, announcement: &Announcement) -> bool {
         // The topic is random, because an older release would deliver the envelope to any client that joins this topic.
         let topic = format!("phx_node:{:016x}", random_u64());

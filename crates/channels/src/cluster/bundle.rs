@@ -36,7 +36,7 @@ struct Bundle<'a> {
 }
 
 impl BatchMessage {
-    /// The envelope of this message alone.
+    /// Encodes this broadcast as an envelope of its own, without the rest of its batch.
     pub(crate) fn envelope(&self, cluster: &Cluster) -> Result<Bytes, TooLarge> {
         cluster.envelope(&self.topic, &self.event, PayloadRef::Json(&self.payload))
     }

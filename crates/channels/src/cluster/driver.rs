@@ -23,24 +23,25 @@ use crate::telemetry::Telemetry;
 /// and its supervisor is waiting.
 const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The time between two warnings about messages that were given up, or about falling behind the log.
+/// The time between two warnings that the node has given up appending messages, or has fallen behind the shared log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// The limits of the log for messages that the broker appends itself, such as broadcasts from SQL. They need space
 /// until all nodes have read them, even if no history keeps them.
 const BROKER_LIMITS: LogLimits = LogLimits::new(KEPT_FOR, 64 << 20);
 
-/// Reports the result to the sender of a message.
+/// Tells the sender of a message whether the broker has appended it to the shared log.
 type ConfirmSender = oneshot::Sender<Result<(), Unconfirmed>>;
 
-/// Receives the result of a message. The channel closes without a result if the adapter is closed.
+/// Receives whether the broker has appended a message to the shared log. Closes without a result if the adapter is
+/// closed.
 pub(crate) type ConfirmReceiver = oneshot::Receiver<Result<(), Unconfirmed>>;
 
 /// The broker has not confirmed a message in time.
 #[derive(Debug)]
 pub(crate) struct Unconfirmed;
 
-/// Where the messages of the shared log go.
+/// Delivers the messages that the driver has read from the shared log to this node's tasks and workers.
 pub(crate) trait Destination: Send + 'static {
     /// Delivers a message to the subscriptions of tasks. Called for each message, in the order of the log.
     fn deliver_to_tasks(&self, broadcast: &Broadcast);
@@ -67,7 +68,7 @@ pub(crate) struct SharedLogDriver {
     outbox: Mutex<Option<Outbox<ConfirmSender>>>,
     /// Wakes the task that appends: something was added to the outbox, or a message for other nodes may be due.
     filled: Arc<Notify>,
-    /// Notified after each step of the outbox, and when the adapter is closed.
+    /// Notified after each attempt to append, whenever messages are given up, and when the adapter is closed.
     settled: Notify,
     /// Whether the reader has read the old entries of the log.
     has_read: AtomicBool,
@@ -129,8 +130,8 @@ impl SharedLogDriver {
         }
     }
 
-    /// Whether [`is_live`](Self::is_live) has ever been `true`. The node may be reading a replaced log from the start
-    /// now.
+    /// Whether the node has ever finished reading the old entries of the log. Unlike [`is_live`](Self::is_live), this
+    /// stays `true` while the node reads a replaced log from the start.
     pub(crate) fn has_been_live(&self) -> bool {
         self.has_been_live.load(Ordering::Relaxed)
     }
@@ -202,8 +203,9 @@ impl SharedLogDriver {
         }
     }
 
-    /// Waits until the log has this node's checkpoint and its reports of gaps, or the broker confirms nothing any more.
-    /// A node finishes them before it ends, because there may be no other node that would write them.
+    /// Waits until the log has this node's checkpoint and its reports of broadcasts that have bypassed the log, or
+    /// until the broker stops confirming entries. A node writes these before it ends, because there may be no other
+    /// node that would write them.
     pub(crate) async fn finish_notes(&self) {
         self.feed.handle_ending();
         let begun = Instant::now();
@@ -281,8 +283,9 @@ impl SharedLogDriver {
         Some(look_at)
     }
 
-    /// Whether the node has read the old entries of the log, and knows the other nodes, whose broadcasts may have
-    /// bypassed its histories.
+    /// Whether the node may become ready, apart from checkpoints. It must have read the old entries of the log. The
+    /// other nodes must also have had time to announce themselves, because their broadcasts may have bypassed its
+    /// histories.
     fn may_settle(&self) -> bool {
         self.has_read.load(Ordering::Relaxed) && self.nodes.have_answered()
     }

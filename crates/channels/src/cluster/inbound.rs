@@ -112,7 +112,8 @@ impl Inbound {
         Ok(())
     }
 
-    /// Makes a broadcast that has come in `envelope`.
+    /// Creates the `Broadcast` for a message that has come in `envelope`. If a history of this node should have kept
+    /// the message, records a gap.
     fn broadcast(&self, envelope: &Envelope, topic: Topic, event: &str, payload: Payload) -> Broadcast {
         self.nodes.handle_broadcast(envelope.origin(), &topic, event);
         self.local.broadcast(topic, event, payload, None)

@@ -78,7 +78,7 @@ pub enum Claim {
         /// The name of the node that has begun that lease.
         node: String,
     },
-    /// The lease that claims has ended, or was begun in another epoch.
+    /// The lease that was passed to `claim` has ended, or was begun in another epoch: before the broker lost its data.
     NoLease,
 }
 

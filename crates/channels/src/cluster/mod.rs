@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Cluster ─► Envelope ─► Adapter ─► broker ─► Adapter ─► Inbound ─► delivery
-//!                                                           └─────► the inbox of a Subsystem
+//!                                                           └─────► the handler of a Subsystem
 //! ```
 //!
 //! An [`Adapter`] carries envelopes. A node never waits for its adapter, and does no work for other nodes if it has no

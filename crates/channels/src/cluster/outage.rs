@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::OutageCauses;
 
-/// How long calls must fail before they count as refused. Shorter failures are normal, for example while the broker's
-/// servers elect a leader.
+/// How long calls to the shared log must fail before the broker counts as refusing it. Shorter failures are normal, for
+/// example while the broker's servers elect a leader.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A kind of call to the log. A broker can refuse one kind and accept the others.
@@ -15,13 +15,14 @@ pub(crate) enum SharedLogCall {
     Read,
 }
 
-/// See the [module](self).
+/// Tracks whether the broker refuses the shared log, and decides when the node logs a warning about that.
 #[derive(Debug, Default)]
 pub(crate) struct SharedLogOutage {
     /// Since when each kind of [`SharedLogCall`] has been failing.
     failing_since: [Option<Instant>; 2],
-    /// `Some` while the broker counts as refusing the log. The node warns only of the errors of this kind of call until
-    /// such a call succeeds, because a broker may word the same cause differently for each kind.
+    /// `Some` while the broker counts as refusing the log. Holds one kind of call (append or read), and the causes that
+    /// the node has warned of. Until such a call succeeds, the node warns only of its errors, because a broker may word
+    /// the same cause differently for the other kind.
     reported: Option<(SharedLogCall, OutageCauses)>,
 }
 
@@ -30,7 +31,8 @@ impl SharedLogOutage {
         self.reported.is_some()
     }
 
-    /// Returns whether to warn now. The adapter itself warns of a lost connection.
+    /// Records that a call to the shared log has failed, and returns whether to log a warning now. A lost connection
+    /// causes no warning, because the adapter logs one itself.
     pub(crate) fn handle_failure(
         &mut self,
         call: SharedLogCall,
@@ -50,7 +52,8 @@ impl SharedLogOutage {
         *reported == call && causes.admit(error, now)
     }
 
-    /// Returns whether this ends an outage that the node has warned of.
+    /// Records that a call to the shared log has succeeded. Returns whether this ends an outage that the node has
+    /// warned of.
     pub(crate) fn handle_success(&mut self, call: SharedLogCall) -> bool {
         self.failing_since[call as usize] = None;
         self.failing_since == [None; 2] && self.reported.take().is_some()

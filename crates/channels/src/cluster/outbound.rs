@@ -41,7 +41,8 @@ impl Cluster {
         &self.adapter
     }
 
-    /// The leases of the adapter, which is asked only once. The first call must come before the adapter starts.
+    /// The adapter's interface for leases. The first call fetches it from the adapter, and must come before the adapter
+    /// starts.
     pub(crate) fn leases(&self) -> Option<Arc<dyn Leases>> {
         let connected = |leases| Arc::new(ConnectedLeases { adapter: self.adapter.clone(), leases }) as Arc<dyn Leases>;
         self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION).map(connected)).clone()

@@ -7,7 +7,7 @@ use wingbeat_phoenix::events;
 
 use crate::envelope::Envelope;
 
-/// See the [module](self).
+/// A part of a node that exchanges messages of its own with the same part of the other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subsystem {
     Presence,
@@ -48,7 +48,7 @@ pub(super) struct SubsystemHandlers([OnceLock<SubsystemHandler>; Subsystem::ALL.
 
 impl SubsystemHandlers {
     /// # Panics
-    /// If `subsystem` has an inbox already.
+    /// If `subsystem` has a handler already.
     pub(super) fn register(&self, subsystem: Subsystem, inbox: SubsystemHandler) {
         assert!(self.0[subsystem as usize].set(inbox).is_ok(), "an endpoint starts once");
     }

@@ -21,7 +21,7 @@ use crate::worker::{LocalDelivery, TopicCount, add_up, count_topics, post};
 /// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The number of topics in an answer. Those with the most members are chosen.
+/// The most topics in a node's answer to a survey. The node chooses the topics with the most members.
 const MAX_TOPICS: usize = 10_000;
 
 /// The payload of a survey message. The topic of the envelope is the id of the question.
@@ -54,7 +54,7 @@ impl Drop for SurveyGuard<'_> {
 }
 
 impl Surveys {
-    /// Answers the surveys of other nodes for as long as the result exists.
+    /// Creates the `Surveys` of this node. It answers the requests of other nodes until it is dropped.
     pub(crate) fn new(cluster: Arc<Cluster>, local: Arc<LocalDelivery>) -> Arc<Self> {
         let surveys = Arc::new(Self { cluster, local, questions: Mutex::default() });
         let weak = Arc::downgrade(&surveys);

@@ -1,5 +1,5 @@
 //! A message to all members of a topic. It is encoded at most once for each serializer, and all workers send the same
-//! bytes. A [`SubscriberId`] identifies its sender, which does not get it.
+//! bytes. With `broadcast_from`, a [`SubscriberId`] identifies the sender, which does not get the message.
 
 use std::fmt;
 use std::sync::Arc;
@@ -152,7 +152,7 @@ impl Broadcast {
         self.0.except.is_some_and(|except| except.who == subscriber.who)
     }
 
-    /// The channel that must not get the broadcast.
+    /// The channel that has sent the broadcast with `broadcast_from`, and so must not get it.
     pub(crate) fn except(&self) -> Option<MemberId> {
         match self.0.except {
             Some(SubscriberId { who: SubscriberKind::Channel(member), .. }) => Some(member),
@@ -248,7 +248,8 @@ impl SubscriberId {
         Self { who: SubscriberKind::Task(id), author: None }
     }
 
-    /// The sender id that the server assigns to a client that joins as `member`.
+    /// The sender id that the server assigns to a client that joins as `member`. Histories store this id with the
+    /// client's messages, so that the client does not get them back after a reconnect.
     pub(crate) fn author_of(member: MemberId) -> Author {
         Self::channel(member, None).author()
     }

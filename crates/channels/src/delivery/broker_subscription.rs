@@ -9,14 +9,15 @@ use wingbeat_phoenix::Topic;
 /// What delivery needs from a broker. The methods follow the rules of
 /// [`Adapter::subscribe`](crate::Adapter::subscribe).
 pub(crate) trait TopicBroker: Send + Sync {
-    /// This node needs `topic`. Returns a future if the broker does not have the subscription yet.
+    /// Subscribes this node to `topic` at the broker. If the broker does not have the subscription yet, returns a
+    /// future that waits for it.
     fn subscribe(&self, topic: &str) -> Option<Confirmation>;
 
     /// Ends one call of [`subscribe`](Self::subscribe).
     fn unsubscribe(&self, topic: &str);
 }
 
-/// Yields `false` if the broker refuses the subscription.
+/// A future that waits for the broker to answer a subscription. It yields `false` if the broker refuses.
 pub(crate) type Confirmation = Pin<Box<dyn Future<Output = bool> + Send>>;
 
 /// A guard for one call of [`TopicBroker::subscribe`]. Dropping it unsubscribes. Without a broker it holds `None`.

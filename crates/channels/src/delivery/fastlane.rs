@@ -54,8 +54,8 @@ pub(crate) fn send_to_all(broadcast: &Broadcast, members: &TopicMembers, turn: &
     send(broadcast, members, |_| true, turn);
 }
 
-/// Sends `broadcast` to each of `members` by the delivery path that `path` returns for the member. That must be the
-/// path of the member's own delivery rules, `Direct` or `Nowhere`.
+/// Sends `broadcast` to each of `members` in the way that `path` returns for the member. `path` may override a member's
+/// delivery rules only with `Direct` or `Nowhere`.
 pub(crate) fn send_along(
     path: impl Fn(&Member) -> DeliveryPath,
     broadcast: &Broadcast,
@@ -157,7 +157,8 @@ fn send_droppable(
 ) {
     let except = broadcast.except();
     for (lane, slow) in registry.dropping(members, broadcast.event()) {
-        // The key of the broadcast is computed at most once, and only if a client is slow.
+        // Compute how the broadcast may be dropped at most once, and only if a client is slow. That may call the
+        // application's function for the key of `WhenSlow::LatestByKey`.
         let shedding = OnceCell::new();
         for serializer in members.serializers() {
             let wants = |member: &&Member| {

@@ -44,8 +44,8 @@ use crate::serializers::{SerializerId, encode};
 pub struct Intercepted {
     broadcast: Broadcast,
     frames: PushFrames,
-    /// Caches how the broadcast may be dropped for slow clients, with the memory address of the policy that this holds
-    /// for.
+    /// Caches how the broadcast may be dropped for slow clients. The number is the memory address of the `SlowPolicy`
+    /// for which that was computed.
     shedding: OnceLock<(usize, Shedding)>,
     /// The results of [`once`](Self::once). Each type of key has its own map from keys to results.
     views: Mutex<HashMap<TypeId, Box<dyn Any + Send>>>,

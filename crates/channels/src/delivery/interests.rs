@@ -1,8 +1,9 @@
 //! Records which workers need the broadcasts of a topic, so that a broadcast wakes only those workers.
 //!
-//! A worker registers an [`Interest`] before it calls `join`, and ends it after the last member has left. So an entry
-//! may stay too long, which costs a needless wake-up, but it is never missing. The table stores topics by their hash,
-//! and workers by their index modulo 64. A collision of either only causes needless wake-ups.
+//! A worker registers an [`Interest`] in a topic before it calls a channel's `join`, and unregisters after the last
+//! member has left. So an entry may stay too long, which costs a needless wake-up, but it is never missing. The table
+//! stores topics by their hash, and workers by their index modulo 64. A collision of either only causes needless
+//! wake-ups.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -41,14 +42,14 @@ impl BitOr for WorkerSet {
     }
 }
 
-/// See the [module](self).
+/// A table of the workers that need the broadcasts of each topic; see the [module](self).
 pub(crate) struct Interests {
     /// Hashes topics with a random key, because clients choose the topics and could otherwise cause collisions.
     hasher: RandomState,
     shards: [InterestShard; SHARDS],
 }
 
-/// One part of the table, with its own lock. Each shard has its own cache line.
+/// One part of the table [`Interests`], with its own lock and its own cache line.
 #[derive(Default)]
 #[repr(align(128))]
 struct InterestShard(RwLock<InterestTable>);
@@ -116,7 +117,8 @@ impl Interests {
         }
     }
 
-    /// The shard for a hash. It is chosen by the middle bits, because a `HashMap` uses the lowest and the highest bits.
+    /// The part of the table that holds the topic with this hash. The middle bits of the hash choose the part, because
+    /// the part's `HashMap` uses the lowest and the highest bits.
     fn shard(&self, hash: u64) -> &RwLock<InterestTable> {
         &self.shards[(hash >> 32) as usize % SHARDS].0
     }
@@ -135,8 +137,8 @@ impl std::fmt::Debug for Interests {
 }
 
 impl Interest {
-    /// Consumes the guard without ending the registration; [`KeptInterests::end`] ends it later. Storing the guard
-    /// would make each topic of a registry larger.
+    /// Consumes the guard without ending the worker's registration; [`KeptInterests::end`] ends it later. The
+    /// `Registry` then needs no guard for each topic, which saves memory.
     pub(super) fn keep(mut self) -> KeptInterests {
         KeptInterests { interests: self.interests.take().expect("only this takes it"), worker: self.worker }
     }

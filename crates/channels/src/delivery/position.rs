@@ -37,8 +37,8 @@ impl Position {
     /// The position right before this one. A replay that starts there begins with the message at `self`.
     pub(crate) fn just_before(self) -> Self {
         let place = match self.place {
-            // Keeping `mark` for the previous entry is correct: only the log of a single node has messages with the
-            // index 0, and all its entries have the same mark.
+            // Keeping `mark`, the entry's random identifier, for the previous entry is correct: only the log of a
+            // single node has messages with the index 0, and all its entries have the same mark.
             LogPlace { offset, index: 0 } => LogPlace::end_of(offset.saturating_sub(1)),
             LogPlace { offset, index } => LogPlace { offset, index: index - 1 },
         };
@@ -76,13 +76,13 @@ impl FromStr for Position {
 pub(crate) struct Author(u64);
 
 impl Author {
-    /// Makes a new sender id from `who`, for a client that has joined without a sender id.
+    /// Makes a new sender id by hashing `who`, which identifies a channel or a subscription that has no sender id yet.
     pub(crate) fn new(who: impl Hash) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         Self(HASHER.hash_one(who))
     }
 
-    /// Reads the form that is stored in the shared log; `None` for 0.
+    /// Reads a sender id from the number that the shared log stores. The number 0 stands for `None`.
     pub(crate) fn from_bits(bits: u64) -> Option<Self> {
         (bits != 0).then_some(Self(bits))
     }

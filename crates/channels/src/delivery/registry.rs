@@ -114,7 +114,7 @@ pub(crate) struct Registry {
     interests: OnceCell<KeptInterests>,
     /// By topic, the channels that have subscribed to it besides their own topic.
     listeners: RefCell<HashMap<Topic, HashMap<MemberId, ListeningChannel>>>,
-    /// The delivery rules of each [`DeliveryLane`]; lane 1 is at index 0.
+    /// The sets of delivery rules that members use. A [`DeliveryLane`] with the number n refers to the index n - 1.
     rules: RefCell<Vec<LaneRules>>,
 }
 
@@ -231,7 +231,7 @@ impl Registry {
         DeliveryLane(u16::try_from(place + 1).expect("fewer than 65,536 rules of events"))
     }
 
-    /// How `event` reaches members in `lane`.
+    /// How `event` reaches the members whose delivery rules have the number `lane`.
     pub(crate) fn path(&self, lane: DeliveryLane, event: &str) -> DeliveryPath {
         match lane {
             DeliveryLane::FAST => DeliveryPath::Direct,
@@ -240,7 +240,7 @@ impl Registry {
         }
     }
 
-    /// Whether `event` reaches members in `lane` at all.
+    /// Whether `event` reaches the members whose delivery rules have the number `lane`, in any way.
     pub(crate) fn hears(&self, lane: DeliveryLane, event: &str) -> bool {
         self.path(lane, event) != DeliveryPath::Nowhere
     }
@@ -262,7 +262,8 @@ impl Registry {
         lanes.into_iter().filter_map(how).collect()
     }
 
-    /// Adds a subscription of `member` to `topic`. It ends when `wanted` is dropped.
+    /// Subscribes the channel `member` to `topic`, besides its own topic. The subscription ends when the `Arc` behind
+    /// `wanted` is dropped.
     pub(crate) fn listen(&self, topic: &Topic, member: MemberId, wanted: &Weak<()>) {
         if wanted.strong_count() == 0 {
             return;
@@ -288,7 +289,7 @@ impl Registry {
         }
     }
 
-    /// Calls `tell` for each subscription to `topic`, and removes those that have ended.
+    /// Calls `tell` with the channel of each subscription to `topic`, and removes the subscriptions that have ended.
     pub(crate) fn listeners(&self, topic: &Topic, mut tell: impl FnMut(MemberId)) {
         let mut topics = self.listeners.borrow_mut();
         let Some(listeners) = topics.get_mut(topic) else { return };
@@ -419,7 +420,7 @@ pub(crate) mod tests {
         opened.recv().expect("it opens")
     }
 
-    /// A member whose serializer and lane depend on `instance`.
+    /// A member whose serializer and delivery rules depend on `instance`.
     fn member(connection: ConnectionId, instance: u32, serializers: [SerializerId; 2]) -> Member {
         let lane = if instance.is_multiple_of(3) { DeliveryLane(1) } else { DeliveryLane::FAST };
         let id = MemberId { connection, instance };

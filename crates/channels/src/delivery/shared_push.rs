@@ -17,19 +17,21 @@ use crate::serializers::{MAX_SERIALIZERS, SerializerId};
 /// transport would copy it anyway.
 const MIN_BYTES: usize = 16 << 10;
 
-/// The shared parts of the pushes of one payload, by serializer.
+/// Caches, for each serializer, the encoded bytes that all pushes of one large payload have in common.
 #[derive(Default)]
 pub(crate) struct SharedPush(OnceLock<Box<[OnceLock<Option<PushSuffix>>; MAX_SERIALIZERS]>>);
 
-/// The bytes of a push that follow the client's own prefix: with the real payload, and with the payload `{}`.
+/// The end of an encoded push, after the prefix that holds the client's `join_ref`. It is stored twice: encoded with
+/// the real payload, and with the payload `{}`.
 struct PushSuffix {
     of_payload: EncodedMessage,
     of_empty: Vec<u8>,
 }
 
 impl SharedPush {
-    /// Encodes `push` as a prefix and the shared rest. All calls must have the same payload. Returns `None` if the
-    /// caller has to encode the whole message: the payload is small, or the rest depends on the client in this format.
+    /// Encodes `push` in two parts: a prefix for this client, and a rest that all clients share. All calls must have
+    /// the same payload. Returns `None` if the caller has to encode the whole message: the payload is small, or
+    /// `serializer` writes a different rest for each client.
     pub(crate) fn encode(
         &self,
         id: SerializerId,

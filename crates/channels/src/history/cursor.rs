@@ -13,11 +13,11 @@ use super::log::{LogBounds, LogEntry};
 /// it is ready and delivers new messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogCursor {
-    /// The newest entry that was read.
+    /// The offset of the newest entry that the node has read.
     last: u64,
     /// The mark (the random identifier) of the newest entry that was read; `None` if the node has not read any entry.
     mark: Option<u32>,
-    /// The newest entry at the time when the node started.
+    /// The offset of the log's newest entry at the time when the node started.
     last_at_start: u64,
     /// After a new connection, the node reads the entry `last` again to check that the log is still the same.
     verifies: bool,
@@ -52,7 +52,7 @@ impl LogCursor {
         self.mark.is_some()
     }
 
-    /// Whether the node is ready, and its newest entry is the newest of `bounds`.
+    /// Whether the node has read the old entries, and has also read the last entry within `bounds`.
     pub(crate) fn is_at_end(&self, bounds: LogBounds) -> bool {
         self.is_ready() && self.last == bounds.last
     }

@@ -9,7 +9,8 @@ use super::marks::Marks;
 use super::state::LogState;
 use crate::delivery::LogPlace;
 
-/// See the [module](self).
+/// The identifiers of the entries that a node had read before its log was replaced. They show whether the new log is
+/// the former one without its newest entries.
 #[derive(Debug)]
 pub(super) struct FormerLog {
     marks: Marks,

@@ -42,7 +42,7 @@ impl Marks {
         }
     }
 
-    /// Adds the mark of the next entry.
+    /// Adds the mark (the random identifier) of the next log entry.
     pub(crate) fn push(&mut self, mark: u32) {
         match self {
             Self::Same { last, .. } => *last += 1,
@@ -57,7 +57,7 @@ impl Marks {
         }
     }
 
-    /// The mark of an entry, if it is known.
+    /// The mark (the random identifier) of the log entry at `offset`, if it is known.
     pub(crate) fn get(&self, offset: u64) -> Option<u32> {
         match self {
             Self::Same { mark, last } => (offset <= *last).then_some(*mark),
@@ -74,8 +74,9 @@ impl Marks {
             (_, Some(known)) if known == mark => PositionCheck::Known,
             (Self::Each { last, .. }, None) if offset > *last => PositionCheck::Later,
             (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => PositionCheck::Known,
-            // The position comes from a node of an older release that had not read this entry, so the position has no
-            // mark. Accept it: this node has read all later entries, which are all that the client can have missed.
+            // The position comes from a node of an older release that had not read this entry, and so did not know its
+            // mark (its identifier). Accept the position: this node has read all later entries, which are all that the
+            // client can have missed.
             (Self::Each { marks, last, .. }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => {
                 PositionCheck::Known
             }
@@ -83,12 +84,13 @@ impl Marks {
         }
     }
 
-    /// The position of `place`: the place together with the mark of its entry.
+    /// The position of `place`: the place in the log, together with the mark (the random identifier) of its entry.
     pub(crate) fn position(&self, place: LogPlace) -> Position {
         Position { mark: self.get(place.offset).unwrap_or(NO_MARK), place }
     }
 
-    /// The ranges of marks, which also cover old entries. `None` for the log of a single node.
+    /// The marks (the identifiers) of the entries as compact ranges, which also cover older entries. `None` for the log
+    /// of a single node.
     pub(super) fn runs(&mut self) -> Option<&mut MarkRuns> {
         if let Self::Each { runs, .. } = self { Some(runs) } else { None }
     }

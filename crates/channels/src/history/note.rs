@@ -26,10 +26,10 @@ const TOPIC_PREFIX: &str = "phx_log:";
 const JSON: u8 = 0;
 const PART: u8 = 1;
 
-/// An upper bound of the bytes that an entry with a [`CheckpointPart`] has beside those of the checkpoint.
+/// The most bytes that a log entry with a [`CheckpointPart`] takes in addition to the part's content.
 pub(super) const PART_OVERHEAD: usize = 128;
 
-/// See the [module](self).
+/// A message that a node writes into the shared log for the other nodes; see the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Note {
@@ -90,7 +90,7 @@ impl Note {
         (envelope.event() == events::DISCONNECT && envelope.topic().starts_with(TOPIC_PREFIX)).then_some(payload)
     }
 
-    /// `None` if the note is malformed, or of a newer release.
+    /// Decodes a message between nodes. `None` if it is malformed, or of a kind that only a newer release knows.
     pub(super) fn decode(mut payload: Bytes) -> Option<Self> {
         match payload.try_get_u8().ok()? {
             JSON => serde_json::from_slice(&payload).ok(),

@@ -19,8 +19,8 @@ pub struct History {
     pub(super) max_age: Duration,
     pub(super) max_bytes: usize,
     pub(super) without_events: &'static [&'static str],
-    /// Whether each message of this history is followed by a logout in the shared log, as for revoked tokens. No
-    /// history keeps these logouts, and no node may miss one.
+    /// Whether the node sends a logout through the shared log after each message of this history. The history of
+    /// revoked tokens does so. No history keeps these logouts, and no node may miss one.
     pub(crate) has_logouts: bool,
 }
 

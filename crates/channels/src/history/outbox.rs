@@ -104,8 +104,8 @@ struct OutboxMessage<C> {
 #[derive(Debug)]
 struct PendingEntry<C> {
     id: u64,
-    /// Whether the sender has chosen the id, and this is the first attempt. If the broker then knows the id already, it
-    /// has the id from another entry, and this entry will never be in the log.
+    /// Whether the sender has chosen the id, and this is the first attempt. If the broker ignores the entry as a
+    /// duplicate at this attempt, another entry has the same id, and this entry will never be in the log.
     may_be_known: bool,
     bytes: Bytes,
     /// When the last message of the entry was added to the outbox.
@@ -173,7 +173,7 @@ impl<C> Outbox<C> {
         Ok(())
     }
 
-    /// Appends an entry even if no message waits.
+    /// Makes the next step append an entry, which is empty if no message waits.
     pub(crate) fn request_entry(&mut self, now: Instant) {
         self.entry_due_at = now;
     }
@@ -193,7 +193,7 @@ impl<C> Outbox<C> {
         self.note.get_or_insert(note);
     }
 
-    /// The next step. `random` returns the id of a new entry.
+    /// What the task that appends to the log must do next. `random` returns the id of a new entry.
     pub(crate) fn poll_step(&mut self, now: Instant, random: impl FnOnce() -> u64) -> SendStep<C> {
         let expired = self.take_expired(now);
         if !expired.is_empty() {

@@ -35,13 +35,14 @@ pub(crate) trait MemberSink {
     fn with_positions(&mut self) -> Vec<(Topic, Member)>;
 }
 
-/// See the [module](self).
+/// How far one worker has delivered the messages of histories, and which of its members are behind or ahead of that;
+/// see the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct WorkerProgress {
     delivered: Cell<Option<Position>>,
     out_of_step: RefCell<HashMap<Topic, OutOfStep>>,
-    /// A lower bound of the positions of all members that are ahead of the worker. Until the worker passes it, none of
-    /// them needs a check.
+    /// A lower bound of the positions of all members that are ahead of the worker. Until the worker delivers a later
+    /// message, all these members stay ahead, so the worker need not look at them.
     nearest_ahead: Cell<Option<LogPlace>>,
     timer: Cell<AheadTimer>,
     /// The members that have joined again lately, by the sender id that their earlier messages carry.
@@ -117,7 +118,8 @@ impl WorkerProgress {
         }
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout). Ask after each join and each timeout.
+    /// If a timer must be started, returns when it must call [`handle_timeout`](Self::handle_timeout). Call this after
+    /// each join and each timeout.
     pub(crate) fn take_timer(&self) -> Option<Instant> {
         let AheadTimer::Wanted(at) = self.timer.get() else { return None };
         self.timer.set(AheadTimer::Running);
@@ -144,7 +146,7 @@ impl WorkerProgress {
         }
     }
 
-    /// `member` has left.
+    /// Forgets that `member` was behind, ahead or paused, because it has left or is at the worker's position again.
     pub(crate) fn forget(&self, topic: &Topic, member: MemberId) {
         let mut topics = self.out_of_step.borrow_mut();
         if let Some(members) = topics.get_mut(topic)

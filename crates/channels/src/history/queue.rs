@@ -14,23 +14,25 @@ use crate::delivery::{Broadcast, Position, WorkerSet};
 const MAX_ITEMS: usize = 1 << 20;
 const MAX_BYTES: usize = 256 << 20;
 
-/// See the [module](self).
+/// For each worker, the queue of the messages and gaps of histories that it has not delivered yet; see the
+/// [module](self).
 #[derive(Debug)]
 pub(super) struct FeedQueues {
     by_worker: Box<[FeedQueue]>,
     /// The indexes of the queues that are not empty.
     busy: Vec<usize>,
-    /// The position after the newest item; `None` before the first item, and after an [`Item::Pause`].
+    /// The position after the newest queued item; `None` before the first item, and after a [`FeedItem::Pause`].
     last: Option<Position>,
     newest: Serial,
 }
 
-/// The number of an item among all items of a node. Unlike a position, it also grows when the log is replaced.
+/// The serial number of a message or another item in the workers' queues, counted over all workers. Unlike a position,
+/// it keeps growing when the log is replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Serial(u64);
 
 impl Serial {
-    /// A number after all items.
+    /// A number that is higher than that of any queued item.
     pub(super) const MAX: Self = Self(u64::MAX);
 }
 
@@ -73,7 +75,7 @@ impl FeedQueues {
         self.last = item.position();
     }
 
-    /// The workers that have items, and the number of the newest item.
+    /// The workers whose queue is not empty, and the serial number of the item that was queued last.
     pub(super) fn waiting(&self) -> (WorkerSet, Serial) {
         (self.busy.iter().fold(WorkerSet::NONE, |all, worker| all | WorkerSet::of(*worker)), self.newest)
     }

@@ -43,7 +43,7 @@ const MAX_EMPTY_DELAY: Duration = Duration::from_millis(500);
 /// whether the entry is lost.
 const MAX_UNREAD: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// Decides what the node asks the shared log next, and passes the entries to the [`Feed`]; see the [module](self).
 #[derive(Debug)]
 pub(crate) struct SharedLogReader {
     /// `None` until the log has an entry to start with.
@@ -55,12 +55,13 @@ pub(crate) struct SharedLogReader {
     was_empty: bool,
     is_live: bool,
     losses: Vec<Loss>,
-    /// The previous log, kept while the node reads another one from the start.
+    /// What the node remembers of the previous log, while it reads a replaced log from the start.
     former: Option<FormerLog>,
     unread: Arc<Mutex<UnreadEntries>>,
-    /// When the reader last asked for the bounds.
+    /// When the reader last asked the broker for the log's bounds: its first and last offset.
     asked_at: Instant,
-    /// The last offset of the bounds that the broker has returned most recently, until the node has read that entry.
+    /// The offset of the log's newest entry, as the broker has last reported it. `None` once the node has read that
+    /// entry.
     due: Option<u64>,
     /// The node must not miss any entry after this offset. It has read the earlier entries, or they are older than the
     /// node. `None` until the broker has first returned the log's bounds.
@@ -150,7 +151,7 @@ impl SharedLogReader {
         self.is_live
     }
 
-    /// The next step.
+    /// What the task that reads the log must do next.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
         if let Some(id) = self.former.take_if(|_| self.is_live).and_then(|former| former.into_notice(&feed.state())) {
             return ReadStep::Notice { id };
@@ -188,8 +189,8 @@ impl SharedLogReader {
             return;
         }
         self.forget_log(feed, is_behind);
-        // Stop waiting for this node's own unread entries. The log may have dropped them as too old, which is no loss
-        // that other nodes must learn of.
+        // Stop waiting to read back the entries that this node has appended. The log may have dropped them because they
+        // were too old, and the node need not report that to the other nodes as a loss.
         self.unread.lock().forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
             (self.phase, self.not_before) = (ReaderPhase::Empty, now + self.empty_delay);

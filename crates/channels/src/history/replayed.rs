@@ -16,7 +16,7 @@ const MAX_BYTES: usize = 8 << 20;
 /// The cache is cleared after the node has received this many new messages without a replay.
 const MAX_UNUSED: usize = 1_000;
 
-/// See the [module](self).
+/// The messages that were lately replayed to clients, kept as [`Broadcast`]s so that each is encoded only once.
 #[derive(Debug)]
 pub(super) struct ReplayCache {
     context: Arc<BroadcastContext>,
@@ -44,7 +44,7 @@ impl ReplayCache {
         broadcast
     }
 
-    /// The node has got a new message.
+    /// Counts a new message of the log. Clears the cache after [`MAX_UNUSED`] messages without a replay.
     pub(super) fn handle_message(&mut self) {
         self.unused_for = self.unused_for.saturating_add(1);
         if self.unused_for == MAX_UNUSED {

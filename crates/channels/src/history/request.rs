@@ -79,8 +79,8 @@ impl HistoryRequest {
         delivered: Position,
         hears: impl Fn(&KeptRecord) -> bool,
     ) -> Recovery {
-        // The count is 0 for a client that is ahead of this worker, and the worker will not send it those messages
-        // again.
+        // Counts the missed messages after a position. The count is 0 for a client that is ahead of this worker: the
+        // worker will skip the messages that the client has already.
         let count = |after: Position| {
             Some(memory.between(topic, after.place, delivered.place)?.filter(|record| hears(record)).count())
         };
@@ -146,7 +146,7 @@ pub(crate) fn not_kept(request: &HistoryRequest) -> serde_json::Value {
 }
 
 impl RecoveryState {
-    /// The value that clients get.
+    /// The value of the JSON field `state` in the answer that the client gets.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::New => "new",

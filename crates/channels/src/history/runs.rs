@@ -10,11 +10,12 @@ use std::collections::VecDeque;
 /// The most log entries that one [`MarkRun`] describes.
 const MAX_LENGTH: u32 = 1 << 14;
 
-/// How many of the latest runs are searched for one that a new entry continues. Each running node has one such run.
+/// A new log entry may continue one of this many of the latest [`MarkRun`]s. Each running node has one `MarkRun` that
+/// its next entry continues.
 const MAX_OPEN: usize = 256;
 
-/// The number of runs that are kept. Older releases give each entry a random mark, so each of their entries takes a
-/// run.
+/// The number of [`MarkRun`]s that are kept. Older releases give each log entry a random identifier instead of
+/// consecutive ones, so each of their entries takes a whole `MarkRun`.
 const MAX_RUNS: usize = 1 << 16;
 
 /// Log entries of one node whose marks (their identifiers) are consecutive numbers. Entries of other nodes may lie
@@ -27,7 +28,7 @@ pub(super) struct MarkRun {
     pub(super) length: u32,
 }
 
-/// The runs of a log, ordered by their last offsets.
+/// The identifiers of a log's entries, stored as ranges ([`MarkRun`]) that are ordered by their last offsets.
 #[derive(Debug, Default)]
 pub(crate) struct MarkRuns(VecDeque<MarkRun>);
 
@@ -51,12 +52,12 @@ impl MarkRuns {
         later.any(|run| run.first_offset <= offset && mark.wrapping_sub(run.first_mark) < run.length)
     }
 
-    /// The newest runs first.
+    /// All ranges of entries, the newest first.
     pub(super) fn newest(&self) -> impl Iterator<Item = MarkRun> {
         self.0.iter().rev().copied()
     }
 
-    /// Adds the runs of a checkpoint.
+    /// Adds the ranges of older entries that a checkpoint contains.
     pub(super) fn add_older(&mut self, older: Vec<MarkRun>) {
         let mut runs = Vec::from_iter(older.into_iter().chain(self.0.drain(..)));
         runs.sort_unstable();

@@ -73,14 +73,14 @@ pub(crate) struct LogState {
     marks: Marks,
     /// The kept messages of each history, by [`HistoryId`].
     memories: Box<[HistoryMemory]>,
-    /// The newest message, or the newest entry if it has no messages.
+    /// The place in the log of the newest message, or of the newest entry if that entry has no messages.
     last: LogPlace,
     replayed: ReplayCache,
     pub(super) carrier: CheckpointKeeper,
 }
 
 impl LogState {
-    /// An empty state. Entries up to the newest one of `marks` count as dropped.
+    /// An empty state. `marks` says how far the log has advanced; all entries up to there count as dropped.
     pub(crate) fn new(
         patterns: &Patterns,
         marks: Marks,
@@ -99,7 +99,7 @@ impl LogState {
         self.marks
     }
 
-    /// The newest message.
+    /// The position of the newest message that the node has read.
     pub(crate) fn last(&self) -> Position {
         self.marks.position(self.last)
     }

@@ -12,21 +12,23 @@ use wingbeat_phoenix::Topic;
 
 use super::note::Note;
 
-/// The most bytes of topics and events in one report to other nodes. Beyond it, the report names the pattern of their
-/// whole history.
+/// A node reports in the log which broadcasts have bypassed it. This is the most bytes of topics and events in one
+/// report. Beyond it, the report names the pattern of their whole history.
 const MAX_BYTES: usize = 64 << 10;
 
-/// The shortest time between two reports to other nodes.
+/// The shortest time between two reports to other nodes that broadcasts have bypassed the log.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// If the node has not read its report back from the log after this time, it appends the report again.
+/// If the node has not read its report of bypassed broadcasts back from the log after this time, it appends the report
+/// again.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// The topics whose broadcasts have bypassed the shared log, until this node has reported them in the log and has read
+/// that report back; see the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct BypassReports {
     waiting: BypassReport,
-    /// The id and the content of the report that the node has appended and not read back yet.
+    /// The id and the content of the report of bypassed broadcasts that the node has appended and not read back yet.
     sent: Option<(u64, BypassReport)>,
     sent_at: Option<Instant>,
 }
@@ -38,7 +40,8 @@ struct BypassReport {
     events: HashMap<Topic, HashSet<String>>,
     bytes: usize,
     patterns: HashSet<String>,
-    /// Whether this node has missed some of the broadcasts.
+    /// Whether this node itself may not have received some of these broadcasts. Its connected clients then need a gap,
+    /// too.
     is_missed: bool,
 }
 
@@ -85,8 +88,8 @@ impl BypassReports {
         Some(Note::Strays { id: *id, broadcasts, patterns: batch.patterns.iter().cloned().collect() })
     }
 
-    /// The node has read the report with this id, which any node may have written. Returns whether it is this node's
-    /// own report of broadcasts that its connected clients have missed.
+    /// Call this when the node reads any node's report of broadcasts that have bypassed the log. Returns whether it is
+    /// this node's own report, and says that its connected clients may have missed broadcasts.
     pub(super) fn handle_read(&mut self, id: u64) -> bool {
         self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, batch)| batch.is_missed)
     }

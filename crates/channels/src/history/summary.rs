@@ -9,7 +9,7 @@ use wingbeat_phoenix::{TopicPattern, events};
 
 use super::options::History;
 
-/// See the [module](self).
+/// The pattern, the excluded events and the limits of one history, as a node describes it to the other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HistorySummary {
     pub(crate) pattern: String,

@@ -10,12 +10,12 @@ use std::time::{Duration, SystemTime};
 /// How long the log keeps the messages that belong to no history, unless the log is full.
 pub(crate) const KEPT_FOR: Duration = Duration::from_secs(300);
 
-/// See the [module](self).
+/// Decides by their time which of the log's messages without a history are new to this node; see the [module](self).
 #[derive(Debug)]
 pub(super) struct UnkeptFilter {
     newest: SystemTime,
-    /// The value of `newest` when the node began to read the log from the start. Messages are compared with this fixed
-    /// time instead of `newest`, because many can have the same time.
+    /// The time of the newest message that the node had read when it began to read the log from the start. Messages are
+    /// compared with this fixed time instead of `newest`, because many messages can have the same time.
     missed_after: SystemTime,
 }
 

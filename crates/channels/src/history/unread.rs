@@ -11,8 +11,8 @@ use std::time::Instant;
 /// unnoticed.
 const MAX_ENTRIES: usize = 65_536;
 
-/// See the [module](self). The [`Outbox`](super::Outbox) adds entries, and the
-/// [`SharedLogReader`](super::SharedLogReader) removes them.
+/// The entries that this node has appended to the shared log and not read back yet; see the [module](self). The
+/// [`Outbox`](super::Outbox) adds entries, and the [`SharedLogReader`](super::SharedLogReader) removes them.
 #[derive(Debug, Default)]
 pub(super) struct UnreadEntries {
     /// The entries, in the order of the log. Only the last one can be unconfirmed.
@@ -48,14 +48,15 @@ impl UnreadEntries {
         }
     }
 
-    /// The node has read an entry of any node.
+    /// Call this with the mark (the identifier) of each entry that the node reads. Stops tracking the oldest unread
+    /// entry if it has that mark.
     pub(super) fn handle_read(&mut self, mark: u32) {
         if self.entries.front().is_some_and(|first| first.mark == mark) {
             self.entries.pop_front();
         }
     }
 
-    /// The mark of the oldest entry, if it was confirmed before `time`.
+    /// The mark (the identifier) of the oldest unread entry, if the broker confirmed that entry before `time`.
     pub(super) fn confirmed_before(&self, time: Instant) -> Option<u32> {
         self.entries.front().filter(|first| first.confirmed_at.is_some_and(|at| at < time)).map(|first| first.mark)
     }

@@ -52,11 +52,12 @@ impl<T: Reporter> AnyReporter for T {
     }
 }
 
-/// See the [module](self). Dropping this cancels the calls.
+/// The running and waiting calls of the application's [`Reporter`]; see the [module](self). Dropping this cancels the
+/// calls.
 pub(super) struct ReporterCalls {
     reporter: Arc<dyn AnyReporter>,
     fresh: VecDeque<PresenceKey>,
-    /// Whether the latest first attempt came from the back of `fresh`.
+    /// Whether the latest user that was taken from `fresh`, the queue of first attempts, was the newest in that queue.
     took_newest: bool,
     retries: BTreeSet<(Instant, ReportAttempt)>,
     fresh_pace: CallPace,

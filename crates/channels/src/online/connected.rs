@@ -13,19 +13,20 @@ use crate::presence::{
     PresenceKey, PresenceSet, Replica, Replication, ReplicationOptions, ReplicationOutput, ShardDiff, WireMeta,
 };
 
-/// The state has one shard and one topic, and a node has at most one presence for each user.
+/// Each online user is stored as a presence. All of them are in one topic of one `PresenceSet`, and a node has at most
+/// one presence for each user.
 const SHARDS: usize = 1;
 const TOPIC: &str = "online";
 const OWNER: u64 = 1;
 
-/// See the [module](self).
+/// The users who have a socket on any node; see the [module](self).
 pub(super) struct ConnectedUsers {
     state: PresenceSet<()>,
     replication: Replication<()>,
     link: Arc<OnlineLink>,
 }
 
-/// A user has opened or closed a socket. Ask [`ConnectedUsers::has`] for the result.
+/// A user has opened or closed a socket on some node. [`ConnectedUsers::has`] says whether the user is connected now.
 pub(super) struct UserMovement {
     pub(super) id: PresenceKey,
     /// Whether the user has certainly had a socket just now. It is `false` for the users of a node that becomes
@@ -63,7 +64,8 @@ impl ConnectedUsers {
         self.state.list(TOPIC).map(|(id, _)| id)
     }
 
-    /// See [`Replication::complete_until`].
+    /// The time up to which this node has received all changes of the other nodes' users; see
+    /// [`Replication::complete_until`].
     pub(super) fn complete_until(&self, now: Duration) -> Option<Duration> {
         self.replication.complete_until(&self.state, now)
     }
@@ -101,7 +103,8 @@ impl ConnectedUsers {
         self.link.send(None, PayloadRef::Binary(&Replication::<()>::goodbye(SHARDS, self.state.replica())));
     }
 
-    /// Sends the messages of `output`, and returns its changes.
+    /// Sends the messages of `output` to the other nodes, and returns the users who have come or left according to its
+    /// diff.
     fn send(&self, output: ReplicationOutput<()>) -> Vec<UserMovement> {
         for (to, message) in &output.messages {
             self.link.send(to.node(), PayloadRef::Binary(message));

@@ -16,13 +16,15 @@ use super::ledger::{LedgerEntry, ReportLedger};
 use super::link::{DOWN_AFTER, OnlineLink};
 use crate::presence::PresenceKey;
 
-/// How long a node waits for the next part of a copy, before it asks again.
+/// A node that is behind requests a copy of the [`ReportLedger`]. If the next part of the copy does not arrive within
+/// this time, the node asks again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// The most bytes that a message takes without its entries.
+/// The most bytes that a [`LedgerMessage`] takes without its list `entries`.
 const HEAD_BYTES: usize = 256;
 
-/// See the [module](self).
+/// This node's copy of the ledger: who is reported online, and which reports are queued. It is kept equal to the copies
+/// of the other nodes; see the [module](self).
 pub(super) struct LedgerReplica {
     ledger: ReportLedger,
     version: LedgerVersion,
@@ -34,18 +36,20 @@ pub(super) struct LedgerReplica {
     link: Arc<OnlineLink>,
 }
 
-/// The version of a ledger. If the ledgers of two nodes differ, the one with the greater version replaces the other.
+/// The version of a [`ReportLedger`]. If the copies of two nodes differ, the one with the greater version replaces the
+/// other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct LedgerVersion {
-    /// Grows whenever a node begins to report.
+    /// Grows whenever a node takes over reporting who is online.
     generation: u64,
     updates: u64,
-    /// Chosen at random when a node begins to report with an empty ledger. Ledgers with different ids have no reports
-    /// in common.
+    /// Chosen at random when a node begins to report who is online without a [`ReportLedger`] from an earlier node.
+    /// Ledgers with different ids have no reports in common.
     ledger_id: u64,
 }
 
-/// The payload of an envelope. Nodes of different releases must agree on its JSON.
+/// A message with which nodes keep their copies of the [`ReportLedger`] equal. Nodes of different releases must agree
+/// on its JSON.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum LedgerMessage {
@@ -53,8 +57,9 @@ pub(super) enum LedgerMessage {
     Update { from: LedgerVersion, to: LedgerVersion, entries: Vec<LedgerEntry> },
     Ask(()),
     Copy { version: LedgerVersion, part: usize, is_last: bool, entries: Vec<LedgerEntry> },
-    // Users who have come online, but are not in the ledger with this `version`. Each entry is an `Entry::Online`. If
-    // `version` is `None`, the users are from a ledger with another id, and apply to every version.
+    // Users who have come online, but are not in the `ReportLedger` with this `version`. Each entry is a
+    // `LedgerEntry::Online`. If `version` is `None`, the users are from a ledger with another id, and apply to every
+    // version.
     Arrivals { version: Option<LedgerVersion>, entries: Vec<LedgerEntry> },
     Goodbye(()),
 }
@@ -73,7 +78,7 @@ struct PartialCopy {
     next_part: usize,
 }
 
-/// What a message has done to the ledger.
+/// How a message of another node has changed this node's [`ReportLedger`].
 pub(super) enum LedgerEffect {
     None,
     /// The ledger is unchanged, but these users have come online and are not in it yet.
@@ -98,7 +103,8 @@ impl LedgerReplica {
         &self.ledger
     }
 
-    /// Whether this node has a real ledger: one that a reporting node has begun, instead of the empty default.
+    /// Whether this node has a [`ReportLedger`] that some node has used for reporting, instead of the empty one with
+    /// which it started.
     pub(super) fn has_begun(&self) -> bool {
         self.version != LedgerVersion::default()
     }
@@ -115,14 +121,16 @@ impl LedgerReplica {
         self.peers.values().any(|peer| peer.is_reporting)
     }
 
-    /// Call this when this node begins to report. `generation` is the number that the broker has given to its election.
+    /// Call this when this node begins to report who is online. `generation` is the number that the broker has given to
+    /// its election.
     pub(super) fn begin(&mut self, generation: u64) {
         let generation = generation.max(self.version.generation.saturating_add(1));
         let ledger_id = if self.has_begun() { self.version.ledger_id } else { random_u64() };
         self.send_update(LedgerVersion { generation, updates: 0, ledger_id }, Vec::new());
     }
 
-    /// Applies `entry` to the ledger, and queues it for the other nodes. Only the reporting node may call this.
+    /// Applies `entry` to this node's [`ReportLedger`], and queues it for the other nodes. Only the node that reports
+    /// who is online may call this.
     pub(super) fn write(&mut self, entry: LedgerEntry) {
         if self.link.cluster.is_some() {
             self.unsent.push(entry.clone());
@@ -130,7 +138,7 @@ impl LedgerReplica {
         self.ledger.apply(entry);
     }
 
-    /// Sends the entries that were written.
+    /// Sends the other nodes the entries that [`write`](Self::write) has queued.
     pub(super) fn flush(&mut self) {
         let mut unsent = std::mem::take(&mut self.unsent).into_iter().peekable();
         while unsent.peek().is_some() {
@@ -195,9 +203,9 @@ impl LedgerReplica {
         LedgerEffect::None
     }
 
-    /// Announces that this node shuts down. Before that, sends all nodes a copy of the ledger, and the `arrivals`:
-    /// users who have come online and have no queued report yet. The only remaining node may be so new that it has
-    /// neither, and that this node has received no message from it.
+    /// Announces that this node shuts down. Before that, sends all nodes a copy of the [`ReportLedger`], and the
+    /// `arrivals`: users who have come online and have no queued report yet. Both are sent even if no other node is
+    /// known, because a node may have just started, and have neither.
     pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = PresenceKey>) {
         self.flush();
         if self.link.cluster.is_some() {
@@ -207,8 +215,9 @@ impl LedgerReplica {
         }
     }
 
-    /// Replaces the ledger with a copy from another node. If the copy has another `ledger_id`, all nodes treat the
-    /// users of the old ledger as newly online, so that those who have left are then reported offline.
+    /// Replaces the [`ReportLedger`] with a copy from another node. If the copy has another `ledger_id`, it was begun
+    /// without the old ledger. All nodes then treat the users that only the old ledger has as newly online, so that
+    /// those who have left are reported offline afterwards.
     fn replace(&mut self, ledger: ReportLedger, version: LedgerVersion) -> LedgerEffect {
         let (is_first, mut missing) = (!self.has_begun(), Vec::new());
         if !is_first && version.ledger_id != self.version.ledger_id {

@@ -23,7 +23,7 @@ const MAX_VISITS: usize = 32_768;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// See the [module](self).
+/// The users who have come online or gone offline, and for whom no report is queued yet; see the [module](self).
 pub(super) struct Differences {
     offline_after: Duration,
     /// Users who have come online, each with the time until which that is still reported even if the user has left
@@ -80,7 +80,8 @@ impl Differences {
         }
     }
 
-    /// Compares all connected users with the ledger. Call this when this node begins to report.
+    /// Finds all users who are connected but not reported online, or the reverse. Call this when this node begins to
+    /// report who is online.
     pub(super) fn find_all(&mut self, connected: &ConnectedUsers, ledger: &ReportLedger, now: Duration) {
         for id in connected.ids().filter(|id| !ledger.is_online(id)) {
             self.arrivals.entry(id.clone()).or_insert(now);

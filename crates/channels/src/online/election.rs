@@ -19,7 +19,8 @@ pub(crate) const CLAIMED_TOPIC_BYTES: usize = 1_100;
 /// After this long without a renewal, the broker counts as unreachable.
 const DOUBT_AFTER: Duration = Duration::from_secs(4);
 
-/// See the [module](self). Without an adapter, this node has always won.
+/// This node's part in choosing the one node that reports who is online; see the [module](self). Without an adapter,
+/// this node has always won.
 pub(super) struct Election {
     leases: Option<Arc<dyn Leases>>,
     link: Arc<OnlineLink>,

@@ -14,7 +14,7 @@ const MAX_QUEUE_BYTES: usize = 32 << 20;
 /// The most queued changes of one user, so that a user whose reports always fail cannot fill the queue.
 const MAX_CHANGES_PER_USER: usize = 16;
 
-/// See the [module](self).
+/// The record of who is reported online, and of the changes that still wait to be passed to the `Reporter`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ReportLedger {
     online: HashSet<PresenceKey>,
@@ -23,7 +23,7 @@ pub(super) struct ReportLedger {
     queued_bytes: usize,
 }
 
-/// One modification of a ledger. The reporting node sends these entries to the other nodes.
+/// One modification of a [`ReportLedger`]. The node that reports who is online sends these entries to the other nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum LedgerEntry {
@@ -84,7 +84,7 @@ impl ReportLedger {
         }
     }
 
-    /// The entries that turn an empty ledger into this one.
+    /// The modifications that turn an empty `ReportLedger` into a copy of this one.
     pub(super) fn entries(&self) -> impl Iterator<Item = LedgerEntry> {
         let online = self.online.iter().map(|id| LedgerEntry::Online((**id).into()));
         online.chain(self.queued.values().flatten().cloned().map(LedgerEntry::Queued))
@@ -92,7 +92,7 @@ impl ReportLedger {
 }
 
 impl LedgerEntry {
-    /// The user, if the entry says that they are online.
+    /// The id of the user, if this entry says that the user is online.
     pub(super) fn online_id(&self) -> Option<PresenceKey> {
         match self {
             Self::Queued(ChangeRecord { id, is_online: true, .. }) | Self::Online(id) => Some((**id).into()),

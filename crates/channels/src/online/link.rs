@@ -27,7 +27,7 @@ const MAX_MESSAGE_BYTES: usize = 256 << 10;
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// See the [module](self). Without an adapter, it sends nothing.
+/// Sends and receives the messages between nodes about who is online. Without an adapter, it sends nothing.
 pub(super) struct OnlineLink {
     pub(super) cluster: Option<Arc<Cluster>>,
     /// The topic of this node's envelopes. It is random, because an older release would deliver the envelopes to any

@@ -26,14 +26,16 @@ use super::sockets::Sockets;
 use crate::cluster::LEASE_DURATION;
 use crate::presence::{PresenceKey, Replica};
 
-/// How long a new node waits, so that it has received a message from every other node.
+/// How long a new node waits before it may report who is online, so that it has received a message from every other
+/// node.
 const LISTEN_FOR: Duration = Duration::from_secs(1);
 
-/// How much longer a new node waits if it has received no ledger. If it began to report with an empty ledger too early,
-/// that could replace the ledger of a node whose messages it has missed.
+/// How much longer a new node waits if no other node has sent it the `ReportLedger`: the record of who is reported
+/// online. If it began to report too early, its empty record could replace that of a node whose messages it has missed.
 const LISTEN_WITHOUT_LEDGER: Duration = Duration::from_secs(2);
 
-/// A node that needs longer to reach the broker has started during an outage.
+/// A node that needs longer than this to reach the broker counts as started during an outage. It then waits for the
+/// duration of a lease, instead of `LISTEN_FOR`, before it may report who is online.
 const START_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a shutdown waits for calls of the reporter, and then for the broker.
@@ -43,7 +45,8 @@ const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
 /// one share.
 const LEAVE_SHARES: u32 = 3;
 
-/// See the [module](self).
+/// The loop that tracks who is online on all nodes, and calls the reporter while this node is elected; see the
+/// [module](self).
 pub(super) struct OnlineLoop {
     reporter: Arc<dyn AnyReporter>,
     sockets: Arc<Sockets>,
@@ -62,14 +65,15 @@ pub(super) struct OnlineLoop {
 
 enum ReportingRole {
     Following,
-    /// The node won at this time, and waits for the last messages of the node that has reported before.
+    /// This node won the election at this time, and waits for the last messages of the node that has reported before.
     Elected(Duration),
     Reporting(Box<Reporting>),
 }
 
 struct Reporting {
     calls: ReporterCalls,
-    /// The users whose next call waits until the broker has the latest entries of the ledger.
+    /// The users whose next call of the reporter waits until the broker has received their queued change. Another node
+    /// can then repeat the call if this node crashes.
     unconfirmed: Vec<PresenceKey>,
 }
 
@@ -110,7 +114,7 @@ impl OnlineLoop {
         self.handle_tick();
         let _ = timeout(patience, self.finish_calls()).await;
         self.role = ReportingRole::Following;
-        // Another node that shuts down may have sent its ledger meanwhile.
+        // Another node that shuts down may have sent its queued reports meanwhile, which this node must pass on.
         self.receive();
         let users = self.copies.ledger().waiting().len();
         if users > 0 && self.copies.is_alone() {
@@ -244,8 +248,8 @@ impl OnlineLoop {
         }
     }
 
-    /// Sends the new entries of the ledger. Once the broker has them, allows the calls of the reporter that waited for
-    /// that. Cancel-safe.
+    /// Sends the other nodes the new entries of the `ReportLedger`, such as queued changes. Once the broker has them,
+    /// allows the calls of the reporter that waited for that. Cancel-safe.
     async fn confirm(&mut self) {
         self.copies.flush();
         if let ReportingRole::Reporting(reporting) = &mut self.role
@@ -265,7 +269,7 @@ impl OnlineLoop {
         }
     }
 
-    /// Waits until a call ends, and notes a success in the ledger. Cancel-safe.
+    /// Waits until a call of the reporter ends. If it has succeeded, records that its change is reported. Cancel-safe.
     async fn end_call(&mut self) {
         let ReportingRole::Reporting(reporting) = &mut self.role else { return std::future::pending().await };
         let Some(id) = reporting.calls.next_end().await else { return };

@@ -18,7 +18,7 @@ use crate::cluster::{Background, Cluster};
 use crate::presence::Replica;
 use crate::worker::post;
 
-/// See the [module](self).
+/// The settings and the shared state with which an endpoint reports who is online.
 pub(crate) struct OnlineService {
     offline_after: Duration,
     reporter: Arc<dyn AnyReporter>,
@@ -26,7 +26,7 @@ pub(crate) struct OnlineService {
     is_ready: Arc<AtomicBool>,
 }
 
-/// Keeps the [`OnlineLoop`] running for as long as the first worker exists. The node has its own thread, so that busy
+/// Keeps the [`OnlineLoop`] running for as long as the first worker exists. The loop has its own thread, so that busy
 /// clients delay neither its lease nor its messages. In the testing kit, it runs as a task.
 struct OnlineLoopGuard {
     _thread: Option<Background>,

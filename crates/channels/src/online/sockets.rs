@@ -11,14 +11,14 @@ use crate::presence::PresenceKey;
 /// The longest user id that is reported, in bytes. An id must fit into a message between nodes.
 const MAX_ID_BYTES: usize = 1_024;
 
-/// See the [module](self).
+/// The number of open sockets of each user on this node.
 #[derive(Default)]
 pub(super) struct Sockets(Mutex<Counts>);
 
 #[derive(Default)]
 struct Counts {
     open: HashMap<PresenceKey, usize>,
-    /// The users whose first socket has opened, or whose last one has closed.
+    /// The users whose first socket has opened, or whose last one has closed, since the changes were last taken.
     changed: HashSet<PresenceKey>,
 }
 

@@ -43,7 +43,8 @@ impl ReplicaIndex {
     }
 }
 
-/// A replica and a value of its clock, packed into eight bytes because every presence has one.
+/// Identifies one presence: the index of the replica (the run of a node) that has tracked it, and the value of that
+/// replica's clock at the join. Both are packed into eight bytes, because every presence has a `Dot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Dot(u64);
 

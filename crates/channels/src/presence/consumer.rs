@@ -19,7 +19,7 @@ use super::meta::{Meta, PhxRef};
 use super::presences::{Listed, PresenceDiff, Presences};
 use crate::callback::{catch, within};
 
-/// A tracker of the topics of one pattern.
+/// The application's tracker for the topics of one pattern, with the diffs that are queued for it.
 pub(crate) struct TrackerRunner {
     pattern: TopicPattern,
     tracker: tokio::sync::Mutex<Box<dyn AnyTracker>>,
@@ -28,7 +28,7 @@ pub(crate) struct TrackerRunner {
 
 #[derive(Default)]
 struct DiffQueue {
-    /// Sorted by when the first diff of each topic was queued.
+    /// The topics that have a queued diff, in the order in which their first diffs were queued.
     topics: VecDeque<Topic>,
     diffs: HashMap<Topic, QueuedDiff>,
     /// Whether a [`QueueTask`] exists that passes the queued diffs to the tracker.

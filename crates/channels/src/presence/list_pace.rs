@@ -50,8 +50,9 @@ impl ListPace {
         let (period, metas) = (window.min(MAX_PERIOD), metas.max(MIN_METAS));
         match self.period_ends_at.filter(|end| now < *end) {
             Some(end) if self.metas >= METAS_PER_PERIOD => {
-                // Wait at most one period. `end` is further away if an earlier list was planned, and all clients that
-                // waited for it were cancelled.
+                // Make the client wait at most one period. `end` can be further away: planning a list extends the
+                // current period to the end of the next one, even if all clients that waited for that list were
+                // cancelled.
                 let at = end.min(now + period);
                 let planned = Arc::new(PlannedList { at, presences: OnceCell::new() });
                 *self = Self { period_ends_at: Some(at + period), metas, planned: Arc::downgrade(&planned) };

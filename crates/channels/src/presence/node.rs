@@ -3,7 +3,7 @@
 //!
 //! Each shard has a task on a worker of the endpoint. The task ends with the endpoint, and by default then sends a
 //! goodbye message to the other nodes. Without an adapter there is no task, and no data is kept for other nodes.
-//! Messages may be dropped at any time, because later heartbeats show what is missing.
+//! Messages may be dropped at any time, because the periodic heartbeats between nodes show what is missing.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -146,7 +146,7 @@ impl PresenceService {
     }
 }
 
-/// The task that replicates one shard; see the [module](self).
+/// The task that exchanges the presences of one shard with the other nodes; see the [module](self).
 struct ReplicationTask {
     service: Weak<PresenceService>,
     pubsub: Arc<PubSub>,
@@ -173,8 +173,8 @@ impl ReplicationTask {
         loop {
             let timeout = self.begun + self.replication.next_timeout();
             let timeout = self.greet_at.map_or(timeout, |at| at.min(timeout));
-            // The timeout has priority over the inbox: a flood of messages must not keep this node from sending
-            // heartbeats.
+            // The timeout has priority over received messages: a flood of them must not keep this node from sending its
+            // heartbeats to the other nodes.
             let message = tokio::select! {
                 biased;
                 _ = self.alive.changed() => return,

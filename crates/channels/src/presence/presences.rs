@@ -120,7 +120,7 @@ impl Presences {
     }
 }
 
-/// The keys must be distinct.
+/// Collects keys with their presences into a list. The keys must be distinct.
 impl FromIterator<Listed> for Presences {
     fn from_iter<I: IntoIterator<Item = Listed>>(listed: I) -> Self {
         Self(Arc::new(SharedList { listed: listed.into_iter().collect(), ..SharedList::default() }))
@@ -151,7 +151,7 @@ impl Serialize for ByKey<'_> {
 }
 
 impl Listed {
-    /// `None` if there are no metas.
+    /// Creates the entry of `key` in a presence list; `None` if there are no metas.
     pub(crate) fn new(key: PresenceKey, mut metas: impl ExactSizeIterator<Item = Meta>) -> Option<Self> {
         let metas = match metas.len() {
             1 => Metas::One(metas.next()?),

@@ -44,8 +44,8 @@ struct DiffPublisher {
 
 impl PresenceService {
     /// Publishes all changes of `topic`, including those that happen meanwhile. Call
-    /// [`begin_publishing`](super::shard::Shard::begin_publishing) first. If `fetch` has to wait, publishing continues
-    /// in a task.
+    /// [`begin_publishing`](super::shard::PresenceShard::begin_publishing) first. If `fetch` has to wait, publishing
+    /// continues in a task.
     pub(super) fn publish(self: &Arc<Self>, index: usize, topic: Topic, call_site: CallSite) {
         DiffPublisher { service: self.clone(), index, topic, is_done: false }.run(call_site);
     }

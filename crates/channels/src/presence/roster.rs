@@ -10,7 +10,7 @@ use std::slice;
 use super::clock::Dot;
 use super::delta::PresenceKey;
 
-/// The number of keys from which a roster has a hash table. With fewer keys, a linear search is as fast.
+/// A topic with at least this many keys gets a hash table to find them. With fewer keys, a linear search is as fast.
 const INDEXED: usize = 9;
 
 const EMPTY: u32 = u32::MAX;

@@ -22,8 +22,8 @@ pub(super) struct Rosters<M> {
     vacant: BTreeSet<u32>,
 }
 
-/// Where a presence is stored: the index of its topic's roster, and the hash of its key. A place is valid until the
-/// presence is removed.
+/// Where a presence is stored: the index of its topic in [`Rosters`], and the hash of its key. The location is valid
+/// until the presence is removed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RosterLocation {
     roster: u32,

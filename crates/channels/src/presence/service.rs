@@ -29,9 +29,9 @@ use crate::delivery::MemberId;
 use crate::pubsub::PubSub;
 use crate::worker::post;
 
-/// The default number of shards. Most machines have fewer cores than this, and the heartbeats of 16 shards cost very
-/// little. Nodes with different numbers of shards ignore each other's presences, so a release with another default
-/// could not share a cluster with older releases.
+/// The default number of shards: groups of topics with a lock each. Most machines have fewer cores than this, and the
+/// heartbeats that 16 shards send to other nodes cost very little. Nodes with different numbers of shards ignore each
+/// other's presences, so a release with another default could not share a cluster with older releases.
 const DEFAULT_SHARDS: usize = 16;
 
 /// When a change is published to clients and trackers.

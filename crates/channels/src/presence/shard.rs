@@ -26,7 +26,8 @@ use super::presences::{Listed, PresenceCount, Presences};
 use super::state::PresenceSet;
 use super::window::{DiffWindow, JoinsAndLeaves};
 
-/// See the [module](self).
+/// One group of topics that share a lock: their presences, and the changes that are not published yet; see the
+/// [module](self).
 pub(super) struct PresenceShard {
     pub(super) state: PresenceSet<Meta>,
     /// The topics with a recent change, a recently built list, or lingering presences.
@@ -68,7 +69,7 @@ struct ActiveTopic {
     inherited: Lingering,
     /// In the mode `CountOnly`: the count that was last published. `None` if some client may have another count.
     last_count: Option<PresenceCount>,
-    /// When the shard's timer must next handle the topic; `None` if the topic is not on the shard's agenda.
+    /// When the shard's timer must next handle the topic; `None` if the timer has nothing to do for the topic.
     due_at: Option<Instant>,
 }
 
@@ -281,7 +282,7 @@ impl PresenceShard {
 
     /// All presences of a topic.
     pub(super) fn list(&mut self, topic: &Topic, moment: ShardContext<'_>) -> Presences {
-        // An empty topic is not made active only for a list. But if the topic is already active, its `DiffWindow` must
+        // Do not create an `ActiveTopic` only to list an empty topic. But if the topic has one, its `DiffWindow` must
         // record that a list was built.
         if self.state.member_count(topic) == 0 && !self.active_topics.contains_key(topic) {
             return Presences::default();
@@ -411,7 +412,7 @@ impl PresenceShard {
         self.update_agenda(topic, now);
     }
 
-    /// Handles a topic whose time on the agenda has come. Ends the presences whose linger time is over, and drops the
+    /// The shard's timer calls this when `topic` is due. Ends the presences whose linger time is over, and drops the
     /// topic's `ActiveTopic` if nothing is left to do. Returns whether the caller has to publish changes.
     pub(super) fn handle_due(&mut self, topic: &Topic, moment: ShardContext<'_>) -> bool {
         if let Some(active) = self.active_topics.get_mut(topic) {

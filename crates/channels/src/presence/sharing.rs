@@ -35,7 +35,7 @@ struct Sharing {
 #[derive(Clone, Debug, Default)]
 struct SharingCursor {
     clock: u64,
-    /// The clock values of the presences that the adapter has got.
+    /// The presences of this node that the adapter has got, each identified by the clock value of its join.
     shared: BTreeSet<u64>,
 }
 
@@ -142,11 +142,12 @@ impl Sharing {
 }
 
 impl SharingCursor {
-    /// Forgets the shared presences that `section` shows as removed, and returns them.
+    /// Forgets the presences that the adapter has got, and that have left according to the changes in `section`.
+    /// Returns the clock values of their joins.
     fn take_removed(&mut self, section: &Section<Meta>) -> Vec<u64> {
-        // A shard remembers only its latest removals. If the adapter is further behind, the section lists no removals,
-        // but all presences that exist. So a presence also counts as removed if it is in the section's range and
-        // missing from its values.
+        // A shard remembers only its latest leaves. If the adapter is further behind, `section` lists no leaves, but
+        // all presences that exist. So a presence also counts as removed if it joined in the clock range of `section`,
+        // and is missing from `section.values`.
         let is_gone = |clock: &&u64| section.values.binary_search_by_key(*clock, |value| value.clock).is_err();
         let gone = self.shared.range(section.from + 1..).filter(is_gone);
         let mut removed: Vec<u64> = gone.chain(&section.removed).copied().collect();

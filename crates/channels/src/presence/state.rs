@@ -5,7 +5,7 @@
 //! when it joined. Only the replica itself creates dots and removes their presences. So if a node has seen a dot, but
 //! has no presence for it, the presence was removed, and no tombstone is needed to remember that.
 //!
-//! - **A node that has seen a clock value has also applied all earlier removals.** All [sections](Section) keep this
+//! - **A node that has seen a clock value has also applied all earlier leaves.** All [sections](Section) keep this
 //!   rule, so they may arrive in any order, and twice.
 //! - **Presences of an unknown replica are ignored**, whichever node sends them. So the presences of a
 //!   [forgotten](PresenceSet::replica_permdown) replica do not come back.
@@ -25,7 +25,7 @@ use super::roster::{StoredPresence, TopicRoster};
 use super::rosters::{RosterLocation, Rosters};
 
 /// The most ranges of clock values that are stored for one replica while earlier changes of it are missing. Further
-/// sections are refused until the missing changes have arrived.
+/// changes are refused until the missing ones have arrived.
 pub(super) const MAX_CLOUD: usize = 10_000;
 
 /// An error: the same owner, such as a channel, already tracks this key in this topic.
@@ -39,12 +39,12 @@ pub(crate) struct PresenceSet<M> {
     /// The known replicas by their `ReplicaIndex`, with this node's own replica first. `None` is the free index of a
     /// forgotten replica.
     replicas: Vec<Option<KnownReplica<M>>>,
-    /// The latest removals of this node's own presences, for nodes that have missed them. `None` if the state is not
+    /// The latest leaves of this node's own presences, for nodes that have missed them. `None` if the state is not
     /// replicated.
     removals: Option<RemovedDots>,
 }
 
-/// A known replica.
+/// What this node stores about one replica (one run of a node): whether it is up, and its presences.
 #[derive(Debug)]
 struct KnownReplica<M> {
     replica: Replica,
@@ -65,14 +65,14 @@ struct HiddenPresence<M> {
     meta: M,
 }
 
-/// The latest removals of this replica.
+/// The latest leaves of this node's own presences.
 #[derive(Debug)]
 struct RemovedDots {
-    /// For each removal, the oldest first: the clock value of the removal, and the clock value at which the removed
-    /// presence had joined.
+    /// For each leave, the oldest first: the clock value of the leave, and the clock value at which the presence had
+    /// joined.
     latest: VecDeque<(u64, u64)>,
     max: usize,
-    /// Removals up to this clock value may be missing from `latest`.
+    /// Leaves up to this clock value may be missing from `latest`.
     forgotten: u64,
 }
 
@@ -84,7 +84,7 @@ impl<M: Clone> PresenceSet<M> {
     }
 
     /// Starts to keep data for other nodes, which know this state as `replica`. A node that has missed at most
-    /// `max_removals` removals gets only the missed changes. A node that has missed more gets all presences.
+    /// `max_removals` leaves gets only the missed changes. A node that has missed more gets all presences.
     pub(crate) fn replicate(&mut self, replica: Replica, max_removals: usize) {
         let own = self.replicas[0].as_mut().expect("a state knows itself");
         own.replica = replica;
@@ -235,7 +235,7 @@ impl RemovedDots {
     }
 }
 
-/// The exchange with other replicas.
+/// Methods that exchange presences with other nodes.
 impl<M: Clone> PresenceSet<M> {
     /// This node's own replica.
     pub(crate) fn replica(&self) -> &Replica {
@@ -335,10 +335,10 @@ impl<M: Clone> PresenceSet<M> {
         diff
     }
 
-    /// Whether [`merge`](Self::merge) accepts a section. If changes before the section are missing, the state must
+    /// Whether [`merge`](Self::merge) accepts the changes in `section`. If earlier changes are missing, the state must
     /// store the section's clock range, and refuses the section once that would exceed `MAX_CLOUD`. The caller must
-    /// then not merge the later parts of the same heartbeat or answer, because they rely on the removals in this
-    /// section.
+    /// then not merge the later parts of the same split message, because they assume that this section's leaves were
+    /// applied.
     pub(crate) fn can_merge(&self, section: &Section<M>) -> bool {
         let Some(index) = self.index_of(&section.replica).filter(|index| *index != ReplicaIndex::OWN) else {
             return true;
@@ -375,8 +375,8 @@ impl<M: Clone> PresenceSet<M> {
         diff
     }
 
-    /// Finds the presences that a section shows as removed by leaving them out: they joined after `from` up to `to`,
-    /// and this state has them, but `values` does not. Returns the clock values of their joins.
+    /// Finds the presences that a [`Section`] shows as removed by leaving them out: they joined after the clock value
+    /// `from` up to `to`, and this state has them, but `values` does not. Returns the clock values of their joins.
     fn gone(&self, index: ReplicaIndex, from: u64, to: u64, values: &[SentPresence<M>]) -> Vec<u64> {
         let known = self.known(index);
         let is_gone = |clock: &u64| values.binary_search_by_key(clock, |value| value.clock).is_err();
@@ -406,7 +406,7 @@ impl<M: Clone> PresenceSet<M> {
     }
 
     /// The changes of a replica's presences, for a node that has seen all of them up to the clock value `since`. The
-    /// section has only the later changes if this node remembers the later removals, and otherwise all the replica's
+    /// result has only the later changes if this node remembers the later leaves, and otherwise all the replica's
     /// presences. `None` if the replica is unknown or nothing has changed.
     pub(crate) fn section(&self, replica: &Replica, since: u64) -> Option<Section<M>> {
         let index = self.index_of(replica)?;
@@ -417,8 +417,8 @@ impl<M: Clone> PresenceSet<M> {
         }
         let mut from = 0;
         let mut removed: Vec<u64> = Vec::new();
-        // A section can begin at `since` only for this node's own replica, because only the replica itself records
-        // which presence it has removed at which clock value.
+        // The result can be limited to the changes after `since` only for this node's own replica, because only the
+        // replica itself records which presence it has removed at which clock value.
         if let Some(removals) = &self.removals
             && index == ReplicaIndex::OWN
             && removals.forgotten <= since

@@ -20,7 +20,7 @@ pub(crate) struct DiffWindow {
     lists: u32,
 }
 
-/// Changed presences by ref, in the order of the changes.
+/// The joins or the leaves for the next diff, in the order in which they happened. Each can be found by its `phx_ref`.
 #[derive(Debug, Default)]
 struct WindowChanges {
     changes: Vec<Option<WindowChange>>,

@@ -21,19 +21,20 @@ use crate::worker::post;
 /// A batch was not sent, or the node does not know whether it was.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BatchError {
-    /// Nobody got the batch.
+    /// The batch is too large for the adapter. Nobody got it.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// Nobody got the batch.
+    /// A worker has ended, or its inbox or its queue for histories is full. Nobody got the batch.
     #[error("{}", if matches!(.0, SendError::Busy) { "the queue of a worker is full" } else { "the node shuts down" })]
     Workers(#[from] SendError),
-    /// Nobody got the batch.
+    /// The adapter is closed, or did not accept the batch, or the queue for the shared log is full. Nobody got the
+    /// batch.
     #[error(transparent)]
     Adapter(#[from] AdapterError),
-    /// Nobody got the batch.
+    /// The batch must go to the shared log, but the adapter is not connected. Nobody got the batch.
     #[error("the broker is not available")]
     BrokerAway,
-    /// Nobody got the batch.
+    /// The batch must go to the shared log, but the broker refuses that log. Nobody got the batch.
     #[error("the broker refuses the shared log or does not answer; the log of the server has the reason")]
     LogRefused,
     /// The outcome is unknown: either all members get the whole batch, or nobody gets any of it.

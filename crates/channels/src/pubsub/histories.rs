@@ -65,7 +65,7 @@ impl Histories {
         self.driver.as_deref()
     }
 
-    /// Makes a message for the [driver](Self::driver), and remembers that `except` must not get it.
+    /// Wraps `envelope` in a message for the shared log, and remembers that its sender `except` must not get it back.
     pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>) -> LogMessage {
         self.feed.prepare(envelope, except, now())
     }

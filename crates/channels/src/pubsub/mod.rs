@@ -48,7 +48,8 @@ pub(crate) struct PubSub {
     /// `cluster` and `surveys` are set if there is an adapter.
     cluster: OnceLock<Arc<Cluster>>,
     surveys: OnceLock<Arc<Surveys>>,
-    /// Set if a topic has a history, or the broker has messages of its own in the shared log.
+    /// Set if a topic has a history, or if the broker itself appends messages to the shared log, such as broadcasts
+    /// from SQL.
     histories: OnceLock<Arc<Histories>>,
     /// The code of the crate `wingbeat-rooms`, if the endpoint has rooms. The reference is weak, because that code has
     /// a handle to the endpoint.
@@ -122,7 +123,8 @@ impl PubSub {
         start().inspect_err(|_| cluster.adapter().shutdown())
     }
 
-    /// Sets the workers. The first connection may call this before the endpoint does.
+    /// Connects this `PubSub` to `workers`, and starts its background work. The first connection may call this before
+    /// the endpoint does; later calls do nothing.
     pub(crate) fn start(&self, workers: &Workers) {
         let histories = self.histories();
         if self.local.start(workers, histories.map(|histories| &**histories.feed())) {
@@ -150,7 +152,7 @@ impl PubSub {
         self.cluster.get()
     }
 
-    /// The cluster, for subscriptions to topics.
+    /// The interface through which this node subscribes to topics at the broker; `None` without an adapter.
     pub(crate) fn broker(&self) -> Option<Arc<dyn TopicBroker>> {
         Some(self.cluster()?.clone())
     }
@@ -197,7 +199,7 @@ impl PubSub {
         Subscription::new(self.local.subscribers.clone(), topic, metadata)
     }
 
-    /// The additional subscriptions of the channel `me`.
+    /// Creates the empty list of the topics that the channel `me` subscribes to besides its own.
     pub(crate) fn channel_subscriptions(&self, me: MemberId) -> ChannelSubscriptions {
         ChannelSubscriptions::new(self.local.clone(), self.broker(), me)
     }

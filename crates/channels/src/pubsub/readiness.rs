@@ -42,7 +42,7 @@ impl PubSub {
     }
 
     /// Waits until the shared log has the checkpoint that this node has begun to write, and this node's reports of
-    /// gaps.
+    /// broadcasts that have bypassed the log.
     pub(crate) async fn finish_notes(&self) {
         if let Some(driver) = self.driver() {
             driver.finish_notes().await;

@@ -124,7 +124,7 @@ impl PubSub {
         }
     }
 
-    /// Returns a future if the broadcast waits for the shared log.
+    /// Checks a broadcast and sends it. If it goes to the shared log, returns a future for the broker's confirmation.
     fn begin_broadcast(
         &self,
         topic: &Topic,

@@ -16,7 +16,8 @@ pub(super) struct OrderClient {
     /// By topic: the ref of the current join, and the numbers of the messages that the client has received in that
     /// join.
     channels: BTreeMap<SimulatedTopic, (String, Vec<usize>)>,
-    /// The highest number of a message that the client has received, or that a reply has named as sent before it.
+    /// The highest number of a message that the client has received. A reply to a push also raises it, to the number of
+    /// the message that the channel had broadcast before that reply.
     newest: Option<usize>,
     /// The last position that the history has sent, and the number of the first message that the next join must
     /// recover.

@@ -39,7 +39,8 @@ impl SimulatedTopic {
     }
 }
 
-/// One join of a client. Times are message numbers: the number that the next message had at that moment.
+/// One join of a client. The simulation numbers its messages, and gives each time in this struct as the number of the
+/// next message to be sent.
 #[derive(Default)]
 pub(super) struct JoinRecord {
     /// The first message that the client must get, if the server has promised one before its reply.
@@ -57,7 +58,7 @@ pub(super) struct OrderWorld {
     pub(super) random: SeededRandom,
     /// By number: the topic of each message, and its only receiver if it is a push.
     pub(super) sent: Vec<(SimulatedTopic, Option<usize>)>,
-    /// By client and topic.
+    /// The current joins, by the index of the client and by topic.
     pub(super) joins: BTreeMap<(usize, SimulatedTopic), JoinRecord>,
     pub(super) reached: BTreeSet<&'static str>,
 }
@@ -76,7 +77,8 @@ impl OrderWorld {
         SimulatedTopic::ALL[self.random.index(SimulatedTopic::ALL.len())]
     }
 
-    /// Takes up to three actions, each on this thread or on another one.
+    /// Performs up to three random actions of the application, such as a broadcast or a kick. Each runs on this thread
+    /// or on another one.
     pub(super) fn act_anywhere(&mut self, endpoint: &EndpointHandle) {
         for _ in 0..self.random.index(4) {
             if self.random.chance(50) {

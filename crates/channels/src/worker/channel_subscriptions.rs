@@ -51,7 +51,8 @@ impl ChannelSubscriptions {
         Self { local, broker, me, subscriptions: Vec::new() }
     }
 
-    /// The subscription is active before the channel's next message is handled.
+    /// Subscribes the channel to `topic`, unless it has `max` subscriptions already. The subscription is active before
+    /// the channel's next message is handled.
     pub(crate) fn subscribe(&mut self, topic: Topic, max: usize) -> Result<(), SubscribeError> {
         if self.subscriptions.iter().map(|subscribed| subscribed.copies).sum::<usize>() >= max {
             return Err(SubscribeError::TooMany(max));

@@ -85,7 +85,7 @@ impl Deliveries {
 
 /// Methods for the callbacks of the worker's connections.
 impl Deliveries {
-    /// See [`Registry::lane`].
+    /// Returns the number under which the worker stores these delivery rules of a member; see [`Registry::lane`].
     pub(crate) fn lane(
         &self,
         intercepts: &'static [&'static str],
@@ -101,7 +101,7 @@ impl Deliveries {
         self.registry.subscribe(topic, member, interest)
     }
 
-    /// Sends a new member the changes that its room, if it has one, has made since its snapshot.
+    /// If `topic` is a room, sends a new member the changes that the room has made since the member's snapshot.
     pub(crate) fn send_backlog(&self, topic: &Topic, member: MemberId, index: MemberIndex, turn: &mut Turn) {
         if let Some(recipient) = self.joiners.take(topic, member) {
             recipient.handle_joined(index, &self.registry, turn);
@@ -137,7 +137,8 @@ impl Deliveries {
         &self.progress
     }
 
-    /// The replay of a history for one member. The worker must have [caught up](Self::catch_up).
+    /// Creates the `Replay` that sends `member` the messages that it has missed. Call [`catch_up`](Self::catch_up)
+    /// first.
     pub(crate) fn replay<'a>(&'a self, feed: &'a Feed, topic: &'a Topic, member: Member) -> Replay<'a> {
         Replay { feed, progress: &self.progress, registry: &self.registry, topic, member }
     }

@@ -16,7 +16,8 @@ const MAX_DISMISSED: usize = 4_096;
 pub(super) struct Dismissals(RefCell<HashMap<ConnectionId, HashSet<u32>>>);
 
 impl Dismissals {
-    /// Remembers `channel`. Returns `false` if its connection has reached [`MAX_DISMISSED`].
+    /// Remembers that `channel` was kicked or has expired. Returns `false` if its connection has [`MAX_DISMISSED`] such
+    /// channels already.
     pub(super) fn note(&self, channel: MemberId) -> bool {
         let mut dismissed = self.0.borrow_mut();
         let instances = dismissed.entry(channel.connection).or_default();

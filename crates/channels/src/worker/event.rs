@@ -23,7 +23,8 @@ pub(super) enum WorkerEvent {
     /// A logout or a kick.
     Removal(Arc<PostedRemoval>),
 
-    /// Messages of histories wait in the worker's queue in the `Feed`. The worker delivers them up to the `LastItem`.
+    /// New messages of histories wait in the worker's queue in the `Feed`. The worker must deliver them, up to the one
+    /// whose number `LastItem` holds.
     History(Arc<Feed>, Arc<LastItem>),
     /// The timer has expired for clients that joined with a position that this node has not reached yet.
     HistoryTimeout(Arc<Feed>),
@@ -39,7 +40,8 @@ pub(super) enum WorkerEvent {
     /// The join of a channel in a room was refused or cancelled.
     ForgetJoiner(Topic, MemberId),
 
-    /// A channel subscribes to another topic than its own, for as long as the `Weak` has an owner.
+    /// A channel subscribes to another topic than its own. The subscription lasts while the `Arc` behind the `Weak`
+    /// exists.
     Listen(Topic, MemberId, Weak<()>),
     /// A channel ends its subscriptions to a topic. The `Arc` keeps the subscriptions active until the worker has
     /// handled the event.
@@ -53,7 +55,7 @@ pub(super) enum WorkerEvent {
 /// A removal on its way to the workers.
 pub(super) struct PostedRemoval {
     pub(super) broadcast: Broadcast,
-    /// The topic of a kick.
+    /// The topic that the client is kicked from; `None` for a logout.
     pub(super) topic: Option<Topic>,
     /// When the node has learnt of the removal, as [`Removals::note`](super::Removals::note) has returned it.
     pub(super) time: u64,
@@ -61,8 +63,9 @@ pub(super) struct PostedRemoval {
     pub(super) _bytes: OwnedSemaphorePermit,
 }
 
-/// The number of the last queued item of the histories that a worker delivers for one [`Event::History`]. While the
-/// event waits in the inbox, senders can raise the number, so that the event also delivers their messages.
+/// Each worker has a queue of numbered items, such as the messages of histories. This is the number of the last item
+/// that the worker delivers for one [`WorkerEvent::History`]. While that event waits in the inbox, senders can raise
+/// the number, so that the event also delivers their messages.
 pub(super) struct LastItem(Mutex<Option<Serial>>);
 
 impl LastItem {
@@ -70,13 +73,14 @@ impl LastItem {
         Self(Mutex::new(Some(last)))
     }
 
-    /// Makes the event also deliver the items up to `to`. Returns `false` if the worker has already begun to handle the
-    /// event.
+    /// Makes the waiting `WorkerEvent::History` also deliver the queued items up to the number `to`. Returns `false` if
+    /// the worker has already begun to handle the event.
     pub(super) fn extend(&self, to: Serial) -> bool {
         self.0.lock().as_mut().map(|last| *last = to.max(*last)).is_some()
     }
 
-    /// Returns the number of the last item when the worker begins to handle the event. After that, `extend` fails.
+    /// Returns the number of the last queued item to deliver. The worker calls this when it begins to handle the
+    /// `WorkerEvent::History`. After that, `extend` fails.
     pub(super) fn take(&self) -> Option<Serial> {
         self.0.lock().take()
     }

@@ -71,7 +71,8 @@ impl LocalDelivery {
         self.deliver_with(broadcast, |subscribers| subscribers.deliver(broadcast))
     }
 
-    /// Delivers a broadcast to the workers, and lets `to_tasks` choose among the subscribers.
+    /// Delivers a broadcast to the workers. `to_tasks` must deliver it to the subscriptions of tasks, and may leave
+    /// some out.
     #[inline]
     pub(crate) fn deliver_with(
         &self,

@@ -3,7 +3,7 @@
 //! Work from another thread keeps its order, because it goes through the worker's inbox. But work that a worker posts
 //! to itself in a callback normally runs right after the callback, so it can overtake what other threads have put into
 //! the inbox before. Work that must stay in order with broadcasts therefore waits [behind the
-//! inbox](Order::BehindInbox).
+//! inbox](EventOrder::BehindInbox).
 //!
 //! A full inbox refuses work whose sender can handle the error. It accepts work that must not be lost, and whose amount
 //! has another limit. [`rule`] has the table for events. The functions at the end post all other work.
@@ -95,16 +95,16 @@ pub(super) struct Poster {
     histories: Arc<[HistoryEvents]>,
 }
 
-/// Merges consecutive `Event::History` events in one inbox. Otherwise a burst of messages would fill the inbox of a
-/// busy worker, although the queues of the histories have space for them. In the worst case, every second event in the
-/// inbox is an `Event::History`.
+/// Merges consecutive `WorkerEvent::History` events in one inbox. Otherwise a burst of messages would fill the inbox of
+/// a busy worker, although the queues of the histories have space for them. In the worst case, every second event in
+/// the inbox is a `WorkerEvent::History`.
 #[derive(Default)]
 #[repr(align(128))]
 struct HistoryEvents {
-    /// The number of events other than `Event::History` that were posted to the worker. No message of a history may
-    /// overtake such an event.
+    /// The number of events other than `WorkerEvent::History` that were posted to the worker. No message of a history
+    /// may overtake such an event.
     others: AtomicU64,
-    /// The newest `Event::History`, and the value of `others` when it was posted.
+    /// The newest `WorkerEvent::History`, and the value of `others` when it was posted.
     newest: Mutex<(Weak<LastItem>, u64)>,
     /// The worker's own thread. Events that this thread posts are never merged, because they must also stay in order
     /// with pushes and replies, which `others` does not count.
@@ -125,12 +125,12 @@ impl Poster {
         &self.workers
     }
 
-    /// Posts any event except `Event::History`, which [`post_history`](Self::post_history) posts.
+    /// Posts any event except `WorkerEvent::History`, which [`post_history`](Self::post_history) posts.
     #[inline]
     pub(super) fn post(&self, worker: WorkerId, posted: WorkerEvent) -> Result<(), SendError> {
         event(&self.workers, worker, posted)?;
-        // Count the event only after posting it. A thread that reads the new count then posts its `Event::History`
-        // behind this event.
+        // Count the event only after posting it. A thread that reads the new count then posts its
+        // `WorkerEvent::History` behind this event.
         if let Some(histories) = self.histories.get(worker.index()) {
             histories.others.fetch_add(1, Ordering::Release);
         }
@@ -174,7 +174,7 @@ impl Poster {
     }
 }
 
-/// Checks that no inbox is full, before the first [part of a batch](Event::BatchPart).
+/// Checks that no inbox is full, before the first [part of a batch](WorkerEvent::BatchPart).
 pub(crate) fn check_inboxes(workers: &Workers) -> Result<(), SendError> {
     workers.ids().try_for_each(|worker| workers.check(worker))
 }
@@ -250,7 +250,7 @@ pub(crate) fn report(connection: &ConnectionHandle, command: impl Any + Send) {
     let _ = connection.info_always(command);
 }
 
-/// Outside tests, these functions inject no faults into the order of events.
+/// The simulation uses this module to break the order of events on purpose. Outside tests, it changes nothing.
 #[cfg(not(test))]
 mod planted {
     use super::{EventOrder, WhenInboxFull, WorkerEvent};
@@ -280,7 +280,8 @@ pub(crate) mod planted {
         ChangeOvertakesInbox,
         PushOvertakesInbox,
         EndOvertakesInbox,
-        /// Messages of histories are merged although other events came between them.
+        /// One `WorkerEvent::History` delivers several messages, although other events were posted between these
+        /// messages.
         HistoryMergesPastOthers,
     }
 

@@ -36,8 +36,8 @@ struct RecipientState {
     topic: Topic,
     id: MemberId,
     stage: Mutex<RecipientStage>,
-    /// The last event that was posted to end the channel. A full inbox accepts such events, so each kind is posted only
-    /// once.
+    /// The last request to end the channel that was posted to its worker. Even a full inbox accepts these requests, so
+    /// their number needs a limit: each kind of ending is posted only once.
     ending: Mutex<Option<RecipientEnding>>,
 }
 
@@ -154,7 +154,8 @@ impl Recipient {
         }
     }
 
-    /// The join has its reply, and the channel has become the member with this index.
+    /// Call this when the client has got the reply to its join, and has become the member `index`. Sends the client the
+    /// room's broadcasts that have waited for the reply, and ends the channel if the room has asked for that meanwhile.
     pub(super) fn handle_joined(&self, index: MemberIndex, registry: &Registry, turn: &mut Turn) {
         let stage = std::mem::replace(&mut *self.0.stage.lock(), RecipientStage::Joined(index));
         let (backlog, ending) = match stage {
@@ -195,12 +196,13 @@ impl RecipientStage {
     }
 }
 
-/// The recipients of one worker that have a snapshot, but no reply yet.
+/// The channels of one worker for which a room has made a snapshot, but whose join has no reply yet.
 #[derive(Default)]
 pub(super) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<RecipientState>>>>);
 
 impl Joiners {
-    /// Keeps all later changes of its room for `recipient`.
+    /// Adds a joining channel whose snapshot the room has just made. Later broadcasts of the room are queued for the
+    /// channel until its join has its reply.
     pub(super) fn add(&self, Recipient(recipient): &Recipient) {
         // Discard the waiting broadcasts: an earlier attempt of the join may have had an older snapshot.
         if let stage @ RecipientStage::Joining(..) = &mut *recipient.stage.lock() {
@@ -220,12 +222,14 @@ impl Joiners {
         }
     }
 
-    /// Removes the recipient of `channel`, if it has one.
+    /// Removes `channel` from the channels that wait for the reply to their join, and returns its [`Recipient`], if
+    /// any.
     pub(super) fn take(&self, topic: &Topic, channel: MemberId) -> Option<Recipient> {
         self.remove_if(topic, channel, |_| true)?.upgrade().map(Recipient)
     }
 
-    /// Removes a recipient that was dropped. If the same join has a newer recipient, that one stays.
+    /// Removes `channel` from the joining channels, because its [`Recipient`] was dropped. Does nothing if the channel
+    /// has got a newer `Recipient` meanwhile.
     pub(super) fn forget(&self, topic: &Topic, channel: MemberId) {
         self.remove_if(topic, channel, |joiner| joiner.strong_count() == 0);
     }

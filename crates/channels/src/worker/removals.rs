@@ -69,7 +69,8 @@ impl Removal {
     }
 }
 
-/// The time up to which a client has been checked against the removals, on the clock that [`Removals::note`] uses.
+/// For one client: the logouts and kicks up to this time need no further check. The time is in nanoseconds, as
+/// [`Removals::note`] returns it.
 #[derive(Debug)]
 pub(crate) struct CheckedUpTo(AtomicU64);
 
@@ -79,7 +80,7 @@ impl CheckedUpTo {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// The removals up to `time` have been carried out, or do not concern the client.
+    /// Records that the logouts and kicks up to `time` have been carried out, or do not concern the client.
     pub(crate) fn advance(&self, time: u64) {
         self.0.fetch_max(time, Ordering::Relaxed);
     }
@@ -91,13 +92,14 @@ impl Clone for CheckedUpTo {
     }
 }
 
-/// See the [module](self).
+/// The recent logouts and kicks that this node knows of, against which it checks clients; see the [module](self).
 pub(crate) struct Removals {
     started_at: Instant,
     /// Hashes with a random key, because clients choose the topics and could otherwise cause collisions.
     hasher: RandomState,
     recent: RwLock<RecentRemovals>,
-    /// The time of the last change of `recent`, so that most checks take no lock.
+    /// The time of the last change of `recent`. A client that was checked since then needs no new check, so most checks
+    /// take no lock.
     changed_at: AtomicU64,
     changed: Notify,
     /// How often the node has noticed that it may have missed a removal.
@@ -110,9 +112,9 @@ pub(crate) struct Removals {
 struct RecentRemovals {
     /// The time of the newest removal, by the hash of its key.
     times: HashMap<u64, u64>,
-    /// Times and keys, the oldest first.
+    /// The time and the hashed key of each entry that was added to `times`, the oldest first.
     order: VecDeque<(u64, u64)>,
-    /// Up to this time, removals may be forgotten or missed.
+    /// The table may lack logouts and kicks up to this time, because the node has forgotten or missed them.
     unknown_until: u64,
 }
 
@@ -172,7 +174,7 @@ impl Removals {
         if recent.unknown_until > since { Err(StaleLogin::Unknown) } else { Ok(()) }
     }
 
-    /// The current time of the removals, for a client that none of the removals so far concerns.
+    /// Creates the `CheckedUpTo` of a client that none of the logouts and kicks so far concerns.
     pub(crate) fn up_to_now(&self) -> CheckedUpTo {
         CheckedUpTo(self.changed_at.load(Ordering::Acquire).into())
     }

@@ -11,7 +11,8 @@ pub(super) const MAX_CUT: Time = 5 * 60_000;
 /// missed, in milliseconds.
 pub(super) const MARGIN: Time = 60_000;
 
-/// See the [module](self).
+/// Tracks for how long this node has been cut off from the broker, and whether it can still fetch the logouts and kicks
+/// that it has missed.
 #[derive(Debug, Default)]
 pub(super) struct BrokerCutoff {
     /// When the node lost its connection to the broker; `None` while it is connected.
@@ -20,11 +21,12 @@ pub(super) struct BrokerCutoff {
     returned_at: Option<Time>,
     /// The beginning and the end of the last pause of the process. Pauses in close succession count as one.
     pause: Option<(Time, Time)>,
-    /// The other node processes that were alive when this node lost the broker. The list is cleared when one of them
-    /// sends a status again. If all of them have crashed meanwhile, no node knows their last removals.
+    /// The other node processes that were alive when this node lost the broker. The list is cleared when a `Status`
+    /// message of one of them arrives again. If all of them have crashed meanwhile, no node knows their last logouts
+    /// and kicks.
     witnesses: Vec<NodeRunId>,
     witnesses_lost_at: Time,
-    /// For how long the node has been connected since `witnesses_lost_at`, in total.
+    /// For how long, in total, this node has been connected to the broker since it lost contact with the `witnesses`.
     listened_for: Time,
 }
 
@@ -51,7 +53,7 @@ impl BrokerCutoff {
         }
     }
 
-    /// Returns whether the node was without a broker for longer than [`MAX_CUT`].
+    /// Records that the node is connected again. Returns whether it was without a broker for longer than [`MAX_CUT`].
     pub(super) fn handle_connected(&mut self, now: Time) -> bool {
         let Some(since) = self.since.take() else { return false };
         self.returned_at = Some(now);
@@ -62,7 +64,8 @@ impl BrokerCutoff {
         is_too_long
     }
 
-    /// The process has not run since `begin`. Returns whether this pause alone was longer than [`MAX_CUT`].
+    /// Records that this process was paused from `begin` until `now`. Returns whether this pause alone was longer than
+    /// [`MAX_CUT`].
     pub(super) fn handle_pause(&mut self, begin: Time, now: Time) -> bool {
         let is_too_long = now - begin > MAX_CUT;
         self.returned_at = Some(now);
@@ -80,21 +83,22 @@ impl BrokerCutoff {
         }
     }
 
-    /// The node process `run` has shut down, and some node has all its removals. This node no longer waits for a status
-    /// from it.
+    /// Records that the node process `run` has shut down, and that some node has all its logouts and kicks. This node
+    /// then no longer waits for a message from that process.
     pub(super) fn handle_ended(&mut self, run: NodeRunId) {
         self.witnesses.retain(|witness| *witness != run);
     }
 
-    /// Call this once a second. Returns whether the node gives up waiting for a status from the nodes that it knew
-    /// before it lost the broker.
+    /// Call this once a second. Returns whether this node gives up waiting for a `Status` message from the nodes that
+    /// it knew before it lost the broker.
     pub(super) fn handle_tick(&mut self, now: Time) -> bool {
         self.listened_for += if self.is_connected() { 1_000 } else { 0 };
         let is_late = self.is_connected() && self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;
         is_late && !std::mem::take(&mut self.witnesses).is_empty()
     }
 
-    /// The length of the pauses that have ended shortly before `now`.
+    /// Returns for how long the process was last paused, and forgets that pause. Returns 0 if the pause has ended more
+    /// than [`MARGIN`] before `now`.
     fn take_pause(&mut self, now: Time) -> Time {
         self.pause.take().filter(|(_, end)| now - end <= MARGIN).map_or(0, |(begin, end)| end - begin)
     }

@@ -22,19 +22,20 @@ pub(super) const MAX_BYTES: usize = 128 << 20;
 /// The most node processes that are remembered, and the most requests of other nodes that wait for their answer.
 const MAX_RUNS: usize = 16_384;
 
-/// How many ticks a connected node waits for missing removals. The other nodes send a status every 10 s, and
-/// those of earlier releases may notice a failure of the broker 30 s later than this one.
+/// How many seconds a connected node waits for missing removals. The other nodes announce their removals every 10 s,
+/// and nodes of earlier releases may notice a failure of the broker 30 s later than this node does.
 const PATIENCE: u32 = 35;
 
-/// After how many ticks without an answer a node asks again.
+/// After this many seconds without an answer, a node requests its missing removals again.
 const ASK_EVERY: u32 = 3;
 
-/// For how many ticks a node counts as starting. A node subscribes at the broker before it serves clients. So the
-/// removals that it lacks in these ticks are older than its clients, unless it has lost its connection. The ages of the
-/// removals would show the same, but only after the node has fetched them all.
+/// For how many seconds a node counts as starting. A starting node does not count the removals that it lacks as missed:
+/// it has subscribed at the broker before it served clients, so these removals are older than its clients. A lost
+/// connection ends this time early. The ages of the removals would show the same, but only after the node has fetched
+/// them all.
 const STARTING_FOR: u32 = 3;
 
-/// Another node process counts as alive for this many ticks after its last status message.
+/// Another node process counts as alive for this many seconds after its last `Status` message.
 const ALIVE_FOR: u32 = 45;
 
 /// Why a node may have missed logouts or kicks that it can no longer fetch.
@@ -56,30 +57,30 @@ struct RunRemovals {
     /// When the process itself announced that it shuts down.
     ended_at: Option<Time>,
     mentioned_at: Time,
-    /// For how many more ticks the process counts as alive.
+    /// For how many more seconds the process counts as alive.
     alive_for: u32,
     /// The name of the node that has last offered removals of this process that this node lacks.
     offered_by: Option<String>,
     /// Whether this node has requested the missing removals, and waits for the answer.
     has_asked: bool,
-    /// For how many ticks removals have been missing without any progress.
+    /// For how many seconds this node has lacked removals of the process without receiving the next one.
     waited: u32,
 }
 
-/// See the [module](self).
+/// The recent logouts and kicks of all nodes, and the state of fetching those that this node has missed.
 #[derive(Debug)]
 pub(super) struct Journal {
     own: NodeRunId,
     sources: BTreeMap<NodeRunId, RunRemovals>,
     bytes: usize,
     is_status_due: bool,
-    /// How many removals this node had made when it sent its last status message.
+    /// How many removals this node had made when it last sent a `Status` message to the other nodes.
     announced: u64,
     /// The unanswered requests of other nodes. Each key is the requesting node and a node process, and the value is the
     /// number after which that node wants the removals of the process.
     questions: BTreeMap<(String, NodeRunId), u64>,
     cut: BrokerCutoff,
-    /// For how many more ticks the node counts as starting.
+    /// For how many more seconds the node counts as starting; see [`STARTING_FOR`].
     starting_for: u32,
     miss: Option<MissCause>,
     /// All clients of this node have logged in after this time, or are about to be closed.
@@ -107,12 +108,13 @@ impl Journal {
         RemovalId { run: self.own, number: self.made().saturating_add(1) }
     }
 
-    /// Takes a removal that was made just now, by this node or by another. Returns whether it is new.
+    /// Records a removal that was made just now, by this node or by another. Returns whether it is new.
     pub(super) fn add(&mut self, RemovalId { run, number }: RemovalId, removal: &Removal, now: Time) -> bool {
         self.add_dated(run, DatedNumber { number, time: now }, removal, now)
     }
 
-    /// Returns the removals that this node must carry out.
+    /// Handles a message from `node`. Returns the logouts and kicks in it that this node had missed, and must carry
+    /// out.
     pub(super) fn handle_message(&mut self, node: &str, message: CatchUpMessage, now: Time) -> Vec<Removal> {
         match message {
             CatchUpMessage::Status { from, offers } => self.handle_status(node, from, offers, now),
@@ -145,7 +147,7 @@ impl Journal {
         }
     }
 
-    /// The process has not run since `begin`, for example because its machine was frozen.
+    /// Records that this process was paused from `begin` until `now`, for example because its machine was frozen.
     pub(super) fn handle_pause(&mut self, begin: Time, now: Time) {
         self.starting_for = 0;
         if self.cut.handle_pause(begin, now) {
@@ -155,8 +157,8 @@ impl Journal {
 
     /// Call this once a second.
     pub(super) fn handle_tick(&mut self, now: Time) {
-        // Send a status soon after each new removal. A node that has lost the envelope of the newest removal learns of
-        // it only from a status.
+        // Send a `Status` message, which lists this node's removals, soon after each new one. A node that has lost the
+        // envelope of the newest removal learns of it only from that message.
         self.is_status_due |= self.announced != self.made();
         if self.starting_for > 0 {
             self.starting_for -= 1;
@@ -182,15 +184,15 @@ impl Journal {
         }
     }
 
-    /// Makes the next [`take_messages`](Self::take_messages) include a status. With `is_last`, the status says that
-    /// this node shuts down.
+    /// Makes the next [`take_messages`](Self::take_messages) include a `Status` message, which lists the removals that
+    /// this node has. With `is_last`, the message also says that this node shuts down.
     pub(super) fn announce(&mut self, is_last: bool) {
         self.is_status_due = true;
         self.sources.entry(self.own).or_default().has_ended |= is_last;
     }
 
-    /// Returns each message with its receiver, or `None` for all nodes. The records of an answer take up to
-    /// `max_bytes`.
+    /// Returns the messages to send, each with the name of the receiving node, or `None` for all nodes. The removals in
+    /// one answer take up to `max_bytes`.
     pub(super) fn take_messages(&mut self, max_bytes: usize, now: Time) -> Vec<(Option<String>, CatchUpMessage)> {
         let mut messages = Vec::new();
         if std::mem::take(&mut self.is_status_due) {
@@ -244,8 +246,8 @@ impl Journal {
 
     fn handle_status(&mut self, node: &str, from: NodeRunId, offers: Vec<Offer>, now: Time) {
         for Offer { run, up_to, has_ended } in offers {
-            // Ignore offers of this node's own removals. Another node can have the newest one a moment before this
-            // journal has it.
+            // Ignore what the sender says about this node's own removals. The sender can have the newest one a moment
+            // before this node has recorded it.
             let is_own = run == self.own;
             let Some(source) = self.mention(run, now).filter(|_| !is_own) else { continue };
             let up_to = DatedNumber::of(up_to, now);
@@ -275,7 +277,8 @@ impl Journal {
         Some(source)
     }
 
-    /// Returns the removal if it is new, and may concern a client of this node.
+    /// Records a removal of the node process `run` that another node has sent. Returns it if it is new, and may concern
+    /// a client of this node.
     fn add_record(&mut self, run: NodeRunId, record: RemovalRecord, now: Time) -> Option<Removal> {
         let (at, removal) = (DatedNumber::of(record.at, now), record.into_removal());
         (self.add_dated(run, at, &removal, now) && at.time >= 0).then_some(removal)
@@ -317,11 +320,12 @@ impl RunRemovals {
         now - self.mentioned_at <= if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR }
     }
 
-    /// Returns the newest known removal of the process if the node gives up waiting for the removals that it lacks.
+    /// Call this once a second. If this node gives up waiting for the removals of the process that it lacks, returns
+    /// the number of the newest one, up to which the caller must forget them.
     fn handle_tick(&mut self) -> Option<DatedNumber> {
         self.alive_for = self.alive_for.saturating_sub(1);
         self.waited = if self.series.lacks_some() { self.waited + 1 } else { 0 };
-        // Repeat a request only every few ticks. On a slow link, the answer may still be on its way, and duplicate
+        // Repeat a request only every few seconds. On a slow link, the answer may still be on its way, and duplicate
         // answers would delay the next answer.
         self.has_asked &= !self.waited.is_multiple_of(ASK_EVERY);
         (self.waited > PATIENCE).then_some(self.series.newest)

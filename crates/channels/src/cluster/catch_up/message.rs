@@ -56,11 +56,11 @@ pub(crate) struct Offer {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct AgedNumber(pub(super) u64, pub(super) u32);
 
-/// One removal.
+/// One logout or kick, as a node sends it to a node that may have missed it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RemovalRecord {
     pub(super) at: AgedNumber,
     pub(super) id: String,
-    /// The topic of a kick.
+    /// The topic that the client is kicked from; `None` for a logout.
     pub(super) topic: Option<String>,
 }

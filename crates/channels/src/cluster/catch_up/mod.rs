@@ -42,13 +42,14 @@ use super::outbound::Cluster;
 use crate::envelope::{Envelope, TooLarge};
 use crate::worker::{LocalDelivery, Removal};
 
-/// The size of the records in one answer, in bytes, unless the adapter needs less.
+/// The most bytes of removals in one answer to another node. The limit is lower if the adapter's envelopes are small.
 const MAX_ANSWER_BYTES: usize = 128 << 10;
 
-/// A longer time between two ticks counts as a pause of the process.
+/// `handle_tick` is called once a second. If more than this time passes between two calls, the process was paused.
 const MAX_TICK: Duration = Duration::from_secs(10);
 
-/// See the [module](self).
+/// Exchanges logouts and kicks with the other nodes, so that each node gets those that it has missed; see the
+/// [module](self).
 pub(super) struct CatchUp {
     local: Arc<LocalDelivery>,
     run: NodeRunId,
@@ -79,7 +80,8 @@ impl CatchUp {
         }
     }
 
-    /// Takes a removal that has come in an envelope with this origin. Returns `false` if the node has had it before.
+    /// Records a removal from another node. `origin` is the field of its envelope that holds the removal's id. Returns
+    /// `false` if this node has received the removal before, or has made it.
     pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
         // Removals from older releases and from `direct_broadcast` have no id in their origin, so they always count as
         // new.
@@ -184,8 +186,8 @@ impl Cluster {
         self.send_catch_up();
     }
 
-    /// Sends the messages that the journal has queued. Nodes repeat their status and their requests, so a lost message
-    /// does no harm.
+    /// Sends the other nodes the pending messages about removals. Nodes repeat their `Status` messages and their
+    /// requests, so a lost message does no harm.
     pub(super) fn send_catch_up(&self) {
         let max_bytes = MAX_ANSWER_BYTES.min(self.adapter().max_envelope_bytes() / 2);
         for (to, message) in self.nodes().catch_up.change(|journal, now| journal.take_messages(max_bytes, now)) {

@@ -10,7 +10,8 @@ use crate::worker::Removal;
 /// The memory of a removal besides its text, roughly.
 const OVERHEAD_BYTES: usize = 128;
 
-/// Milliseconds since this node started. A removal with a negative time concerns none of its clients.
+/// Milliseconds since this node started. A removal with a negative time is older than the node, and so concerns none of
+/// the node's clients.
 pub(super) type Time = i64;
 
 /// The number of a removal, and the latest time at which it can have been made.
@@ -40,7 +41,8 @@ impl RemovalRecord {
     }
 }
 
-/// See the [module](self). The numbers are in this order: `forgotten` ≤ `complete` ≤ `newest`.
+/// The removals that one node process has made, by their number, as far as this node has received them. The numbers are
+/// in this order: `forgotten` ≤ `complete` ≤ `newest`.
 #[derive(Debug, Default)]
 pub(super) struct RemovalSeries {
     removals: BTreeMap<u64, (Time, Removal)>,
@@ -51,7 +53,7 @@ pub(super) struct RemovalSeries {
     pub(super) complete: DatedNumber,
     /// The newest removal that is known to exist.
     pub(super) newest: DatedNumber,
-    /// The lacking removals up to this number were made before this node started.
+    /// If this node lacks removals up to this number, they were made before it started, and do not count as missed.
     before_start: u64,
 }
 

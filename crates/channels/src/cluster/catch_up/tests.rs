@@ -117,8 +117,8 @@ impl JournalNetwork {
         }
     }
 
-    /// Waits until all timeouts have passed. Returns the ids that a node has removed, and the misses that it has
-    /// reported.
+    /// Waits until all timeouts have passed. Returns the socket ids of the removals that the node `run` has carried
+    /// out, and the cause of each time that it may have missed one.
     fn outcome(&mut self, run: NodeRunId) -> String {
         self.wait(400);
         format!("{:?} {:?}", self.nodes[&run].removed, self.nodes[&run].misses)

@@ -14,9 +14,9 @@ use crate::cluster::{AdapterError, BoxFuture, Claim, Leases};
 /// The leases of all nodes.
 #[derive(Debug, Default)]
 pub(super) struct HubOwners {
-    /// The node and the end of each lease.
+    /// By the id of a lease: the name of its node, and the time at which it expires.
     leases: HashMap<u64, (Arc<str>, Instant)>,
-    /// The lease and the generation of each topic.
+    /// By topic: the id of the lease that owns it, and the generation that this lease was granted.
     topics: HashMap<String, (u64, u64)>,
     generation: u64,
     epoch: u64,

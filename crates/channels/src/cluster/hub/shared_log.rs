@@ -13,7 +13,8 @@ use tokio::time::Instant;
 
 use crate::cluster::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 
-/// How long the id of an entry is known, as [`SharedLog::append`] requires.
+/// How long the log remembers the id of an entry, to ignore a retry with the same id, as [`SharedLog::append`]
+/// requires.
 const KNOWN_FOR: Duration = Duration::from_secs(120);
 
 /// The entries of all nodes.

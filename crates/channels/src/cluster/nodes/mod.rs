@@ -40,7 +40,7 @@ pub(super) enum Announcement {
     Removals(catch_up::CatchUpMessage),
 }
 
-/// See the [module](self).
+/// What this node knows about the other nodes from their announcements; see the [module](self).
 pub(crate) struct Nodes {
     local: Arc<LocalDelivery>,
     roster: RwLock<NodeRoster>,
@@ -112,9 +112,9 @@ impl Nodes {
         let Some((feed, wake)) = self.log.get() else { return };
         let Some(history) = feed.patterns().find_keeping(topic, event) else { return };
         let keeps = self.roster.read().get(node).map(|node| node.keeps(topic, event));
-        // Report no gap in two cases. A sender that has the history has bypassed the log on purpose, with
-        // `direct_broadcast`. And if this node shuts down, new reports would keep it from finishing those that it has
-        // begun.
+        // Record no gap in two cases. A sender that has the history has bypassed the log on purpose, with
+        // `direct_broadcast`. And a node that shuts down waits until the log has all gaps that it has recorded, so
+        // further gaps would keep it from ending.
         if keeps == Some(true) || self.has_left.load(Ordering::Relaxed) {
             return;
         }
@@ -179,7 +179,8 @@ impl Nodes {
                 profile
             }
             Ok(Announcement::Alive(profile)) => {
-                // If the sender is unknown, this node has missed its `Hello`, or gets a late answer to its own `Hello`.
+                // An unknown sender means that this node has missed the sender's first announcement (`Hello`), or that
+                // the sender answers this node's `Hello` late. In both cases, this node may have missed its broadcasts.
                 if self.roster.read().get(node).is_none() {
                     self.handle_unheard(&profile);
                 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::HistorySummary;
 
-/// See the [module](self).
+/// The settings that a node announces to the other nodes, such as its version and its histories.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Profile {
     pub(crate) version: String,
@@ -15,7 +15,8 @@ pub(crate) struct Profile {
     pub(crate) subscribes_by_topic: bool,
     /// The fingerprint of the secret; `None` if the node has no configured secret.
     pub(crate) secret: Option<String>,
-    /// Whether the node has reported the gaps that other nodes may have caused before it connected.
+    /// Whether the node has checked, since it last connected, for other nodes that lack one of its histories. If so, it
+    /// takes care of reporting the gaps that their broadcasts cause.
     pub(crate) has_caught_up: bool,
 }
 

@@ -5,17 +5,18 @@ use std::collections::{HashMap, HashSet};
 use super::profile::Profile;
 use crate::history::HistorySummary;
 
-/// A node is forgotten after this many ticks without an announcement. By then, three of its announcements are missing.
+/// A node is forgotten after this many seconds without an announcement. By then, three of its announcements are
+/// missing.
 const MAX_SILENT_TICKS: u32 = 35;
 
 /// The number of nodes that are remembered. Further ones count as unknown.
 const MAX_NODES: usize = 4_096;
 
-/// See the [module](self).
+/// The settings of this node, and of the other nodes that have announced themselves lately.
 #[derive(Debug, Default)]
 pub(super) struct NodeRoster {
     own: Profile,
-    /// The profile of each node, and the number of ticks since its last announcement.
+    /// The settings of each node, and the number of seconds since its last announcement.
     nodes: HashMap<String, (Profile, u32)>,
     /// The warnings about settings in which the current nodes differ from this node. Each is logged once, however many
     /// nodes it applies to.

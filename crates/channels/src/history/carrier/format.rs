@@ -31,7 +31,7 @@ const HEAD_BYTES: usize = 5;
 /// The size of one encoded [`MarkRun`] (a range of log entries from one node) in a checkpoint, in bytes.
 pub(super) const RUN_BYTES: usize = HEAD_BYTES + 24;
 
-/// See the [module](self).
+/// One item in the bytes of a checkpoint, such as the name of a topic or a message. The [module](self) has the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CheckpointItem<'a> {
     Topic { name: &'a str, dropped: LogPlace },

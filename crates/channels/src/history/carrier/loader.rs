@@ -12,7 +12,7 @@ use crate::history::moment::Moment;
 use crate::history::runs::{MarkRun, MarkRuns};
 use crate::history::summary::HistorySummary;
 
-/// See the [module](self).
+/// Collects the old messages of one history from the parts of a checkpoint; see the [module](self).
 #[derive(Debug)]
 pub(super) struct CheckpointLoader {
     start: LogPlace,
@@ -20,7 +20,7 @@ pub(super) struct CheckpointLoader {
     runs: Vec<MarkRun>,
     /// The start of an item that continues in the next part.
     input: BytesMut,
-    /// The topic of the next messages.
+    /// The topic that the checkpoint has named last. The messages that follow belong to it.
     topic: String,
     has_ended: bool,
 }
@@ -50,7 +50,7 @@ impl CheckpointLoader {
         Ok(())
     }
 
-    /// Call this after the last part.
+    /// Adds the content of the checkpoint to `memory` and `runs`. Call this after the last part.
     pub(super) fn finish(
         self,
         memory: &mut HistoryMemory,
@@ -65,8 +65,9 @@ impl CheckpointLoader {
         Ok(())
     }
 
-    /// Applies one item of the checkpoint. Losses after `start` are ignored: this node has read those log entries
-    /// itself, and its limits may be higher than those of the node that wrote the checkpoint.
+    /// Applies one item of the checkpoint. If the item says that messages were dropped, that counts only up to `start`.
+    /// This node has read the later log entries itself, and its limits may be higher than those of the node that wrote
+    /// the checkpoint.
     fn handle_item(
         &mut self,
         item: CheckpointItem<'_>,

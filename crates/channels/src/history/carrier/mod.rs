@@ -64,7 +64,7 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: u64 = 8 << 20;
 const MAX_SPREAD: Duration = Duration::from_secs(8);
 
-/// See the [module](self).
+/// Decides when this node writes a checkpoint, and loads the checkpoints of other nodes; see the [module](self).
 #[derive(Debug)]
 pub(super) struct CheckpointKeeper {
     /// The checkpoint state of each history, in the order of `LogState::memories`.
@@ -78,20 +78,22 @@ pub(super) struct CheckpointKeeper {
     has_read_note: bool,
     /// The checkpoint that is being written.
     current: Option<Checkpoint>,
-    /// The offset of the newest part of a checkpoint, or of the newest winning claim to write one.
+    /// The offset of the newest log entry that holds a part of a checkpoint, or with which a node has won the right to
+    /// write one.
     last_part: u64,
-    /// Until this time, a checkpoint counts as being written, and no node claims the next one.
+    /// Until this time, a checkpoint counts as being written, and no node asks to write the next one.
     busy_until: Option<Instant>,
-    /// This node's claim to write a checkpoint, until the node reads it back from the log: the claim's id, the index of
-    /// the history, and the time at which the node stops waiting.
+    /// This node's request to write a checkpoint (a `Note::Claim`), until the node reads it back from the log. Holds
+    /// the request's id, the index of the history, and the time at which the node stops waiting.
     claim: Option<(u64, usize, Instant)>,
-    /// When the node first checked whether it must announce its histories in the log, to ask for checkpoints.
+    /// When [`poll_histories`](Self::poll_histories) was first called. Only that first call asks the other nodes for
+    /// checkpoints, if this node lacks messages.
     asked_at: Option<Instant>,
-    /// When the node last read a part of a checkpoint, or a winning claim to write one.
+    /// When the node last read a part of a checkpoint, or the entry with which a node has won the right to write one.
     heard_at: Option<Instant>,
 }
 
-/// One history of this node.
+/// The state of the checkpoints for one history of this node.
 #[derive(Debug)]
 struct CheckpointedHistory {
     own: HeldHistory,
@@ -115,10 +117,10 @@ type Rank = ([u64; 3], Reverse<u64>);
 struct Checkpoint {
     id: u64,
     of: HeldHistory,
-    /// Where the checkpoint began: the offset of the winning claim to write it, and the value of
-    /// `CheckpointKeeper::written` there.
+    /// Where the checkpoint began: the offset of the log entry with which a node has won the right to write it, and the
+    /// value of `CheckpointKeeper::written` there.
     claimed_at: (u64, u64),
-    /// When the node read the winning claim to write this checkpoint.
+    /// When this node read the log entry with which a node has won the right to write this checkpoint.
     began_at: Instant,
     /// The number of parts that the node has read.
     parts: u32,
@@ -167,15 +169,16 @@ impl CheckpointKeeper {
         self.needs.limits()
     }
 
-    /// Counts bytes of the log that are not part of a checkpoint.
+    /// Counts bytes that the node has read from the log and that belong to no checkpoint. Enough of them make the next
+    /// checkpoint due.
     pub(super) fn count(&mut self, bytes: usize) {
         if self.has_read_note {
             self.written += bytes as u64;
         }
     }
 
-    /// Call this with the age of each message in the log. A history whose age limit is lower needs no checkpoint,
-    /// because all messages that the log has dropped are even older.
+    /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
+    /// needs no checkpoint of it: all messages that the log has dropped are even older, and have expired.
     pub(super) fn handle_age(&mut self, age: Duration) {
         for CheckpointedHistory { own, .. } in self.histories.iter_mut().filter(|it| age > it.own.history.max_age()) {
             own.lacks = 0;
@@ -190,12 +193,12 @@ impl CheckpointKeeper {
         self.histories.iter().any(CheckpointedHistory::is_lacking) && may_come && now < since + MAX_WAIT
     }
 
-    /// Whether any node is writing a checkpoint, or this node has claimed one.
+    /// Whether any node is writing a checkpoint, or this node has asked to write one.
     pub(super) fn is_busy(&self, now: Instant) -> bool {
         self.busy_until.max(self.claim.map(|(.., until)| until)).is_some_and(|until| now < until)
     }
 
-    /// Whether this node is writing a checkpoint, or has claimed one.
+    /// Whether this node is writing a checkpoint, or has asked to write one.
     pub(super) fn is_writing(&self, now: Instant) -> bool {
         self.is_busy(now) && (self.claim.is_some() || self.current.as_ref().is_some_and(|it| it.writer.is_some()))
     }
@@ -238,8 +241,8 @@ impl CheckpointKeeper {
         writer.take_part(&memories[*index], runs, max_bytes).map(Note::Part)
     }
 
-    /// If a checkpoint is due, returns this node's claim to write it. The node has read the log up to the offset
-    /// `seen`.
+    /// If a checkpoint is due, returns the message with which this node asks to write it. The node has read the log up
+    /// to the offset `seen`.
     pub(super) fn poll_claim(&mut self, seen: u64, now: Instant, random: impl FnOnce() -> u64) -> Option<Note> {
         if self.is_busy(now) {
             return None;
@@ -264,8 +267,9 @@ impl CheckpointKeeper {
                 if history.own.history == *other {
                     history.handle_named(age, now.instant);
                 }
-                // Ignore a `lacks` that is not before this entry. The announcement has then waited in an outbox while
-                // the log was replaced, and no checkpoint would ever cover that offset of the former log.
+                // The other node lacks messages up to the offset `lacks`. Ignore that unless the offset is before this
+                // entry. Otherwise the announcement has waited to be appended while the log was replaced, and no
+                // checkpoint would ever cover that offset of the former log.
                 if history.own.history.includes(other) && history.own.lacks < *lacks && *lacks < place.offset {
                     history.wanted_after = history.wanted_after.max(*lacks);
                 }
@@ -344,8 +348,9 @@ impl CheckpointKeeper {
             match loader.finish(&mut memories[index], runs, now) {
                 Ok(()) => {
                     *loaded = Some(rank(&of, &own.history));
-                    // Lower `lacks` only if the checkpoint has all that this history keeps. Otherwise this node's own
-                    // checkpoints would seem complete, and nodes that have more messages would not write theirs.
+                    // This node counts as lacking fewer old messages only if the checkpoint has all that this history
+                    // keeps. Otherwise this node's own checkpoints would seem complete, and nodes that have more
+                    // messages would not write theirs.
                     if has_all_of(&of.history, &own.history) {
                         own.lacks = own.lacks.min(of.lacks);
                     }

@@ -15,8 +15,8 @@ use crate::history::summary::HistorySummary;
 /// appended while these are written.
 const WINDOWS_IN_LOG: u64 = 4;
 
-/// The log keeps entries longer by the time between two heartbeats. A client's position can be that old already when
-/// its connection ends.
+/// The time between two heartbeats of a client, whose replies give it a new position. The log keeps its entries this
+/// much longer, because a client's position can be that old already when its connection ends.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
 /// After the last announcement of a history, the log still keeps space for it for its age limit plus this time, because
@@ -26,7 +26,7 @@ const GRACE: Duration = Duration::from_secs(30 * 60);
 /// The number of different histories that are remembered.
 const MAX_HISTORIES: usize = 1_024;
 
-/// See the [module](self).
+/// Computes how much the shared log must keep, from the histories that all nodes have announced.
 #[derive(Debug)]
 pub(super) struct LogNeeds {
     /// Each history that the log must have space for, and until when; `None` means for ever.

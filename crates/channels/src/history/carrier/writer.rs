@@ -20,15 +20,15 @@ const RUNS_SHARE: u64 = 16;
 /// history is.
 const MIN_RUNS: usize = 256;
 
-/// See the [module](self).
+/// Encodes the checkpoint of one history, a part at a time; see the [module](self).
 #[derive(Debug)]
 pub(super) struct CheckpointWriter {
     id: u64,
-    /// The checkpoint has the messages up to this place.
+    /// The checkpoint has the messages up to this place in the log.
     upto: LogPlace,
     max_runs: usize,
-    /// Where to continue: the slot of the next topic, and the place of its last message that has been written. `None`
-    /// once the whole checkpoint is encoded.
+    /// Where to continue: the index of the next topic in the `HistoryMemory`, and the place in the log of that topic's
+    /// last written message. `None` once the whole checkpoint is encoded.
     next: Option<(usize, LogPlace)>,
     output: BytesMut,
     parts: u32,
@@ -43,7 +43,7 @@ impl CheckpointWriter {
         Self { id, upto, max_runs: max_runs.max(MIN_RUNS), next, output: BytesMut::new(), parts: 0, taken_bytes: 0 }
     }
 
-    /// The size of the parts so far.
+    /// The size of the parts that [`take_part`](Self::take_part) has returned so far, in bytes.
     pub(super) fn taken_bytes(&self) -> u64 {
         self.taken_bytes
     }

@@ -27,7 +27,8 @@ use super::strays::BypassReports;
 use super::unkept::UnkeptFilter;
 use crate::delivery::{Broadcast, BroadcastContext, Position, Stamp, SubscriberId, WorkerSet};
 
-/// See the [module](self).
+/// Keeps the recent messages of all histories on this node, and queues each new message for the workers; see the
+/// [module](self).
 pub(crate) struct Feed {
     patterns: Patterns,
     context: Arc<BroadcastContext>,
@@ -46,7 +47,7 @@ pub(crate) struct Feed {
     live_since: OnceLock<Instant>,
     /// Set once the node waits for no checkpoint any more.
     is_settled: AtomicBool,
-    /// Set once the node shuts down, and only waits to finish its checkpoint and its reports of gaps.
+    /// Set once the node shuts down. The node then writes the rest of its checkpoint without a rate limit.
     is_ending: AtomicBool,
 }
 
@@ -205,8 +206,8 @@ impl Feed {
         self.state.lock()
     }
 
-    /// The position at which workers start. `None` in a cluster, where workers get that position from an
-    /// [`Item::Resume`].
+    /// The position from which workers begin to deliver. `None` in a cluster, where workers get that position from a
+    /// [`FeedItem::Resume`].
     pub(super) fn first_position(&self) -> Option<Position> {
         matches!(self.source, FeedSource::Own { .. })
             .then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
@@ -222,7 +223,7 @@ impl Feed {
         self.queues()?.passed(worker)
     }
 
-    /// The workers that have something to deliver, and the number of the newest item.
+    /// The workers whose queue is not empty, and the serial number of the item that was queued last.
     pub(crate) fn waiting(&self) -> (WorkerSet, Serial) {
         self.queues().map(|queues| queues.waiting()).unwrap_or_default()
     }

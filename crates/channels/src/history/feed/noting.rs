@@ -17,8 +17,8 @@ use crate::history::state::HistoryId;
 /// The largest entry with a part of a checkpoint, in bytes. Messages of this node wait for one such entry at a time.
 const MAX_PART_BYTES: usize = 512 << 10;
 
-/// How often a node checks whether a message for other nodes is due: while a checkpoint or a report of a gap is
-/// pending, and otherwise.
+/// How often a node checks whether it must append a message for other nodes. `BUSY_INTERVAL` applies while a checkpoint
+/// or a report of bypassed broadcasts is pending, and `IDLE_INTERVAL` otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -59,8 +59,8 @@ impl Feed {
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
             .or_else(|| state.carrier.poll_histories(now.instant))
             .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
-            // Claim no checkpoint while this node still waits for one. Its own checkpoint would lack messages, and
-            // would delay the checkpoint that it waits for.
+            // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
+            // messages, and would delay the checkpoint that it waits for.
             .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(seen, now.instant, &mut random))?)?;
         drop(state);
         encode(&note, max_entry_bytes, now, random())

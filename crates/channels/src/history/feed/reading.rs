@@ -37,7 +37,8 @@ impl Feed {
         former.into_marks()
     }
 
-    /// The node has read all old entries.
+    /// Call this when the node has read all old entries of the log. Tells the workers to deliver new messages from
+    /// there on.
     pub(in crate::history) fn resume(&self) {
         let state = self.state();
         self.post(&FeedItem::Resume(state.last()));
@@ -117,8 +118,9 @@ impl Feed {
             Some(Note::Claim { .. } | Note::Part(_)) => {}
             _ => state.carrier.count(bytes),
         }
-        // `handle_read` removes the topics from `strays` before `state` records their gap. No join misses the gap: a
-        // join that no longer finds its topic in `strays` waits for the lock of `state`, which the caller holds.
+        // `strays` lists the topics whose broadcasts have bypassed the log. `handle_read` removes them from that list
+        // before `state` records their gap. No join misses the gap: a join that no longer finds its topic in `strays`
+        // waits for the lock of `state`, which the caller holds.
         let is_gap = matches!(note, Some(Note::Strays { id, .. }) if self.strays.lock().handle_read(id));
         state.add_note(note, &self.patterns, reading);
         is_gap
@@ -143,8 +145,8 @@ impl Feed {
         let unkept = self.unkept.as_ref().filter(|_| history.is_none());
         match unkept.is_some_and(|unkept| unkept.lock().handle_message(sent_at)) {
             _ if is_live => Some(broadcast),
-            // The node still reads old entries, and will then send its clients a gap. Deliver the message without a
-            // position, with which a client could join again and skip that gap.
+            // The node still reads old entries, and will send its clients a gap afterwards. Deliver the message without
+            // its position, because a client could join again with that position, and so skip the gap.
             true => Some(broadcast.without_position()),
             false => None,
         }

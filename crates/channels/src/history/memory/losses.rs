@@ -14,7 +14,7 @@ use crate::delivery::LogPlace;
 /// The memory that one topic takes in a hash table, in bytes. It allows for a table that is half empty.
 const TOPIC_BYTES: usize = 48;
 
-/// See the [module](self).
+/// For each topic that has lost messages, how far in the log the loss reaches; see the [module](self).
 #[derive(Debug)]
 pub(crate) struct Losses {
     /// Any topic may have lost messages up to this place in the log.
@@ -47,13 +47,14 @@ impl Losses {
         self.floor
     }
 
-    /// The place up to which `topic` may have lost messages.
+    /// The place in the log up to which `topic` may have lost messages.
     pub(crate) fn of(&self, topic: &str) -> LogPlace {
         let key = Self::key(topic);
         [&self.older, &self.newer].into_iter().filter_map(|topics| topics.get(&key)).fold(self.floor, |a, b| a.max(*b))
     }
 
-    /// The key and the place of each topic, the older ones first.
+    /// The hash of each topic, and the place in the log up to which it has lost messages. The topics in `older` come
+    /// first.
     pub(crate) fn topics(&self) -> impl Iterator<Item = (u64, LogPlace)> {
         self.older.iter().chain(&self.newer).map(|(key, place)| (*key, *place))
     }

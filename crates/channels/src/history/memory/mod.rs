@@ -21,7 +21,7 @@ pub(super) use self::record::KeptRecord;
 use super::options::History;
 use crate::delivery::{Broadcast, LogPlace, Position};
 
-/// Each list of [`Losses`] may use the history's memory limit divided by this number.
+/// Each list of topics that have lost messages ([`Losses`]) may use the history's memory limit divided by this number.
 const LOSSES_SHARE: usize = 8;
 
 /// The kept messages by topic.
@@ -33,7 +33,8 @@ pub(crate) struct HistoryMemory {
     /// The node has read the log itself only after this place. Older messages come from a checkpoint.
     start: LogPlace,
     topics: Slab<TopicHistory>,
-    /// The slots of `topics`, by name. A map with names as keys would take half as much memory again.
+    /// The index of each topic in `topics`, found by the topic's name. A map with names as keys would take 50% more
+    /// memory.
     slots: HashTable<u32>,
     hasher: RandomState,
     /// A heap with one item for each topic, which finds the topic with the oldest message.
@@ -171,7 +172,7 @@ impl HistoryMemory {
         }
     }
 
-    /// Adds a topic that has no message before `place`. Returns its slot.
+    /// Adds a topic that has no message before `place` in the log. Returns its index in `topics`.
     fn insert(&mut self, recent: TopicHistory, place: LogPlace) -> u32 {
         self.bytes += recent.bytes();
         let slot = self.topics.insert(recent) as u32;
@@ -222,7 +223,7 @@ impl HistoryMemory {
         self.start
     }
 
-    /// The first topic in `slot` or a later one. A topic keeps its slot while it has messages.
+    /// The first topic whose index is `slot` or higher, with that index. A topic keeps its index while it has messages.
     pub(super) fn topic_from(&self, slot: usize) -> Option<(usize, &TopicHistory)> {
         (slot..self.topics.capacity()).find_map(|slot| Some((slot, self.topics.get(slot)?)))
     }
@@ -235,7 +236,8 @@ impl HistoryMemory {
         &mut self.dropped
     }
 
-    /// An empty `HistoryMemory` into which a checkpoint loads the messages up to the [start](Self::start) of `self`.
+    /// An empty `HistoryMemory` into which a checkpoint loads the messages that are older than those that this node has
+    /// read from the log itself.
     pub(super) fn for_older_messages(&self) -> Self {
         Self::new(self.limits, LogPlace::default(), self.epoch)
     }
@@ -246,8 +248,8 @@ impl HistoryMemory {
         self.push(topic, record);
     }
 
-    /// Replaces the messages and losses up to the [start](Self::start) with those of `older`, which a checkpoint has
-    /// filled.
+    /// Takes over the content of `older`, which a checkpoint has filled. It replaces the messages, and the records of
+    /// dropped messages, from before the [first entry](Self::start) that this node has read itself.
     pub(super) fn continue_from(&mut self, older: Self, now: Instant) {
         let start = self.start;
         if self.dropped.floor() > start {

@@ -9,11 +9,11 @@ use crate::delivery::LogPlace;
 /// The memory of a topic in the tables of a [`HistoryMemory`](super::HistoryMemory), in bytes.
 const TOPIC_BYTES: usize = 60;
 
-/// The memory that a record takes in its topic's list, without its content, in bytes. It allows for a list that is half
-/// empty.
+/// The memory that a message takes in its topic's list, without its content, in bytes. It allows for a list that is
+/// half empty.
 const ITEM_BYTES: usize = 24;
 
-/// See the [module](self).
+/// The kept messages of one topic, oldest first.
 #[derive(Debug)]
 pub(crate) struct TopicHistory {
     name: Box<str>,

@@ -18,7 +18,7 @@ use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use crate::delivery::{Author, Broadcast, BroadcastContext, LogPlace, Position, Stamp, SubscriberId};
 use crate::envelope::object;
 
-/// Where each field begins.
+/// The index of the first byte of each field in a [`KeptRecord`].
 const OFFSET: usize = 8;
 const INDEX: usize = 16;
 const MARK: usize = 20;
@@ -32,7 +32,7 @@ const AFTER_SENDER: usize = 53;
 const IS_BINARY: u8 = 1;
 const HAS_AUTHOR: u8 = 2;
 
-/// See the [module](self).
+/// One message that a history keeps, encoded in a single allocation. The [module](self) has the format.
 #[derive(Debug)]
 pub(crate) struct KeptRecord(Box<[u8]>);
 

@@ -25,7 +25,7 @@ pub(super) struct HistoryBroker {
     flushes: u32,
 }
 
-/// The counters of the broker at the time of a node's last read.
+/// The broker's counts of cut connections and emptied logs at a node's last read. A read fails if they have changed.
 #[derive(Default)]
 pub(super) struct ReadSession {
     cuts: u32,

@@ -30,7 +30,7 @@ struct ClientLink {
     interest: Option<Interest>,
     /// Set once the worker has handled the join.
     index: Option<MemberIndex>,
-    /// Whether the client has got the answer.
+    /// Whether the client has got the answer to its request for the history.
     has_answer: bool,
     frames: VecDeque<ServerFrame>,
     /// The server has seen the connection congested, and waits for it to drain.
@@ -138,7 +138,8 @@ impl HistoryClient {
         nodes[link.node].broadcast(self.topic, from, world);
     }
 
-    /// Sends a heartbeat. Before the join is handled, the reply has the position of another topic of the connection.
+    /// Simulates a heartbeat, whose reply gives the client a position. Before the worker has handled the join, that
+    /// position stands for another topic of the same connection.
     pub(super) fn beat(&mut self, nodes: &[HistoryNode], world: &HistoryWorld) {
         let Some(link) = &mut self.link else { return };
         let (node, member) = (&nodes[link.node], (world.topics[self.topic].clone(), link.member.id));
@@ -215,7 +216,8 @@ impl HistoryClient {
             ServerFrame::Gap(_) if world.has(HistoryFault::HidesGap) => {}
             ServerFrame::Gap(at)
             | ServerFrame::Joined(HistoryAnswer { state: RecoveryState::Gap | RecoveryState::New, at, .. }) => {
-                // The client loads its state again.
+                // The client is new or has got a gap, so it loads the application's state, which includes all messages
+                // so far.
                 self.at = Some(at);
                 self.numbers.clear();
                 self.loaded_after = world.messages.len() as u64;

@@ -96,7 +96,7 @@ struct HistoryWorld {
     connection: ConnectionId,
     instances: u32,
     topics: Vec<Topic>,
-    /// By number: the topic, and the client that does not get the message.
+    /// For each message, by its number: its topic, and the client that has sent it and must not get it.
     messages: Vec<(usize, Option<usize>)>,
     truth: EntryTree,
     reach: HistoryCoverage,

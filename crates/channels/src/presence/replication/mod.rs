@@ -111,8 +111,8 @@ impl<M: WireMeta> Replication<M> {
     ) -> Self {
         let quarter = u64::try_from(options.broadcast_period.as_nanos() / 4).unwrap_or(u64::MAX).max(1);
         let next_period = now + Duration::from_nanos(random % quarter);
-        // Other nodes do not know this node yet. Starting the count at its maximum makes the first timeout send a
-        // heartbeat, even without changes.
+        // Other nodes do not know this node yet. Starting `silent_periods` at its maximum makes the first timeout send
+        // them a heartbeat, even without changes.
         let silent_periods = options.max_silent_periods;
         Self {
             options,
@@ -227,8 +227,8 @@ impl<M: WireMeta> Replication<M> {
             .into()
     }
 
-    /// Sends a heartbeat with the changes since the last one. Without changes, sends a heartbeat only once in
-    /// `max_silent_periods`.
+    /// Sends the other nodes a heartbeat with the changes since the last one. Without changes, sends a heartbeat only
+    /// once in `max_silent_periods`.
     fn heartbeat(&mut self, state: &PresenceSet<M>, output: &mut ReplicationOutput<M>) {
         let changes = state.section(state.replica(), self.sent);
         self.silent_periods += 1;

@@ -6,16 +6,17 @@ use std::time::Duration;
 /// How nodes exchange their presences, and when a silent node counts as down. All nodes should have the same options.
 ///
 /// The presences of a node that crashes leave after [`down_period`](Self::down_period). A node that shuts down notifies
-/// the other nodes. Only heartbeats show that a node is alive, so a short `down_period` needs more heartbeats. It also
-/// causes false alarms if the network or a node pauses for that long: presences then leave and join again. With
-/// [`fast`](Self::fast), a crashed node is detected within seconds.
+/// the other nodes. Only the heartbeats that nodes send each other show that a node is alive, so a short `down_period`
+/// needs more of them. It also causes false alarms if the network or a node pauses for that long: presences then leave
+/// and join again. With [`fast`](Self::fast), a crashed node is detected within seconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicationOptions {
     /// How often a node sends its collected changes to the others. Default: 1.5 s. A node first sends after a random
     /// delay of up to a quarter of this period, so that nodes that start together do not all send at once.
     pub broadcast_period: Duration,
-    /// The number of broadcast periods without a change after which a node sends a heartbeat anyway. Default: 10.
+    /// The number of broadcast periods without a change after which a node sends the other nodes a heartbeat anyway, to
+    /// show that it is alive. Default: 10.
     pub max_silent_periods: u32,
     /// How long a node may send nothing before it counts as down. Its presences then leave, and join again when it is
     /// back. Default: 30 s.
@@ -25,9 +26,9 @@ pub struct ReplicationOptions {
     pub permdown_period: Duration,
     /// The number of periods between a node's requests for the changes that it has missed. Default: 2.
     pub clock_sample_periods: u32,
-    /// How many of its latest removals a node remembers. Default: 10,000. Another node that has missed at most this
-    /// many removals gets exactly the changes that it has missed. A node that has missed more gets all presences.
-    /// Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
+    /// How many of the latest leaves of its own presences a node remembers. Default: 10,000. Another node that has
+    /// missed at most this many leaves gets exactly the changes that it has missed. A node that has missed more gets
+    /// all presences. Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
     pub max_delta_size: usize,
     /// Whether a node that shuts down notifies the other nodes, so that its presences leave at once, or after their
     /// [linger](crate::PresenceOptions::linger). Default: yes.
@@ -55,8 +56,8 @@ impl ReplicationOptions {
         Self::default()
     }
 
-    /// Sends changes within half a second, and finds a crashed node after 3 s. In an idle cluster, this costs two
-    /// heartbeats a second for each shard, instead of one in 15 s by default. A node that pauses for 3 s counts as
+    /// Sends changes within half a second, and finds a crashed node after 3 s. An idle node then sends the other nodes
+    /// two heartbeats a second for each shard, instead of one in 15 s by default. A node that pauses for 3 s counts as
     /// down.
     #[must_use]
     pub fn fast() -> Self {
@@ -68,7 +69,8 @@ impl ReplicationOptions {
         }
     }
 
-    /// Sets how often changes are sent, and after how many periods without a change a heartbeat is sent.
+    /// Sets how often a node sends its changes to the other nodes, and after how many periods without a change it sends
+    /// them a heartbeat.
     #[must_use]
     pub fn with_broadcast_period(self, broadcast_period: Duration, max_silent_periods: u32) -> Self {
         Self { broadcast_period, max_silent_periods, ..self }
@@ -86,7 +88,7 @@ impl ReplicationOptions {
         Self { clock_sample_periods, ..self }
     }
 
-    /// Sets how many of its latest removals of presences a node remembers, for other nodes that have missed them.
+    /// Sets how many of the latest leaves of its own presences a node remembers, for other nodes that have missed them.
     #[must_use]
     pub fn with_max_delta_size(self, max_delta_size: usize) -> Self {
         Self { max_delta_size, ..self }

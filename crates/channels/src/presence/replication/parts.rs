@@ -4,12 +4,12 @@
 use super::super::delta::Section;
 use super::message::{REMOVED_BYTES, VALUE_BYTES, WireMeta, section_bytes};
 
-/// Splits sections into parts of at most `max_bytes`. Merging the parts in order has the same result as merging the
-/// sections. There is at least one part, even if it is empty. A presence that is too long for a part is left out, so
-/// other nodes never see it. Also returns how many presences were left out.
+/// Splits [`Section`]s (the changes of replicas) into parts of at most `max_bytes`. Merging the parts in order has the
+/// same result as merging the sections. There is at least one part, even if it is empty. A presence that is too long
+/// for a part is left out, so other nodes never see it. Also returns how many presences were left out.
 ///
-/// All removals of a section come before its presences, and clock values ascend. So the receiver of a part already
-/// knows every removal up to the part's last clock value.
+/// The leaves of a section come before its joins, and clock values ascend. So the receiver of a part already knows
+/// every leave up to the part's last clock value.
 pub(super) fn split<M: WireMeta>(sections: Vec<Section<M>>, max_bytes: usize) -> (Vec<Vec<Section<M>>>, usize) {
     let mut parts = PartSplitter { done: Vec::new(), open: Vec::new(), bytes: 0, max_bytes };
     let mut left_out = 0;
@@ -33,8 +33,8 @@ pub(super) fn split<M: WireMeta>(sections: Vec<Section<M>>, max_bytes: usize) ->
                 continue;
             }
             if parts.is_full(bytes) {
-                // The full part can cover all clock values before this presence. Those after the part's last presence
-                // have nothing to send: each belongs to a presence that was removed, or to a removal.
+                // Extend the full part's range of clock values up to just before this presence. The added values have
+                // nothing to send: each counts a leave, or the join of a presence that has left since.
                 parts.last().to = value.clock - 1;
                 parts.cut();
                 parts.begin(empty(value.clock - 1));
@@ -67,8 +67,8 @@ impl<M> PartSplitter<M> {
         self.open.push(section);
     }
 
-    /// Whether `more` bytes do not fit into the current part. A part without presences and removals is never full,
-    /// because a new part would have no more space.
+    /// Whether `more` bytes do not fit into the current part. A part without joins and leaves is never full, because a
+    /// new part would have no more space.
     fn is_full(&self, more: usize) -> bool {
         let has_any = self.open.iter().any(|section| !section.removed.is_empty() || !section.values.is_empty());
         has_any && self.bytes + more > self.max_bytes

@@ -41,7 +41,8 @@ struct PendingRequest<M> {
     since: Duration,
 }
 
-/// Which part of a split heartbeat or answer must arrive next: the id of the series, and the index of the part.
+/// Which part of a peer's split heartbeat or answer must arrive next: the id that all its parts share, and the index of
+/// the part.
 #[derive(Debug, Default)]
 struct ExpectedPart {
     id: u64,
@@ -101,7 +102,7 @@ impl<M: WireMeta> PeerNode<M> {
         }
     }
 
-    /// Merges a part of a heartbeat, unless an earlier part is missing.
+    /// Merges the changes in one part of the peer's heartbeat into `state`, unless an earlier part is missing.
     pub(super) fn handle_heartbeat(
         &mut self,
         part: MessagePart,
@@ -178,7 +179,8 @@ impl ExpectedPart {
     }
 }
 
-/// Merges the sections in order, and stops at the first one that `state` refuses. Returns whether all were merged.
+/// Merges the changes in `sections` in order, and stops at the first [`Section`] that `state` refuses. Returns whether
+/// all were merged.
 fn merge<M: WireMeta>(state: &mut PresenceSet<M>, sections: Vec<Section<M>>, diff: &mut ShardDiff<M>) -> bool {
     sections.into_iter().all(|section| {
         let is_accepted = state.can_merge(&section);

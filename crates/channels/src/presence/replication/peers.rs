@@ -131,7 +131,8 @@ impl<M: WireMeta> PeerNodes<M> {
         self.departed.retain(|_, (_, when)| now.saturating_sub(*when) <= down_period);
     }
 
-    /// Returns the nodes to ask for changes that this node has missed, each with the clocks for its request.
+    /// Returns the nodes to ask for changes that this node has missed. Each comes with the replicas to ask about, and
+    /// the clock value up to which this node has seen each replica.
     pub(super) fn plan_requests(
         &mut self,
         state: &PresenceSet<M>,

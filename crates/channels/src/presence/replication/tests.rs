@@ -156,8 +156,8 @@ fn what_follows_a_part_that_was_not_taken_is_not_taken() {
         .encode(),
         1,
     );
-    // Fill `b` with ranges that follow a missed change, almost up to `MAX_CLOUD`. One more range fits, but not the
-    // section with four removals below.
+    // Make `b` store separate ranges of clock values behind a missed change, almost up to the limit `MAX_CLOUD`. One
+    // more range fits, but not the four that the removed presences of the next message would need.
     for n in 1..MAX_CLOUD as u64 - 2 {
         b.state.merge(section(n * 2, n * 2 + 1, Vec::new()));
     }
@@ -165,7 +165,7 @@ fn what_follows_a_part_that_was_not_taken_is_not_taken() {
     b.hear(&heartbeat(0, section(100_000, 100_000, vec![30_002, 30_004, 30_006, 30_008])), 1);
     b.hear(&heartbeat(1, section(100_000, 100_008, Vec::new())), 1);
     assert_eq!(b.state.cloud_len(), before, "nobody knows what was removed before it");
-    // A section of a new heartbeat is merged, because it stays within `MAX_CLOUD`.
+    // The changes in a new heartbeat are merged, because their one range stays within the limit `MAX_CLOUD`.
     b.hear(&heartbeat(0, section(100_008, 100_010, Vec::new())), 1);
     assert_eq!(b.state.cloud_len(), before + 1);
 }

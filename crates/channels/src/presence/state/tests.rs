@@ -120,8 +120,8 @@ fn ch_t26_who_is_a_little_behind_is_told_little() {
     a.leave("t", 1, "k3");
     let small = a.section(&replica("a"), 100).unwrap();
     assert_eq!((small.from, small.to, &small.removed[..], small.values.len()), (100, 103, &[4, 8][..], 1));
-    // After a third removal, the state has forgotten the first one. Only a node that has seen that first removal still
-    // gets just the missed changes.
+    // After a third leave, the state has forgotten the first one. Only a node that has seen that first leave still gets
+    // just the missed changes.
     a.leave("t", 1, "k5");
     let whole = a.section(&replica("a"), 100).unwrap();
     assert_eq!((whole.from, whole.to, whole.removed.len(), whole.values.len()), (0, 104, 0, 98));
@@ -202,7 +202,7 @@ fn what_was_tracked_before_there_were_others_is_told_to_them() {
     early.leave("t", 1, "k");
     let mut a = state("a");
     a.replica_up(&replica("b"));
-    // The removal before `replicate` was not recorded, so a node that has missed it gets all presences.
+    // The leave before `replicate` was not recorded, so a node that has missed it gets all presences.
     assert_eq!(early.section(&replica("b"), 3).unwrap().from, 0);
     assert_eq!(early.section(&replica("b"), 4).unwrap().removed, [1]);
     tell(&early, &mut a, "b");
@@ -220,9 +220,9 @@ fn a_cloud_has_its_limit() {
     assert_eq!(a.cloud_len(), MAX_CLOUD);
 }
 
-/// Runs the joins, leaves and updates in `steps` on a new replica, and returns its state. Also returns sections that
-/// other nodes could get meanwhile: each entry of `tellings` selects a step, and the clock value after which the
-/// section should begin.
+/// Runs the joins, leaves and updates in `steps` on a new replica, and returns its state. Also returns changes
+/// ([`Section`]s) that other nodes could get meanwhile: each entry of `tellings` selects a step, and the clock value
+/// after which the changes should begin.
 fn history(name: &str, steps: &[(u8, u8)], tellings: &[(u8, u8)]) -> (PresenceSet<u32>, Vec<Section<u32>>) {
     let mut state = replicated(name, 4);
     let mut sections = Vec::new();
@@ -260,7 +260,7 @@ proptest! {
         let (b, told_b) = history("b", &steps[0], &tellings);
         let (c, told_c) = history("c", &steps[1], &tellings);
         let told = [told_b, told_c].concat();
-        // If all steps remove presences that do not exist, there are no sections.
+        // If all steps remove presences that do not exist, there are no changes to merge.
         prop_assume!(!told.is_empty());
         let merged = |order: &[usize]| {
             let mut a = state("a");

@@ -38,20 +38,20 @@ const CLOCK_BYTES: usize = 7;
 const COUNT_BYTES: usize = 5;
 /// The most bytes that one presence takes in a message, without the text of its topic, key and meta.
 pub(super) const VALUE_BYTES: usize = CLOCK_BYTES + 4 * COUNT_BYTES;
-/// The most bytes that the removal of one presence takes in a message. A removal is only a clock value.
+/// The most bytes that a removed presence takes in a message. It is sent as a single clock value.
 pub(super) const REMOVED_BYTES: usize = CLOCK_BYTES;
 
-/// The most bytes that a replica and its clock take.
+/// The most bytes that a [`Replica`] and one value of its clock take in a message.
 pub(super) fn clock_bytes(replica: &Replica) -> usize {
     2 + replica.name.len() + 8 + CLOCK_BYTES
 }
 
-/// The most bytes that a section takes in a message, without its removals and presences.
+/// The most bytes that a [`Section`] takes in a message, without its lists of removed and joined presences.
 pub(super) fn section_bytes(replica: &Replica) -> usize {
     clock_bytes(replica) + CLOCK_BYTES + 2 * COUNT_BYTES
 }
 
-/// The most bytes that a message takes, without its clocks and sections.
+/// The most bytes that a message takes, without its lists `clocks` and `sections`.
 pub(super) fn head_bytes(from: &Replica) -> usize {
     2 + COUNT_BYTES + 2 + from.name.len() + 8 + 8 + 2 * 10 + 1 + 2 * COUNT_BYTES
 }
@@ -89,8 +89,8 @@ pub(super) enum ReplicationBody<M> {
     Permdown,
 }
 
-/// The position of a message in a heartbeat or an answer that was split into several messages. The receiver must merge
-/// the parts in order, because each part relies on the removals in earlier parts.
+/// A node's heartbeat or answer may be split into several messages; this says which of them a message is. The receiver
+/// must merge the parts in order, because each part assumes that the presences that earlier parts remove are gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MessagePart {
     pub(super) id: u64,

@@ -119,7 +119,7 @@ impl<'a> ReplicationReader<'a> {
         let mut before = 0;
         let removed = (0..self.number("removed")?).map(|_| {
             let clock = self.clock(before, "removed")?;
-            // The clocks ascend, and the first is above 0.
+            // The clock values of the removed presences must ascend from above 0, and may not exceed `from`.
             let is_next = clock > before && clock <= from;
             before = clock;
             is_next.then_some(clock).ok_or(MessageError::Range("removed"))

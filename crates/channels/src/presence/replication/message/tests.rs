@@ -112,7 +112,7 @@ proptest! {
         let from = Replica::new("n", 1);
         let (mut whole, mut cut) = (PresenceSet::<FallibleMeta>::new(from.clone()), PresenceSet::<FallibleMeta>::new(from.clone()));
         for section in &sections {
-            // Earlier presences, some of which the section removes.
+            // Give both states 50 earlier presences, so that `section` has some to remove.
             let replica = &section.replica;
             let value = |clock| SentPresence { clock, topic: "t".into(), key: "k".into(), meta: FallibleMeta(clock.to_string()) };
             let before =
@@ -134,8 +134,7 @@ proptest! {
             let list = |state: &PresenceSet<FallibleMeta>| {
                 let topics = state.topics().map(|topic| {
                     let keys = state.list(topic).map(|(key, members)| {
-                        // Sort the metas, because the order in which the replicas were merged depends on how the
-                        // sections were split.
+                        // Sort the metas, because their order depends on how the changes were split into messages.
                         let mut metas: Vec<_> = members.iter().map(|member| member.meta.0.clone()).collect();
                         metas.sort_unstable();
                         (key.clone(), metas)
