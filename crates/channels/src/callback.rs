@@ -86,8 +86,8 @@ pub(crate) async fn within<F: Future>(limit: Duration, future: F) -> Option<F::O
     if let Poll::Ready(value) = poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await {
         return Some(value);
     }
-    // Return to the caller before creating the timer: the next poll may run in another task, and the timer must be
-    // created there.
+    // Yield once before creating the timer, so that it is created in the task that continues this future. The first
+    // poll may run outside a tokio runtime, where no timer can be created.
     let mut is_back = false;
     poll_fn(|cx| match std::mem::replace(&mut is_back, true) {
         true => Poll::Ready(()),

@@ -54,10 +54,10 @@ pub enum EnvelopeError {
     /// The first byte is not the known version: another release of Wingbeat, or another program, wrote the bytes.
     #[error("expected an envelope of version {VERSION}, got version {0}")]
     Version(u8),
-    /// The payload is neither JSON nor bytes.
+    /// The byte that gives the kind of the payload stands for neither JSON nor bytes.
     #[error("expected payload kind {JSON} or {BINARY}, got {0}")]
     Kind(u8),
-    /// The envelope ends too early, in the part that the value names.
+    /// The envelope ends too early. The text names the part that is cut off, such as the topic.
     #[error("the envelope is cut short in its {0}")]
     Short(&'static str),
     /// The origin, topic or event is not UTF-8.

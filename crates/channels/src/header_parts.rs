@@ -4,7 +4,7 @@
 
 use http::HeaderValue;
 
-/// The parts of `field` that are UTF-8, with the spaces around them.
+/// Splits `field` at `separator`, and leaves out the parts that are not UTF-8. Does not trim spaces.
 pub(crate) fn header_parts(field: &HeaderValue, separator: u8) -> impl Iterator<Item = &str> {
     field.as_bytes().split(move |byte| *byte == separator).filter_map(|part| str::from_utf8(part).ok())
 }

@@ -60,7 +60,8 @@ pub fn log_failed_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &st
     endpoint.telemetry().log_failed_broadcast(topic, event, error);
 }
 
-/// Returns the extension of `endpoint`, which `new` creates at the first call, and the application's state.
+/// Returns the extension of `endpoint`, such as the service that runs its rooms, and the application's state. If there
+/// is no extension yet, `new` creates it.
 pub fn extend<A: Send + Sync + 'static, E: Extension>(
     endpoint: &mut Endpoint<A>,
     new: impl FnOnce(EndpointHandle) -> E,
@@ -90,12 +91,13 @@ pub fn add_fault<A: Send + Sync + 'static>(endpoint: &mut Endpoint<A>, fault: Er
     endpoint.add_fault(fault);
 }
 
-/// The extension of an endpoint that has started.
+/// The extension that `extend` has added to an endpoint, such as the service that runs its rooms. `None` before the
+/// endpoint has started.
 pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Option<Arc<E>> {
     downcast(endpoint.pubsub().extension()?)
 }
 
-/// Whether the endpoint has started, and its extension has not ended.
+/// Whether the endpoint has started, and its extension, such as the service that runs its rooms, has not been dropped.
 pub fn is_running(endpoint: &EndpointHandle) -> bool {
     endpoint.workers().is_some() && !endpoint.pubsub().has_extension_ended()
 }

@@ -125,7 +125,7 @@ impl Params {
         self.0.iter().map(|(key, param)| (key.as_str(), param))
     }
 
-    /// Sets `name`, and replaces a parameter of the query with that name.
+    /// Sets the parameter `name` to a variable of the path, which replaces any query parameter with that name.
     fn set(&mut self, name: &str, value: String) {
         *self.entry(name) = Param::Text(value);
     }

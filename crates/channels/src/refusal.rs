@@ -216,7 +216,7 @@ impl Refusal {
         }
     }
 
-    /// The `reason` in the payload.
+    /// The field `reason` of the payload; `None` if the payload has no such string.
     pub fn as_reason(&self) -> Option<String> {
         #[derive(serde::Deserialize)]
         struct WithReason {

@@ -17,12 +17,12 @@ pub(crate) const MAX_SERIALIZERS: usize = 16;
 #[derive(Debug)]
 pub(crate) struct TooManySerializers;
 
-/// The number of a serializer.
+/// Identifies a serializer: its index in the endpoint's `Serializers`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SerializerId(u8);
 
 impl SerializerId {
-    /// All possible numbers, used or not.
+    /// All possible ids, whether or not a serializer has them.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         (0..MAX_SERIALIZERS as u8).map(Self)
     }
@@ -71,7 +71,8 @@ pub(crate) struct Serializers([OnceLock<NumberedSerializer>; MAX_SERIALIZERS]);
 #[derive(Debug)]
 struct NumberedSerializer {
     serializer: Arc<dyn Serializer>,
-    /// Whether the clients with this serializer number get each broadcast with its position in the history.
+    /// Whether this entry is for clients that get each broadcast with its position in the history. The same serializer
+    /// has another entry for all other clients.
     sends_positions: bool,
 }
 
@@ -82,13 +83,14 @@ impl Serializers {
         self.number(serializer, false)
     }
 
-    /// Returns the second number of the serializer `id`, for clients that get each broadcast with its position in the
-    /// history.
+    /// Returns the id under which the serializer `id` encodes for clients that get each broadcast with its position in
+    /// the history. These clients get different bytes, so they need a separate id.
     pub(crate) fn with_positions(&self, id: SerializerId) -> Result<SerializerId, TooManySerializers> {
         self.number(self.get(id), true)
     }
 
-    /// Gives each serializer its second number, for clients that get each broadcast with its position in the history.
+    /// Registers each serializer a second time, under a separate id for clients that get each broadcast with its
+    /// position in the history.
     pub(crate) fn add_positions(&self) -> Result<(), TooManySerializers> {
         let plain = |id: &SerializerId| self.0[id.index()].get().is_some_and(|known| !known.sends_positions);
         SerializerId::all().filter(plain).collect::<Vec<_>>().into_iter().try_for_each(|id| {
@@ -138,7 +140,8 @@ pub(crate) fn encode(serializer: &dyn Serializer, outgoing: &Outgoing<'_>) -> Re
     EncodedMessage::try_with(kind, |output| serializer.encode(outgoing, output))
 }
 
-/// As [`encode`], with the position of a broadcast if the format supports it.
+/// As [`encode`], but also writes the broadcast's `position` in the history, if the serializer's format has a place for
+/// it.
 pub(crate) fn encode_at(
     serializer: &dyn Serializer,
     outgoing: &Outgoing<'_>,
@@ -183,7 +186,8 @@ mod tests {
     use super::*;
     use wingbeat_phoenix::{DecodeError, Message, Msgpack, V1Json, V2Json};
 
-    /// A serializer with a field.
+    /// A serializer with a field. Two of its values never count as the same serializer, because their fields may
+    /// differ.
     #[derive(Debug)]
     struct Configured(#[allow(dead_code, reason = "what is not empty is told apart")] u8);
 

@@ -37,7 +37,7 @@ impl DecodeError {
     pub fn outline(&self) -> String {
         match self {
             Self::Json(error) => outline(error),
-            // The text of these errors can quote the data.
+            // These two kinds of errors can quote data from the frame, so a fixed text replaces theirs.
             Self::Msgpack(rmp_serde::decode::Error::Uncategorized(_) | rmp_serde::decode::Error::Syntax(_)) => {
                 "not a message: MessagePack of another shape".to_string()
             }
@@ -105,8 +105,8 @@ impl PayloadError {
             return Explanation { reason: INVALID_PAYLOAD, field: None, message: self.to_string() };
         };
         let text = error.to_string();
-        // An unknown variant without a position is the name of the event. serde reads all other values from JSON text,
-        // so their errors have a line.
+        // An unknown variant at line 0 means that the event's name is unknown. serde gets that name as a plain string,
+        // but reads all other values from JSON text, so their errors have a line number.
         let is_event = error.line() == 0 && text.starts_with("unknown variant `");
         let text = text.strip_suffix(&format!(" at line {} column {}", error.line(), error.column())).unwrap_or(&text);
         let (path, fault) = split_path(text);
@@ -127,7 +127,7 @@ const INVALID_PAYLOAD: &str = "invalid payload";
 /// error may quote the whole payload.
 const MAX_MESSAGE_CHARS: usize = 200;
 
-/// The beginnings of serde's own errors.
+/// The words with which serde's own error messages begin.
 const FAULTS: [&str; 7] = [
     "invalid type: ",
     "invalid value: ",

@@ -75,8 +75,8 @@ impl<T: DeserializeOwned> FromEvent for T {
     }
 
     fn from_unchecked_event(event: &str, text: &str) -> Option<Self> {
-        // An empty object usually belongs to a variant without fields. Only `from_event` accepts that, at its second
-        // attempt.
+        // Leave `{}` to `from_event`. This payload usually belongs to a variant without fields, for which serde refuses
+        // any payload. Only `from_event` then tries again without the payload.
         if text == "{}" {
             return None;
         }
@@ -86,7 +86,8 @@ impl<T: DeserializeOwned> FromEvent for T {
     }
 }
 
-/// Reads an event a second time: repairs what can be repaired, or improves the error.
+/// Parses an event again after serde has refused it with `error`. Accepts an empty payload for a variant without
+/// fields, and half a surrogate pair in a string. If it still fails, the error names the wrong field.
 #[cold]
 fn read_again<T: DeserializeOwned>(
     event: &str,
@@ -187,8 +188,8 @@ fn keep_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Box<RawValue>>
     Deserialize::deserialize(from).map(Some)
 }
 
-/// `RawEvent` must not implement `Deserialize`, which would replace this implementation with the general one.
-/// `RawEvent` accepts binary payloads, which serde would refuse.
+/// `RawEvent` must not implement `Deserialize`: the implementation of `FromEvent` for all such types would conflict
+/// with this one. This one is needed because `RawEvent` also accepts binary payloads, which serde would refuse.
 impl FromEvent for RawEvent {
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError> {
         Ok(Self { event: text(event)?.to_string(), payload: payload.to_payload() })

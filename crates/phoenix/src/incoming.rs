@@ -44,7 +44,8 @@ impl<'a> Incoming<'a> {
         (is_last && self.status.is_none()).then(|| &text[..at])
     }
 
-    /// The position of the event in a [`head`](Self::head); `None` if the event is escaped there.
+    /// The byte range of the event's name in a [`head`](Self::head), the text of a frame before its payload. `None` if
+    /// the name has escapes there.
     #[must_use]
     pub fn event_within(&self, head: &str) -> Option<Range<usize>> {
         let at = offset_within(&self.event, head)?;
@@ -77,7 +78,8 @@ pub struct RawPayload<'a>(PayloadRepr<'a>);
 
 #[derive(Clone, Copy)]
 enum PayloadRepr<'a> {
-    /// One JSON value. A comma and more values may follow: additional items of the array, which are ignored.
+    /// Text that begins with one JSON value. If the message's array has more than five items, a comma and those items
+    /// follow, and are ignored.
     Json(&'a str),
     Binary(&'a [u8]),
 }

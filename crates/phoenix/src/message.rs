@@ -147,7 +147,8 @@ impl Message<'_> {
         self.join_ref.as_json().len() + self.message_ref.as_json().len() + event + self.payload.len()
     }
 
-    /// Copies the message into a queue. The copy has no topic, because the queue belongs to one.
+    /// Makes an owned copy, which can wait in the queue of a channel. The copy has no topic, because all messages in
+    /// that queue have the same one.
     pub fn to_buf(&self) -> MessageBuf {
         MessageBuf {
             join_ref: self.join_ref.to_buf(),

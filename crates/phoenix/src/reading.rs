@@ -54,7 +54,8 @@ pub(crate) struct SecondReading<'a> {
 }
 
 impl<'a> SecondReading<'a> {
-    /// Prepares a second reading of `text` after `error`; `None` if it would fail in the same way.
+    /// Prepares to parse `text` again after serde has failed with `error`. `None` if that could neither succeed nor
+    /// give a better error.
     #[cold]
     pub(crate) fn after(error: &Error, text: &'a str) -> Option<Self> {
         let repaired = replace_half_surrogates(text);
@@ -62,11 +63,11 @@ impl<'a> SecondReading<'a> {
         may_help.then(|| Self { text, repaired, last: Cell::new(None), failed_at: RefCell::default() })
     }
 
-    /// Calls `read`, and adds the field to its error.
+    /// Calls `read`. If that fails, puts the path of the wrong field in front of the error's text.
     pub(crate) fn explain<T>(&self, read: impl FnOnce(&Self) -> Result<T, Error>) -> Result<T, Error> {
         read(self).map_err(|error| match &**self.failed_at.borrow() {
-            // The new error keeps the position: the text of `error` ends with line and column, and `serde_json` parses
-            // them from there.
+            // The new error keeps the line and the column of `error`: they are at the end of its text, from where
+            // `serde_json` parses them.
             field if !field.is_empty() && error.is_data() => Error::custom(format_args!("{field}: {error}")),
             _ => error,
         })
@@ -79,7 +80,7 @@ impl<'a> SecondReading<'a> {
         from.end().map(|()| value)
     }
 
-    /// The slice of the original text that has the same position as `part` has in the repaired text.
+    /// The slice of the original text that has the same offset and length as `part` has in the repaired text.
     fn original(&self, part: &str) -> Option<&'a str> {
         let at = offset_within(part, &self.repaired)?;
         self.text.get(at..at + part.len())

@@ -54,7 +54,7 @@ struct RememberedCall {
 }
 
 impl KeyedCall {
-    /// `None` if the request has no key.
+    /// Reads the `Idempotency-Key` of a request that broadcasts `messages`; `None` if the request has no such key.
     pub(super) fn read(headers: &HeaderMap, messages: &[BatchMessage]) -> Result<Option<Self>, InvalidField> {
         let mut fields = headers.get_all(HEADER).iter();
         let Some(key) = fields.next() else { return Ok(None) };
@@ -131,7 +131,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether the call is sent, or the status of its error.
+    /// Begins a call with the idempotency key `key`. Returns whether its messages are sent, or the HTTP status of its
+    /// error.
     fn sends(recent: &mut RecentCalls, key: u8, now: Instant) -> Result<bool, u16> {
         let mut is_sent = false;
         let begun = recent.begin(KeyedCall { key: [key; 16], id: 1 }, now, |_| {

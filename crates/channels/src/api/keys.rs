@@ -1,4 +1,4 @@
-//! Checks the key of a request.
+//! Checks the API key with which a request to the HTTP API authenticates.
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;

@@ -47,7 +47,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between two warnings of one kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// The statuses of all responses.
+/// All HTTP statuses with which the API can answer. The metrics count the API's calls by these statuses.
 const STATUSES: &[u16] = &[200, 400, 401, 405, 408, 413, 415, 422, 429, 503, 504];
 
 const ROUTES: [(&str, ApiRoute); 6] = [
@@ -69,7 +69,7 @@ enum ApiRoute {
     Presence,
 }
 
-/// A valid request.
+/// A request to the API that has been parsed and checked, with its arguments.
 enum ApiCall {
     Send(Vec<BatchMessage>, Option<KeyedCall>),
     Disconnect(String),
@@ -155,8 +155,8 @@ impl Api {
 
     async fn read(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<ApiCall, ApiFailure> {
         let body = body.read(self.max_body_bytes, BODY_TIMEOUT).await?;
-        // A body counts as compressed only if it cannot be parsed: a proxy may have decompressed it and kept
-        // `Content-Encoding`.
+        // Refuse a body as compressed only if it cannot be parsed. `Content-Encoding` alone proves nothing, because a
+        // proxy may have decompressed the body and kept that header field.
         ApiCall::parse(route, request, &body).map_err(|invalid| match compression(&request.head.headers) {
             Some(coding) if invalid.field == "body" => ApiFailure::compressed(coding),
             _ => invalid.into(),
@@ -218,24 +218,26 @@ impl Api {
         }
         let revocation = Revocation::now();
         self.send(revocation.messages(id), None).await?;
-        // Also send an ordinary logout. A node that falls behind the shared log skips the logout in that log, but it
-        // fetches a missed ordinary logout from the other nodes.
+        // The messages of the revocation include a logout, but a node that falls behind the shared log skips that one.
+        // So also send a logout outside the shared log: a node that misses this kind fetches it from the other nodes.
         self.handle.disconnect(id)?;
         tokio::time::sleep(revocation.time_until_next_second()).await;
         Ok(())
     }
 
-    /// Counts `calls` for the rate limit. With 0 it only checks the limit.
+    /// Counts `calls` towards the API's rate limit, and fails if the limit is exceeded. If `calls` is 0, only checks
+    /// the limit.
     fn admit(&self, calls: usize) -> Result<(), ApiFailure> {
         let Some(rate) = self.rate else { return Ok(()) };
         let taken = {
-            // The bucket needs only one token, and goes into debt for the rest. Otherwise a batch that is larger than
-            // the burst would always be refused.
+            // A request is admitted if the token bucket has one token, and the bucket goes into debt for the other
+            // `calls`. Otherwise a batch that is larger than the rate's burst would always be refused.
             let (mut bucket, now) = (self.bucket.lock(), rate::now());
             bucket.check(rate.refill(), 1, now).map(|()| bucket.charge(rate.refill(), calls, now))
         };
-        // In a dry run, the first check (with 0 `calls`) reports nothing. The request goes on to the second check, and
-        // would otherwise be reported twice.
+        // Each request is checked twice: with 0 `calls` before its body is read, and again afterwards. A dry run
+        // refuses nothing, so only the second check counts and logs an exceeded limit. Otherwise the request would be
+        // counted twice.
         let Some(wait) = taken.err().filter(|_| calls > 0 || !self.is_dry_run) else { return Ok(()) };
         let tally = self.handle.telemetry().shared_tally();
         if self.is_dry_run { &tally.would_limit } else { &tally.rate_limited }.increment();

@@ -8,10 +8,11 @@ use crate::handle::EndpointHandle;
 use crate::params::Params;
 use crate::presence::{Listed, PresenceCount, Presences};
 
-/// The most keys of a page.
+/// The largest number of presence keys that one page of the list may have.
 const MAX_KEYS: usize = 1_000;
 
-/// A page takes no further key once its metas have this many bytes.
+/// The size limit of a page, in bytes of JSON. Once its entries have this size, further keys are left for the next
+/// page.
 const MAX_BYTES: usize = 1 << 20;
 
 /// The page that a caller asks for.
@@ -26,7 +27,7 @@ pub(super) struct Page {
     /// The number of presences in the whole topic, not only on this page.
     count: PresenceCount,
     presences: Presences,
-    /// The `after` of the next page, if there are more keys.
+    /// The value of the query parameter `after` with which the caller gets the next page; `None` on the last page.
     next: Option<String>,
 }
 
@@ -64,7 +65,7 @@ impl PageRequest {
         Page { count, presences, next }
     }
 
-    /// Returns the page, and its last key if there are more.
+    /// Selects the requested page from `all`. Also returns the page's last key if more keys follow it.
     fn select(&self, all: &Presences) -> (Presences, Option<String>) {
         let is_later = |listed: &&Listed| self.after.as_deref().is_none_or(|after| listed.key() > after);
         let mut later: Vec<_> = all.iter().filter(is_later).collect();

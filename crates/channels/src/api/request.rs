@@ -31,7 +31,7 @@ const MAX_FLOAT_ID: f64 = 9_007_199_254_740_991.0;
 /// The prefix of the topics that nodes use among themselves.
 const PROTOCOL: &str = "phx_";
 
-/// A broadcast that may be sent.
+/// One broadcast that a caller of the API asks the server to send, as read from the request's body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ApiMessage {

@@ -36,7 +36,8 @@ pub(crate) enum CallbackEnd {
 }
 
 impl CallbackEnd {
-    /// Returns the channel; `None` if it has not joined, or has terminated.
+    /// Returns the channel that the callback has owned; `None` if its join has not succeeded, or `terminate` has
+    /// already run.
     pub(crate) fn into_actor(self) -> Option<Box<dyn Actor>> {
         match self {
             Self::Joined(actor, ..) | Self::Handled(actor, _) | Self::Crashed(actor) => Some(actor),
@@ -53,7 +54,7 @@ pub(crate) trait Actor: Send {
     /// deferred until the reply, or returns the channel if there are none.
     fn handle_replied(self: Box<Self>) -> Result<Activation, Box<dyn Actor>>;
 
-    /// Begins `handle_in`, or returns the channel if it cannot read the event.
+    /// Begins `handle_in`. Returns the channel as the error if it must end because the event cannot be deserialized.
     fn handle_in(
         self: Box<Self>,
         event: &Name<'_>,

@@ -24,8 +24,8 @@ pub(super) enum JoinStep {
     PushPresences,
 }
 
-/// The steps of one join. Most joins have none, and allocate nothing. The lock is there because a push borrows its
-/// context without `mut`.
+/// The pushes, broadcasts and presence calls that one `join` has deferred until after its reply. Most joins have none,
+/// and allocate nothing. The list needs a lock because `Context::push` takes `&self`.
 #[derive(Default)]
 pub(super) struct AfterReply(OnceLock<Box<Mutex<Vec<JoinStep>>>>);
 
@@ -34,20 +34,21 @@ impl AfterReply {
         self.0.get_or_init(Box::default).lock().push(step);
     }
 
-    /// The presence keys that the steps will track.
+    /// The presence keys that `join` has asked to track after its reply.
     pub(super) fn keys(&self) -> Vec<String> {
         let key = |step: &JoinStep| if let JoinStep::Track { key, .. } = step { Some(key.clone()) } else { None };
         self.0.get().map(|steps| steps.lock().iter().filter_map(key).collect()).unwrap_or_default()
     }
 
-    /// `None` if there are no steps.
+    /// Returns the calls that `join` has deferred, in order; `None` if there are none.
     pub(super) fn into_steps(self) -> Option<Vec<JoinStep>> {
         self.0.into_inner().map(|steps| steps.into_inner())
     }
 }
 
 impl<C: Channel> Context<C> {
-    /// Runs the steps that `join` has deferred, once the client has its reply.
+    /// Carries out the pushes, broadcasts and presence calls that `join` has deferred, once the client has the reply to
+    /// its join.
     pub(super) async fn run_steps(&mut self, steps: Vec<JoinStep>) -> Outcome {
         if self.has_expired() {
             return Outcome::stop(Reason::Expired);
@@ -58,7 +59,7 @@ impl<C: Channel> Context<C> {
         for step in steps {
             match step {
                 JoinStep::Push(message) => self.send(message),
-                // `broadcast_except` logs the error.
+                // The result can be dropped, because `broadcast_except` logs a failed broadcast itself.
                 JoinStep::Broadcast { event, payload, except } => drop(self.broadcast_except(except, &event, payload)),
                 JoinStep::Track { key, meta } => {
                     // `join` has checked the presence limits, but other clients may have filled the topic or the key

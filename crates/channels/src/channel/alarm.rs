@@ -1,8 +1,8 @@
 //! The timers of a channel, called alarms: one for `Context::set_timeout`, and one for the expiry of the client's
 //! credentials.
 //!
-//! An alarm that has fired may be cancelled before the multiplexer handles it, so the multiplexer checks
-//! [`FiredAlarm::is_current`] first.
+//! A fired alarm is sent to the multiplexer, which is the handler of the client's connection. The channel may cancel
+//! the alarm before it arrives there, so the multiplexer checks [`FiredAlarm::is_current`] first.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub(crate) enum AlarmKind {
     Expiry,
 }
 
-/// The message that reports to the multiplexer that an alarm has fired.
+/// The message that reports a fired timer to the handler of the client's connection.
 pub(crate) struct FiredAlarm {
     pub(crate) instance: u32,
     pub(crate) kind: AlarmKind,

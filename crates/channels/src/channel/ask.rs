@@ -90,8 +90,8 @@ impl UnsentQuestion {
     }
 }
 
-/// A question that the worker has accepted. If this value is dropped before the answer arrives, the multiplexer forgets
-/// the question.
+/// Waits for the answer to a question that was passed to the connection's worker. If this value is dropped before the
+/// answer arrives, it makes the worker remove the question from the client's open questions.
 struct AwaitedAnswer {
     connection: ConnectionHandle,
     answer: oneshot::Receiver<Result<Payload, AskError>>,

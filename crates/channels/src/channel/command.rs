@@ -13,16 +13,16 @@ use crate::refusal::Refusal;
 
 /// A command to the handler of a connection, for one of its channels.
 pub(crate) enum ChannelCommand {
-    /// Passes an info to the channel with this instance number.
+    /// Passes an info to a channel. The number identifies the channel among the joins of this connection.
     HandleInfo(u32, Info),
     /// Reports that a timer has fired.
     HandleAlarm(FiredAlarm),
     /// Reports that the socket's expiry timer has fired: the socket has expired, or must ask its client for new
     /// credentials.
     HandleExpiryAlarm,
-    /// Returns a channel whose callback ran as a task.
+    /// Reports that a callback which ran as a task has ended, and hands its channel back to the connection's handler.
     Finish(Box<TaskReport>),
-    /// Returns the result of a task that has checked new credentials of the socket.
+    /// Reports the result of a task that has checked new credentials of the socket.
     Checked(Box<RenewalResult>),
     /// Sends a question to the client.
     Ask(Box<Question>),

@@ -92,7 +92,7 @@ pub struct Context<C: Channel> {
     pub(crate) has_joined: bool,
     /// Whether the client has received a list of presences. Only then does it apply diffs instead of buffering them.
     pub(crate) has_presences: bool,
-    /// A message did not fit into the worker's inbox, so the channel ends and sends nothing more.
+    /// Set when a push did not fit into the worker's inbox. The channel then ends, and sends nothing more.
     pub(super) has_lost_message: AtomicBool,
     pub(crate) rare: Option<Box<RareChannelState>>,
 }
@@ -100,9 +100,9 @@ pub struct Context<C: Channel> {
 /// The client's message that the channel handles now.
 pub(super) enum CurrentMessage {
     None,
-    /// The join, until its reply is sent.
+    /// The channel handles its join. Holds what `join` has deferred until after the reply.
     Join(AfterReply),
-    /// A push with this ref.
+    /// The channel handles a push of the client, which has this ref.
     Push(RefBuf),
 }
 
@@ -323,7 +323,7 @@ impl<C: Channel> Context<C> {
         encode(self.client.serializer(), &Outgoing::Push { join_ref, topic, event, payload })
     }
 
-    /// The list of steps that `join` defers until after its reply; `None` in all other callbacks.
+    /// The list of the calls that `join` defers until after its reply; `None` in all other callbacks.
     pub(super) fn after_reply(&self) -> Option<&AfterReply> {
         match &self.request {
             CurrentMessage::Join(after_reply) if !self.has_joined => Some(after_reply),
@@ -345,7 +345,8 @@ impl<C: Channel> Context<C> {
         })
     }
 
-    /// Calls `post` to hand a message to the worker, unless the client has lost its access or has missed a push.
+    /// Calls `post` to hand a message to the worker. Does not call it if the client was kicked, was logged out or has
+    /// expired. If an earlier push was lost, fails without calling it.
     pub(super) fn try_post(
         &self,
         post: impl FnOnce(&ConnectionHandle) -> Result<(), SendError>,
@@ -454,9 +455,9 @@ impl<C: Channel> Context<C> {
         self.broadcast_except(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
     }
 
-    /// Refuses the event `disconnect`. Channels often broadcast events that a client has sent, and the client could
-    /// have joined a topic with the name of another socket's id. It must not be able to disconnect that socket. The
-    /// application can, with [`EndpointHandle::disconnect`].
+    /// Broadcasts to the topic's subscribers other than `except`. Refuses the event `disconnect`, which closes the
+    /// socket whose id is the topic. Otherwise a client could join such a topic, and close another socket through a
+    /// channel that broadcasts the client's events. The application uses [`EndpointHandle::disconnect`] instead.
     pub(super) fn broadcast_except(
         &self,
         except: Option<SubscriberId>,
@@ -545,7 +546,7 @@ impl<C: Channel> Context<C> {
         self.client.telemetry().recorder.stopwatch(|| route().map(|route| histogram(&route.histograms)))
     }
 
-    /// What telemetry reports about this channel.
+    /// The data that identifies this channel and its client in log lines and for observers.
     pub(super) fn watched(&self) -> WatchedChannel<'_> {
         let (telemetry, connection) = (self.client.telemetry(), self.client.connection.id());
         let (peer, socket_id) = (&self.client.peer, &self.client.id);

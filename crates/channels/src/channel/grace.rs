@@ -32,8 +32,9 @@ pub(crate) struct ShutdownGrace {
 }
 
 impl ShutdownGrace {
-    /// Lets a callback run for the grace period, then drops it at its `await`. The period ends early if the server's
-    /// budget needs the memory of `claim`.
+    /// Lets a callback run for the grace period, then drops it at its `await`. `claim` counts the client's messages
+    /// that the channel holds in the server's memory budget for input. The period ends early if that budget needs the
+    /// memory.
     async fn run(&self, mut activation: Activation, claim: Option<&Claim>) -> Option<CallbackEnd> {
         let done = tokio::select! {
             biased;
@@ -48,7 +49,8 @@ impl ShutdownGrace {
     }
 
     /// Lets a callback finish, and then handles the events and infos in `queued`. No further callback begins after the
-    /// grace period, or once a logout, a kick or an expiry has ended `right`. Returns the result of the last callback.
+    /// grace period, or once `right` shows that the client was logged out, was kicked or has expired. Returns the
+    /// result of the last callback.
     pub(super) async fn run_with(
         &self,
         activation: Activation,
@@ -63,8 +65,8 @@ impl ShutdownGrace {
                 Some(
                     CallbackEnd::Joined(actor, ..) | CallbackEnd::Handled(actor, Outcome::NoReply | Outcome::Reply(_)),
                 ) => actor,
-                // The channel has ended by itself, so it would never have handled the queued messages. They need no
-                // warning.
+                // The last callback has ended the channel, which would therefore never have handled the queued
+                // messages. So drop them without a warning.
                 Some(_) => return done,
                 None => break,
             };
@@ -103,7 +105,8 @@ impl ShutdownGrace {
         }
     }
 
-    /// Moves a `terminate` that has to wait into a task. Keeps `kept` alive until `terminate` has ended.
+    /// Continues a `terminate` callback that has to wait as a task. Drops `kept` only when `terminate` has ended, so
+    /// that the caller can count the channels that are still terminating.
     pub(crate) fn detach(self, terminating: Activation, right: AccessRight, kept: impl Send + 'static) {
         self.guard.clone().spawn(async move {
             AccessRight::watch_during(Some(&right), self.terminate(terminating)).await;

@@ -219,8 +219,9 @@ impl SocketRef {
             payload: reply.payload.as_ref(),
         };
         let reply = encode(&*self.serializer, &outgoing)?;
-        // Drops the reply if the client was logged out or kicked. The worker alone would miss two cases: it has not
-        // ended the channel yet, or the client left the channel before the kick.
+        // Drop the reply if the client was logged out or kicked. The worker drops such replies too, but only those of a
+        // channel that it has ended for this reason. It may not have done so yet, or the client may have left the
+        // channel before the kick.
         if self.local.removals.find(self.id.as_deref(), Some(&self.topic), &self.checked).is_some() {
             return Ok(());
         }

@@ -200,8 +200,9 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         }
         match catch_unwind(AssertUnwindSafe(|| C::In::from_unchecked_event(name, payload))) {
             Ok(Some(event)) => Ok(self.begin_handle_in(event, message_ref.to_buf(), watch)),
-            // A panic does not end the channel yet, because the payload may not even be JSON, and such a message counts
-            // as malformed. The caller checks the payload, and then calls `handle_in`.
+            // A panic in the application's `Deserialize` does not end the channel here. The payload may not even be
+            // JSON, and the message must then be treated as malformed instead. So the caller checks the payload, and
+            // then calls `handle_in`.
             Ok(None) | Err(_) => Err(self),
         }
     }
@@ -240,7 +241,8 @@ impl<C: Channel> Actor for JoinedChannel<C> {
 
     fn handle_out(mut self: Box<Self>, intercepted: Arc<Intercepted>) -> Activation {
         Box::pin(async move {
-            // `deliver` is inside the catch too, because it runs the application's serializer, which may panic.
+            // Catch panics of `deliver` as well as of `handle_out`, because `deliver` runs the application's
+            // serializer.
             let handled = catch_or_stop(pin!(Some(async {
                 let delivery = self.channel.handle_out(&intercepted, &mut self.cx).await;
                 self.cx.deliver(delivery, &intercepted)
@@ -284,11 +286,13 @@ impl<C: Channel> JoinedChannel<C> {
         })
     }
 
-    /// Handles an event that cannot be read: replies with an error, or ends the channel.
+    /// Handles an event that cannot be deserialized as the channel's `In` type. Replies with an error if the mount has
+    /// `tells_payload_errors`. Otherwise returns the channel, which the caller ends.
     #[cold]
     fn refuse(self: Box<Self>, name: &Name<'_>, error: PayloadError) -> Result<Activation, Box<dyn Actor>> {
-        // Acknowledges a `phx_answer` instead of failing. After a reconnect, a late answer can reach a node that has
-        // not asked any question yet, and that node treats the answer as a push.
+        // Reply `ok` to a `phx_answer`, instead of treating it as an unknown event. A client that has reconnected may
+        // send a late answer to another node. If that node has not asked any question yet, it passes the answer to the
+        // channel like any other push.
         if name.as_str() == Some(events::ANSWER) {
             return Ok(Box::pin(std::future::ready(CallbackEnd::Handled(self, Reply::status("ok").into()))));
         }

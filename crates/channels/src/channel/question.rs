@@ -1,4 +1,5 @@
-//! A question on its way from the task that asks to the multiplexer, and the reasons why it may get no answer.
+//! A question on its way from the task that asks to the handler of the client's connection, and the reasons why a
+//! question may get no answer.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ pub(crate) const MAX_OPEN_QUESTIONS: usize = 64;
 /// Sends the client's answer to the task that has asked. If this sender is dropped, that task gets [`AskError::Ended`].
 pub(crate) type Asker = oneshot::Sender<Result<Payload, AskError>>;
 
-/// A question to the client of the channel `instance`.
+/// A question to the client of a channel. `instance` identifies that channel among the joins of its connection.
 pub(crate) struct Question {
     pub(crate) instance: u32,
     pub(crate) event: Box<str>,
@@ -71,7 +72,7 @@ pub enum AskError {
 wingbeat_base::debug_as_sentence!(AskError);
 
 impl AskError {
-    /// The error for a question that the worker has not accepted.
+    /// Converts the error with which sending a question to the connection's worker has failed.
     pub(super) fn of_post(error: SendError) -> Self {
         if error == SendError::Busy { Self::Busy } else { Self::Ended }
     }

@@ -16,7 +16,8 @@ use crate::socket::{Client, MountState};
 use crate::telemetry::{PeerIp, client_span};
 use crate::worker::CheckedUpTo;
 
-/// Whether a channel whose client is gone may still run callbacks: see the [module](self).
+/// Lets a channel whose client has left or disconnected check for a logout, a kick or the socket's expiry. After any of
+/// these, the channel may run no more callbacks.
 pub(crate) struct AccessRight {
     mounted: Arc<MountState>,
     id: Option<Box<str>>,
@@ -29,9 +30,9 @@ pub(crate) struct AccessRight {
 
 impl AccessRight {
     pub(crate) fn new(client: &Client, topic: &Topic, instance: u32, expires_at: Option<Instant>) -> Self {
-        // Starts from the current time, unless a removal already concerns the client. An idle client was last checked
-        // long ago. If the node has forgotten any removal since then, that old time would make the client count as
-        // logged out.
+        // `checked` is the time after which the channel looks for logouts and kicks. Use the current time, unless a
+        // logout or a kick is already pending for the client. The client's own `checked` may be long ago. If the node
+        // has forgotten any logout or kick since then, it would assume that this client was logged out.
         let now = client.mounted.removals.up_to_now();
         let checked = if client.removal(Some(topic)).is_some() { client.checked.clone() } else { now };
         let channel = MemberId { connection: client.connection.id(), instance };
@@ -54,8 +55,8 @@ impl AccessRight {
         self.mounted.removals.find_or_assume(self.id.as_deref()?, &self.topic, &self.checked)
     }
 
-    /// Runs `work` to its end. If a logout, a kick or an expiry ends `right` meanwhile, the channel's presences end at
-    /// once. Log lines of `work` include the client's address and socket id.
+    /// Runs `work` to its end. If `right` meanwhile shows that the client was logged out, was kicked or has expired,
+    /// the channel's presences end at once. Log lines of `work` include the client's address and socket id.
     pub(super) async fn watch_during(right: Option<&Self>, work: impl Future<Output = ()>) {
         let span = right.map_or_else(Span::none, |right| client_span(right.peer, right.id.as_deref()));
         let mut work = pin!(work.instrument(span));

@@ -1,8 +1,9 @@
-//! Runs a callback that has to wait as a task, with its time limits. The multiplexer gets exactly one report about each
-//! such callback, however it ends. Without the report, the topic would stay busy forever.
+//! Runs a callback that has to wait as a task, with its time limits. However the callback ends, the task sends exactly
+//! one `TaskReport` to the multiplexer, which is the handler of the client's connection. Without that report, the
+//! client's further messages for the topic would wait forever.
 //!
 //! Starting a task costs more than a short callback. So a task lives on until the multiplexer has handled its report.
-//! If another message waits in the channel's mailbox, the same task then runs the callback for that message.
+//! If another message is queued for the channel, the same task then runs the callback for that message.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -42,19 +43,21 @@ pub(super) fn is_dismissed(client: &Client, topic: &Topic) -> bool {
     IS_DISMISSED.try_with(check).unwrap_or(false)
 }
 
-/// As [`CallbackTask::dismiss`], from inside the task.
+/// Records, from inside a callback's task, that the client has lost its access to the topic. The effect is that of
+/// [`CallbackTask::dismiss`].
 pub(super) fn dismiss_current() {
     let _ = IS_DISMISSED.try_with(|flag| flag.store(true, Ordering::Relaxed));
 }
 
-/// What a task reports to the multiplexer that started it.
+/// The message with which a task returns a callback's result and its channel to the handler of the connection.
 pub(crate) struct TaskReport {
     pub(crate) instance: u32,
-    /// `None` if the task was dropped before it ended.
+    /// How the callback ended; `None` if the task was dropped before that.
     done: Option<CallbackEnd>,
     /// Receives the request to end the channel. That request may arrive after the callback has already ended.
     cancelled: oneshot::Receiver<CancelRequest>,
-    /// The channel's grace period. The guard in it makes a shutdown wait until this report is handled.
+    /// How long the channel's callbacks may continue once it has to end. It holds a guard that makes a shutdown of the
+    /// server wait until this `TaskReport` is handled.
     grace: ShutdownGrace,
     /// Sends the task its next callback, together with this report for reuse. Dropping the sender ends the task.
     next: Option<oneshot::Sender<(Activation, Box<Self>)>>,
@@ -64,9 +67,9 @@ pub(crate) struct TaskReport {
 struct CancelRequest {
     reason: Reason,
     queued: VecDeque<QueuedWork>,
-    /// Counts the memory of the client's messages that the channel still holds in the server's budget for input.
+    /// Makes the client's messages that the channel still holds count towards the server's memory budget for input.
     claim: Option<Box<Claim>>,
-    /// Watches for a logout, a kick or an expiry. It is set only if the connection has ended.
+    /// Lets the channel notice a logout, a kick or an expiry by itself. Set only if the connection has ended.
     right: Option<Box<AccessRight>>,
 }
 
@@ -80,8 +83,8 @@ impl TaskReport {
     }
 }
 
-/// Terminates a channel that is still in the report. This happens if the connection is closed, because no multiplexer
-/// takes the channel out then.
+/// Terminates the channel if this value still owns it. That happens if the connection has closed, because its handler
+/// then no longer exists to take the channel back.
 impl Drop for TaskReport {
     fn drop(&mut self) {
         let Some(done) =
@@ -97,7 +100,8 @@ impl Drop for TaskReport {
     }
 }
 
-/// Sends `finished` to the multiplexer even if the task is dropped. Otherwise the topic would stay busy forever.
+/// Sends the `TaskReport` to the connection's handler even if the task is dropped. Otherwise the handler would wait
+/// forever for the callback, and would handle no further message for its topic.
 struct ReportGuard {
     connection: ConnectionHandle,
     finished: Option<Box<TaskReport>>,
@@ -112,13 +116,15 @@ impl Drop for ReportGuard {
 impl ReportGuard {
     fn send(&mut self) {
         if let Some(finished) = self.finished.take() {
-            // If the worker has stopped, the report is dropped, which ends the channel.
+            // If the worker has stopped, `finished` is dropped instead of delivered, and its `Drop` terminates the
+            // channel.
             post::report(&self.connection, ChannelCommand::Finish(finished));
         }
     }
 }
 
-/// A waiting callback that runs as a task. Dropping this ends the callback in the same way as a closed connection.
+/// The handle to a waiting callback that runs as a task. Dropping the handle ends the callback's channel as if its
+/// connection had closed.
 pub(crate) struct CallbackTask {
     cancel: Option<oneshot::Sender<CancelRequest>>,
     is_dismissed: Arc<AtomicBool>,
@@ -138,7 +144,7 @@ pub(crate) enum TimeLimit {
 }
 
 impl CallbackTask {
-    /// Continues `activation` as a task that reports to the channel's connection.
+    /// Continues a waiting callback as a task, which sends the result to the handler of `connection`.
     pub(crate) fn spawn(
         activation: Activation,
         connection: ConnectionHandle,
@@ -164,14 +170,14 @@ impl CallbackTask {
     /// Gives the callback its grace period to finish, then terminates the channel with `reason`. The task then reports
     /// `Terminated`.
     ///
-    /// The task holds `claim`, the memory of the client's messages, while the callback runs. The grace period ends
-    /// early if the server's budget needs that memory.
+    /// While the callback runs, `claim` counts the client's messages that it holds in the server's memory budget for
+    /// input. The grace period ends early if that budget needs the memory.
     pub(crate) fn cancel(&mut self, reason: Reason, claim: Option<Claim>) {
         self.send(CancelRequest { reason, claim: claim.map(Box::new), ..CancelRequest::CLOSED });
     }
 
     /// As [`cancel`](Self::cancel), for a connection that has ended. The channel also handles `queued` within its grace
-    /// period, unless a logout, a kick or an expiry ends `right`.
+    /// period, unless `right` shows that the client was logged out, was kicked or has expired.
     pub(crate) fn cancel_after(
         &mut self,
         queued: VecDeque<QueuedWork>,
@@ -191,22 +197,23 @@ impl CallbackTask {
 }
 
 /// A task whose callback has returned, and which can run another one. Only the same channel may reuse it: the task may
-/// have been cancelled or dismissed, and that must not affect the callback of another channel.
+/// have been cancelled, or have recorded a kick or an expiry, and that must not affect the callback of another channel.
 pub(crate) struct SpareTask {
     pub(crate) task: CallbackTask,
     pub(crate) finished: Box<TaskReport>,
 }
 
 impl SpareTask {
-    /// Lets [`resume`](Self::resume) reuse this task while `handle` runs. `handle` must work only on the connection of
-    /// this task. If the task is not reused, it ends.
+    /// Calls `handle`, during which [`resume`](Self::resume) may reuse this task for another callback. `handle` must
+    /// start callbacks only for this task's connection. If the task is not reused, it ends.
     ///
-    /// The task is passed in a task-local, because a field of the socket would make every idle client larger.
+    /// `resume` finds the task in a task-local, because a field of the socket would make every idle client larger.
     pub(crate) fn offer(self, handle: impl FnOnce()) {
         SPARE.sync_scope(Cell::new(Some(self)), handle);
     }
 
-    /// Continues `activation` in the offered task, or returns it if the channel `instance` has no such task.
+    /// Continues a waiting callback in the task that [`offer`](Self::offer) has made available. Returns the callback as
+    /// the error if there is no such task, or if the task belongs to another channel than `instance`.
     pub(crate) fn resume(instance: u32, activation: Activation) -> Result<CallbackTask, Activation> {
         let Ok(Some(Self { task, mut finished })) = SPARE.try_with(Cell::take) else { return Err(activation) };
         let Some(next) = finished.next.take().filter(|_| finished.instance == instance) else { return Err(activation) };
@@ -267,7 +274,7 @@ async fn run(
     CallbackEnd::Terminated
 }
 
-/// Lets the channel finish its work, and terminates it.
+/// Lets the running callback and the queued messages finish within the grace period, and then calls `terminate`.
 async fn end(
     activation: Activation,
     CancelRequest { reason, queued, claim, right }: CancelRequest,
@@ -282,8 +289,8 @@ async fn end(
                 Some(_) if actor.has_expired() => Reason::Expired,
                 _ => right.and_then(AccessRight::loss).cloned().unwrap_or(reason),
             };
-            // `terminate` runs with a cleared flag, so that it can push last messages even to a client that was kicked
-            // or has expired. It gets the reason, and can decide for itself.
+            // `terminate` runs with `IS_DISMISSED` cleared, so that it can push last messages even to a client that was
+            // kicked or has expired. It gets the reason, and so can decide whether to push.
             IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
         }
     };

@@ -82,8 +82,8 @@ impl<C: Channel> Context<C> {
         self.check_new_key(&key)?;
         let service = self.client.endpoint().handle.presence_service();
         let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, Some(self.member()))?;
-        // The client was kicked, has expired or was logged out while this callback waited, so nobody may see the
-        // presence.
+        // If the client was kicked, has expired or was logged out while this callback waited, remove the presence
+        // again, because other clients must not see it.
         if is_dismissed(&self.client, &self.topic) || self.client.is_logged_out() {
             tracked.untrack_when(self.after_callback());
             return Ok(phx_ref);
@@ -189,8 +189,9 @@ impl<C: Channel> Context<C> {
             PresenceMode::CountOnly => self.push(PRESENCE_COUNT, self.presence_count()),
             PresenceMode::Full => {
                 let may_wait = !service.rules.of(&self.topic).adds_nothing();
-                // Diffs can overtake the list while `fetch` waits, except in two cases. Intercepted diffs wait until
-                // this callback has ended, and a client without a list buffers the diffs until the list arrives.
+                // While the application's `Presence::fetch` delays the list, the client may apply newer diffs, which
+                // the list would then undo. Two cases are safe: intercepted diffs wait until this callback has ended,
+                // and a client without a list buffers the diffs until the list arrives.
                 let is_overtaken = may_wait && self.has_presences && !C::INTERCEPT.contains(&PRESENCE_DIFF);
                 if is_overtaken {
                     while Box::pin(self.push_list_and_diffs()).await.is_err() {}
@@ -220,8 +221,8 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Pushes the list, and then repeats the diffs that the client has received while `fetch` waited. The list is older
-    /// than these diffs, so it would otherwise undo them.
+    /// Pushes the list of presences, and then repeats the diffs that the client has received while `Presence::fetch`
+    /// delayed that list. The list is older than these diffs, so it would otherwise undo them.
     async fn push_list_and_diffs(&mut self) -> Result<(), Lagged> {
         let mut broadcasts = self.endpoint().subscribe(self.topic.clone());
         let list = self.client.endpoint().handle.presence_service().list(&self.topic);

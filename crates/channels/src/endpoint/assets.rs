@@ -46,11 +46,12 @@ impl Mount for Module {
                 *response.body_mut() = Bytes::from_static(self.0.as_bytes());
                 let headers = response.headers_mut();
                 headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/javascript; charset=utf-8"));
-                // Browsers must check for a new version each time, so that a new server never gets an old client. The
-                // files are small.
+                // Make browsers check for a new version each time, so that no page uses an outdated client with a new
+                // server. That costs little, because the files are small.
                 headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
                 headers.insert("x-content-type-options", HeaderValue::from_static("nosniff"));
-                // A page of another origin can import a module only with this field. The files are public.
+                // A page of another origin can import a module only with this header field. Any origin is allowed,
+                // because the files are public.
                 headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
             }
             _ => {

@@ -291,8 +291,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     #[must_use]
     pub fn with_api(mut self, options: ApiOptions) -> Self {
         if let Some(lasting) = options.revocations {
-            // The first matching pattern wins. This history comes first, so that a pattern for all topics does not
-            // capture the topics of revocations.
+            // Put the history of revocations first, because the first matching pattern wins. Otherwise an application's
+            // history for all topics would also keep the revocations.
             self.histories.insert(0, Revocation::history(lasting));
         }
         match api::mounts(options, self.handle(), &self.shared.rate_limits) {
@@ -447,8 +447,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok((worker, running, self.sockets))
     }
 
-    /// Checks the configuration, and sets up observers, histories and rooms before the start. Returns the fingerprint
-    /// of the secret, if there is an adapter and the secret is configured.
+    /// Checks the configuration, and sets up observers, histories and rooms before the start. If there is an adapter
+    /// and the secret is configured, returns the secret's fingerprint, with which nodes check that they have the same
+    /// secret.
     fn prepare(&mut self) -> Result<Option<String>, Error> {
         if cfg!(panic = "abort") {
             return Err(Error::PanicAbort);

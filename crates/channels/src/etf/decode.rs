@@ -16,7 +16,8 @@ pub struct Limits {
     pub keeps_all: bool,
 }
 
-/// Decodes one term with the limits of tokens, and inflates it first if it is compressed.
+/// Decodes the term inside a token, with fixed limits on its depth and its inflated size. Inflates the term first if it
+/// is compressed.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Term, DecodeError> {
     let limits = Limits { max_depth: MAX_DEPTH, max_terms: usize::MAX, keeps_all: false };
     Reader::new(&open(bytes, MAX_INFLATED_BYTES)?, limits).term()
@@ -158,7 +159,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Keeps the term that begins at `start` as bytes.
+    /// Returns the term that begins at `start` as `Term::Opaque`, which holds its bytes without decoding them.
     fn opaque(&mut self, start: TermInput<'a>) -> Result<Term, DecodeError> {
         self.input = start;
         Ok(Term::Opaque(self.input.skip()?.to_vec()))

@@ -81,7 +81,7 @@ impl<'de> de::Deserializer<'de> for Term {
         }
     }
 
-    /// Does not convert bytes to a string, even if they are valid UTF-8.
+    /// Passes a binary to the visitor as bytes even if it is valid UTF-8, unlike `deserialize_any`.
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self {
             Self::Binary(bytes) => visitor.visit_byte_buf(bytes),

@@ -55,7 +55,7 @@ pub fn open(bytes: &[u8], max_inflated_bytes: usize) -> Result<Cow<'_, [u8]>, De
     if inflated.len() == size { Ok(inflated.into()) } else { Err(DecodeError::Compressed) }
 }
 
-/// The rest of the input.
+/// The bytes of an encoded term that have not been read yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TermInput<'a>(pub(super) &'a [u8]);
 
@@ -85,7 +85,7 @@ impl<'a> TermInput<'a> {
         self.array().map(|bytes| u32::from_be_bytes(bytes) as usize)
     }
 
-    /// The bytes that were read since the position `start`, which is an earlier copy of this input.
+    /// The bytes that were read since `start`, which is an earlier copy of this input.
     pub(super) fn since(self, start: Self) -> &'a [u8] {
         &start.0[..start.0.len() - self.0.len()]
     }

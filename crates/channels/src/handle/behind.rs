@@ -14,7 +14,8 @@ use super::listing::SocketLister;
 use crate::delivery::SocketCommand;
 use crate::worker::post;
 
-/// A worker closes this many clients in each interval, so that they do not all come back at once.
+/// How many clients a worker closes in each `BATCH_INTERVAL`. It closes them in batches so that they do not all
+/// reconnect at once.
 const BATCH_SIZE: usize = 500;
 const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,7 +32,7 @@ impl EndpointHandle {
     }
 }
 
-/// The clients of one worker.
+/// Lists and closes the clients of one worker.
 struct WorkerClients {
     workers: Workers,
     worker: WorkerId,

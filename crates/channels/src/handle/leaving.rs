@@ -22,7 +22,7 @@ impl EndpointHandle {
     }
 }
 
-/// Logs a warning if the server cancels the flush.
+/// Logs a warning if it is dropped before the adapter is flushed, which happens when the shutdown runs out of time.
 struct FlushGuard {
     is_done: bool,
 }

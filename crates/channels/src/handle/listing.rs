@@ -26,7 +26,7 @@ pub struct ListedSocket {
     pub waiting_bytes: usize,
 }
 
-/// A topic of a client.
+/// A topic that a client has joined, or is joining or leaving.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ListedChannel {
@@ -57,7 +57,7 @@ pub(crate) type SocketLister = fn(&Turn, Option<ConnectionId>) -> Vec<(ListedSoc
 pub(crate) struct SocketListers(Mutex<Vec<(TypeId, SocketLister)>>);
 
 impl SocketListers {
-    /// Adds the socket type `S`.
+    /// Registers `list` as the function that lists the clients of the socket type `S`, unless `S` already has one.
     pub(crate) fn add<S: 'static>(&self, list: SocketLister) {
         let mut lists = self.0.lock();
         if lists.iter().all(|(socket, _)| *socket != TypeId::of::<S>()) {

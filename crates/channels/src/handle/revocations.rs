@@ -24,7 +24,8 @@ pub(crate) const MAX_BYTES: usize = 24 << 20;
 /// it, the history could fill up and drop the oldest revocations.
 const SPARE_BYTES: usize = 8 << 20;
 
-/// How long a login waits for a node that still reads the shared log.
+/// How long `check_revocation` waits for this node to read the old entries of the shared log, before it refuses the
+/// client as `unavailable`.
 const READY_WITHIN: Duration = Duration::from_secs(3);
 
 /// Revokes all tokens of one id that were issued before `at_ms`.

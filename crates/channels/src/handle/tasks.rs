@@ -21,7 +21,8 @@ impl EarlyTasks {
             return spawn(task, workers);
         }
         self.early().push(Box::pin(task));
-        // Checks again: if the endpoint has started since the first check, nothing else would start the new task.
+        // Check again. If the endpoint has started since the first check, it may already have spawned the waiting
+        // tasks, and would never spawn the one that was just added.
         if let Some(workers) = pubsub.workers() {
             self.start(workers);
         }

@@ -36,7 +36,7 @@ pub enum Limit {
 }
 
 impl Limit {
-    /// The name in log lines, such as `joins`.
+    /// The name of this limit in log lines, such as `joins`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

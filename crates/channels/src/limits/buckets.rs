@@ -11,11 +11,11 @@ use wingbeat_base::bucket::Bucket;
 
 use super::rate::Rate;
 
-/// A connection may always have this many buckets for topics and events. Only from this number on does it remove those
-/// that have refilled completely.
+/// A connection may always have this many token buckets for topics and events. Buckets that have refilled completely
+/// are removed only once the connection has at least this many.
 const MIN_KEPT: usize = 16;
 
-/// Buckets that only some connections need. A connection that is limited only in its joins has none of them.
+/// The token buckets of one connection, except the one for joins. They are allocated only if a rate limit needs them.
 #[derive(Debug, Default)]
 pub(crate) struct Buckets {
     /// The bucket for all messages of the connection.

@@ -58,7 +58,7 @@ impl Rate {
     }
 }
 
-/// Writes the format that can be parsed: `20/s:100`.
+/// Writes the rate in the form that `parse` reads, such as `20/s:100`.
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let per = if self.is_per_minute { "min" } else { "s" };
@@ -92,7 +92,7 @@ impl FromStr for Rate {
     }
 }
 
-/// Nanoseconds since the first call.
+/// The clock of the token buckets: nanoseconds since the first call of this function.
 pub(crate) fn now() -> u64 {
     static EPOCH: OnceLock<Instant> = OnceLock::new();
     let now = Instant::now();

@@ -11,7 +11,7 @@ use wingbeat_transport::{Message, OwnedMessage, ResponseBody};
 
 use crate::over_http::cors::{JSON, Response, bare};
 
-/// The status in the body.
+/// The field `status` in the JSON body of a long-poll response. Clients read it instead of the HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u16)]
 pub(super) enum PollStatus {
@@ -19,7 +19,8 @@ pub(super) enum PollStatus {
     /// No message for the client arrived while the poll waited (`LongPollOptions::window`).
     Nothing = 204,
     Forbidden = 403,
-    /// One of the client's messages was not accepted. That message and the later ones of the POST are dropped.
+    /// The server has not handled one of the POST's messages, for example because it had no space in time. That message
+    /// and the later ones of the POST are dropped.
     Timeout = 408,
     /// There is no such session.
     Gone = 410,
@@ -38,7 +39,8 @@ pub(super) struct PollResponse<'a> {
     /// get this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) binary: Option<&'a str>,
-    /// How many messages the session has sent so far; only for clients that acknowledge messages with `cursor`.
+    /// How many messages the session has sent so far. Only clients that confirm messages with the query parameter
+    /// `_wingbeat_cursor` get this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cursor: Option<u64>,
     pub(super) messages: PolledMessages<'a>,
@@ -77,7 +79,7 @@ impl PollResponse<'_> {
     }
 }
 
-/// A response with only a status.
+/// A response whose JSON body has only the field `status`.
 pub(super) fn status(status: PollStatus) -> Response {
     #[derive(Serialize)]
     struct StatusOnly {
@@ -114,7 +116,7 @@ pub(super) fn refused(refusal: http::Response<Bytes>) -> Response {
     response.map(|body| body.with_refusal(head.status))
 }
 
-/// Phoenix answers invalid base64 with this internal error.
+/// The response to a POST with invalid base64. It is a 500 with this body, because Phoenix answers the same.
 pub(super) fn not_base64() -> Response {
     let mut response =
         bare(StatusCode::INTERNAL_SERVER_ERROR, ResponseBody::new(r#"{"errors":{"detail":"500.json"}}"#));

@@ -12,7 +12,7 @@ use wingbeat_transport::Message;
 /// The content type of bodies with one frame per line. It must match exactly, without parameters.
 const NDJSON: &[u8] = b"application/x-ndjson";
 
-/// One frame of a body.
+/// One message from the body of a POST.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum PostedFrame<'a> {
     Text(&'a str),
@@ -112,7 +112,8 @@ mod tests {
     }
 
     proptest! {
-        /// Text begins with `[`, and binary frames are not empty.
+        /// Whatever bytes a body has, each decoded text message begins with `[`, and no decoded binary message is
+        /// empty.
         #[test]
         fn any_body(body: Vec<u8>) {
             for frame in read(&body).into_iter().flatten() {

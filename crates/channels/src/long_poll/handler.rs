@@ -20,15 +20,16 @@ use crate::over_http::SocketHooks;
 /// A complete message is both its first and its final part.
 const WHOLE: FragmentPosition = FragmentPosition { is_first: true, is_final: true };
 
-/// Where a part lies in its message.
+/// Whether a fragment is the first of its message, and whether it is the last.
 #[derive(Clone, Copy)]
 struct FragmentPosition {
     is_first: bool,
     is_final: bool,
 }
 
-/// Reports to the session which messages were accepted, and to the table of sessions when the connection has ended.
-/// Does not forward Pings, because they come from [`PollSession`], not from the client.
+/// Wraps the handler of a long-poll connection. Reports to the session which of the client's messages were handled, and
+/// to `PollSessions` when the connection has ended. Does not forward Pings, because they come from [`PollSession`], not
+/// from the client.
 pub(crate) struct SessionHandler {
     pub(super) handler: Box<dyn Handler>,
     pub(super) sessions: Weak<PollSessions>,
@@ -41,12 +42,11 @@ pub(crate) struct SessionHandler {
     /// Whether the fragments of the current message are passed to the handler. `false` between messages, and for a
     /// message that is skipped.
     pub(super) is_in_message: bool,
-    /// `None` for raw handlers.
+    /// The state for sending the client its positions in histories; `None` for a raw handler, which has no channels.
     pub(super) socket: Option<PolledSocket>,
 }
 
-/// The state with which a session of a socket with channels sends the client its positions in histories, once in each
-/// `interval`.
+/// The state with which a long-poll session sends its client the positions in histories, once in each `interval`.
 pub(super) struct PolledSocket {
     pub(super) hooks: SocketHooks,
     pub(super) interval: Duration,

@@ -6,14 +6,15 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// Counts the messages of one session that its handler has not accepted yet. Only one POST at a time uses the intake.
+/// Counts the client's messages that a POST has written to the session's connection, and that the connection's handler
+/// has not finished yet. Only one POST at a time uses these counts.
 #[derive(Default)]
 pub(super) struct Intake(Mutex<IntakeState>);
 
 #[derive(Default)]
 struct IntakeState {
-    /// The number of messages that the handler must skip, because their POSTs were answered with 408. They are the
-    /// oldest messages in the connection.
+    /// The number of messages that the handler must skip, because the response to their POST (status 408) has reported
+    /// them as dropped. They are the oldest messages in the connection.
     given_up: u32,
     /// The number of messages that a POST still waits for, including the one that is being handled. In the connection,
     /// they follow those counted in `given_up`.
@@ -35,14 +36,15 @@ impl Intake {
         self.state().has_ended
     }
 
-    /// Counts the message that `send` writes to the connection.
+    /// Calls `send`, which writes one message to the connection, and counts that message as pending unless `send`
+    /// fails.
     pub(super) fn add<E>(&self, send: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         // Count the message first, because the worker may handle it before `send` returns.
         self.state().pending += 1;
         send().inspect_err(|_| self.state().pending -= 1)
     }
 
-    /// Waits until the handler has accepted all messages.
+    /// Waits until the connection's handler has handled all pending messages of the POST.
     pub(super) fn poll_accepted(&self, cx: &Context<'_>) -> Poll<()> {
         self.poll_until(|state| state.pending == 0, cx)
     }

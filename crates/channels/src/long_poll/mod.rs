@@ -135,8 +135,8 @@ impl PollMountState {
         if is_empty || counted.is_some() {
             return response;
         }
-        // A client without a cursor does not confirm messages, so they count as received when the response has been
-        // written.
+        // A client that sends no `_wingbeat_cursor` never confirms messages, so they count as received when the
+        // response has been written.
         response.map(|body| body.on_taken(move || session.acknowledge(batch.cursor)))
     }
 
@@ -211,7 +211,8 @@ impl PollMountState {
                 return answer::failed(StatusCode::BAD_REQUEST);
             }
         };
-        // Decode all lines first, so that an error means that none was handled.
+        // Decode all lines before sending any to the session, so that an error response means that no message of the
+        // POST was handled.
         let mut lines = batch::frames(headers, &body);
         let frames = match lines.by_ref().take(self.options.max_lines.max(1)).collect::<Result<Vec<_>, _>>() {
             Ok(frames) => frames,
@@ -239,7 +240,8 @@ fn forget_token(request: &mut Request, token: &str) -> Result<Params, ParamsErro
     forget(request, |pair| pair.strip_prefix("token=") == Some(token))
 }
 
-/// Whether the parameter is from Wingbeat's own client and not from the application.
+/// Whether the `name=value` pair is a query parameter that Wingbeat's client adds for long polling, and not one of the
+/// application.
 fn is_ours(pair: &str) -> bool {
     [CURSOR, BINARY].contains(&pair.split('=').next().unwrap_or_default())
 }

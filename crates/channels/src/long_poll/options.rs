@@ -11,7 +11,8 @@ const MIN_BYTES_PER_SECOND: u64 = 2_000;
 /// The longest time for the transfer of one request body or response body. A message on a WebSocket has the same limit.
 const MAX_TRANSFER_TIME: Duration = Duration::from_secs(5 * 60);
 
-/// How long a response of this size may take to arrive. `None` if that is less than a second.
+/// How long the slowest supported client needs to download a response of this size, up to `MAX_TRANSFER_TIME`. `None`
+/// if that is less than a second.
 pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
     let seconds = bytes / MIN_BYTES_PER_SECOND;
     (seconds > 0).then(|| Duration::from_secs(seconds).min(MAX_TRANSFER_TIME))

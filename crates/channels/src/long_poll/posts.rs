@@ -56,7 +56,8 @@ pub(super) struct Post<'a> {
 
 /// The latest POSTs of one session.
 pub(super) struct Posts {
-    /// `None` for a raw handler, whose messages have no refs.
+    /// Decodes the messages of a POST, to see whether they have refs. `None` for a raw handler, whose messages have no
+    /// refs.
     serializer: Option<Arc<dyn Serializer>>,
     highest_number: u64,
     /// The remembered POSTs, the newest last.
@@ -66,7 +67,8 @@ pub(super) struct Posts {
 struct RememberedPost {
     id: PostId,
     read_at: Instant,
-    /// The number of frames at the end of the body that the handler has not got.
+    /// How many messages at the end of the POST's body have not reached the connection's handler. A repeat of the POST
+    /// sends only these.
     unsent: usize,
 }
 
@@ -79,14 +81,14 @@ impl Posts {
     /// that a repeat of the POST continues where the original has stopped.
     ///
     /// # Errors
-    /// `post` is a repeat, and a newer POST has arrived before it. Its frames would be out of order, so none is sent.
+    /// `post` repeats a POST that is no longer the newest. Its frames would be out of order, so none is sent.
     /// The error is the status for the response.
     pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, PollStatus> {
         let mut original = self.recent.iter().rposition(|seen| seen.id == post.id);
         match post.id {
             PostId::Number(number) if original.is_none() && number.get() <= self.highest_number => {
-                // This POST is too old to be remembered. The client has sent a later POST, which it does only after
-                // this one has succeeded.
+                // This repeats a POST that is too old to be remembered. Report success: the client has since sent a
+                // POST with a higher number, which it does only after the earlier one has succeeded.
                 return Err(PollStatus::Ok);
             }
             PostId::Number(number) => self.highest_number = self.highest_number.max(number.get()),
@@ -114,9 +116,9 @@ impl Posts {
         Ok(&mut self.recent.back_mut().expect("the POST is the newest").unsent)
     }
 
-    /// Whether an identical body must be a repeat: a client never sends the same frames twice on purpose if each has a
-    /// ref. Returns `false` for a body of only heartbeats, because simple clients give all heartbeats the same ref, and
-    /// handling a heartbeat twice does no harm.
+    /// Whether a second POST with these `frames` must be a repeat. That is so if each frame has a ref, because a client
+    /// never sends the same refs twice on purpose. Returns `false` for a body of only heartbeats, because simple
+    /// clients give all heartbeats the same ref, and handling a heartbeat twice does no harm.
     fn is_unique(&self, frames: &[PostedFrame<'_>]) -> bool {
         let Some(serializer) = &self.serializer else { return false };
         let (mut scratch, mut has_push) = (Vec::new(), false);

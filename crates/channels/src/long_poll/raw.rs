@@ -10,7 +10,8 @@ use super::options::LongPollOptions;
 use crate::over_http::{AcceptedHandler, OpenFuture, Opener};
 use crate::params::Params;
 
-/// Opens sessions of a raw handler, with the same function as its WebSockets.
+/// Accepts long-poll clients for a raw handler. It calls the same function `open` that accepts the handler's
+/// WebSockets.
 pub(crate) struct RawOpener<M> {
     options: Arc<SocketOptions>,
     longpoll: LongPollOptions,

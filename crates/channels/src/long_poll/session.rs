@@ -26,7 +26,8 @@ use super::options::transfer_time;
 use super::posts::{Post, Posts};
 use crate::telemetry::PeerIp;
 
-/// No message is added to a response that has reached this size. The next response has the rest.
+/// The size limit of a poll's response, in bytes. Once its messages have this size, further ones wait for the next
+/// poll.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 const MAX_BATCH_MESSAGES: usize = 1024;
 
@@ -47,7 +48,7 @@ pub(super) struct ClientName {
 
 #[derive(Default)]
 struct PollDelivery {
-    /// The number of the newest poll. Older polls get no messages any more.
+    /// The serial number of the client's newest poll request. Older requests that are still open get no more messages.
     poll: u64,
     /// The number of messages that were sent in responses so far.
     cursor: u64,
@@ -59,8 +60,8 @@ struct PollDelivery {
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
 pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 
-/// A guard that reports the end of a poll to the connection when it is dropped. It therefore also works if the client
-/// cancels the request.
+/// Exists while a poll request is open. Dropping it tells the connection that the client no longer polls, so this also
+/// happens if the client cancels the request.
 struct OpenPoll<'a> {
     session: &'a PollSession,
     poll: u64,
@@ -147,7 +148,8 @@ impl PollSession {
         self.client.set_transfer(None);
         let batch = timeout(window, poll_fn(|cx| self.poll_batch(poll, cx))).await;
         let _ = self.client.ping();
-        // An empty result keeps the old cursor, because another poll may have got new messages meanwhile.
+        // An empty result has the count of messages that the client had confirmed when this poll began. Another poll
+        // may have got new messages meanwhile, and the current cursor would make the client confirm them unseen.
         batch.ok().flatten().unwrap_or(PollBatch { messages: Vec::new(), cursor: old_cursor })
     }
 
@@ -186,7 +188,7 @@ impl PollSession {
         self.client.set_kept_bytes(delivery.bytes);
     }
 
-    /// Counts a large response in the server's budget for output.
+    /// Makes a large response count towards the server's memory budget for output.
     pub(super) fn count_response(&self, body: ResponseBody) -> ResponseBody {
         let is_large = body.size_hint().lower() > Claim::UNCOUNTED_BYTES as u64;
         match is_large.then(|| self.client.claim_output()).flatten() {
@@ -214,8 +216,9 @@ impl PollSession {
     /// Runs concurrently with a POST, so that the POST succeeds on a slow link. It restarts the idle timeout while the
     /// body arrives.
     ///
-    /// If the client is still downloading a response, this also makes the worker read the POST's messages although much
-    /// output is queued. The client could not fetch that output before the POST times out.
+    /// If the client is still downloading a response, this also makes the worker read the POST's messages even if much
+    /// output is queued. The worker would otherwise wait for the client to fetch that output, which takes longer than
+    /// the POST may wait.
     pub(super) async fn keep_post_alive(&self, window: Duration) -> Infallible {
         loop {
             tokio::time::sleep(window / 4).await;
@@ -225,8 +228,8 @@ impl PollSession {
     }
 
     /// Sends the frames of `post` to the connection in order, and waits until the connection's handler has accepted
-    /// them. After any status but [`Status::Ok`], the frames that the handler has not accepted are dropped. If `post`
-    /// repeats an earlier POST, no frame is handled a second time, even if the earlier call was cancelled.
+    /// them. After any status but [`PollStatus::Ok`], the frames that the handler has not accepted are dropped. If
+    /// `post` repeats an earlier POST, no frame is handled a second time, even if the earlier call was cancelled.
     pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, window: Duration) -> PollStatus {
         if self.intake.has_ended() || self.client.closed().is_some() {
             return PollStatus::Gone;
@@ -248,14 +251,14 @@ impl PollSession {
             _ = timeout(window, publish) => {}
         }
         let given_up = self.intake.give_up();
-        // `given_up` may include frames of an earlier POST that was cancelled, so limit the count to the frames of this
-        // POST.
+        // Add the frames that the handler will skip to the unsent ones. `given_up` may include frames of an earlier
+        // POST that was cancelled, so limit the sum to the number of frames in this POST.
         *unsent = post.frames.len().min(*unsent + given_up);
         if given_up > 0 || *unsent > 0 { PollStatus::Timeout } else { PollStatus::Ok }
     }
 
-    /// Sends `message` to the connection as soon as the connection has space. This may take several attempts, because
-    /// the Ping of a poll can take the space first.
+    /// Sends `message` to the connection as soon as its input buffer has space. This may take several attempts, because
+    /// a concurrent poll sends Pings, which can take the space first.
     async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
         loop {
             poll_fn(|cx| self.client.poll_ready(cx)).await?;
@@ -267,8 +270,8 @@ impl PollSession {
     }
 
     /// Waits until the handler has accepted all messages and their immediate replies are queued, so that the next poll
-    /// gets these replies together. The Pong to a Ping behind the messages shows this. The wait ends without the Pong
-    /// if too many messages are queued for the next poll.
+    /// gets these replies together. To find out, it sends a Ping after the messages, and waits for the Pong. The wait
+    /// ends without the Pong if too many messages are queued for the next poll.
     async fn wait_for_replies(&self) -> Result<(), SendError> {
         let ping = self.client.ping()?;
         poll_fn(|cx| self.client.poll_taken(ping, cx)).await?;
@@ -307,7 +310,7 @@ mod tests {
         (messages.into_iter().map(text).collect(), cursor)
     }
 
-    /// Publishes one message.
+    /// Passes a POST with one message to the session, and returns the status of its response.
     async fn publish(session: &PollSession) -> PollStatus {
         let permit = session.post_permit(WINDOW).await.expect("nobody else says anything");
         let post = Post { id: PostId::BodyHash(0), begun_at: Instant::now(), frames: &[PostedFrame::Text("[]")] };
@@ -334,7 +337,8 @@ mod tests {
         let (mut stream, session) = session();
         send_texts(&mut stream, &["a", "b"]).await;
         assert_eq!(poll(&session, None).await, expected(&["a", "b"], 2));
-        // The response was dropped because its client had disconnected, and there is a new message.
+        // The first response counts as lost, because the test has not acknowledged it. So the next poll gets its
+        // messages again, and a new one.
         send_texts(&mut stream, &["c"]).await;
         assert_eq!(poll(&session, None).await, expected(&["a", "b", "c"], 3));
         session.acknowledge(3);

@@ -20,7 +20,8 @@ use crate::token::{MaxAge, SignOptions, Tokens, VerifyOptions};
 /// The salt of session tokens.
 const SALT: &str = "wingbeat long poll";
 
-/// The number of maps, each with its own lock. Requests for different sessions rarely wait for each other.
+/// The number of maps over which the sessions are spread. Each map has its own lock, so requests for different sessions
+/// rarely wait for each other.
 const SHARDS: usize = 16;
 
 /// Identifies a session. It is random, so it cannot be guessed.
@@ -93,7 +94,8 @@ impl PollSessions {
         let owned = Arc::new(owned);
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
-        // From here on the handler removes the session from the table when it is dropped.
+        // The session is now in the table. Dropping the `SessionHandler` that is created below removes it again, also
+        // if the connection cannot be opened.
         let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
         let socket = hooks.map(|hooks| PolledSocket { hooks, interval: position_interval, sent_at: Instant::now() });
         let (is_open, is_in_message) = (false, false);

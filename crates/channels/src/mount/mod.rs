@@ -210,8 +210,8 @@ impl MountState {
         if is_dry { Ok(ids.take_anyway(id)) } else { Err(Refusal::too_many("too many connections")) }
     }
 
-    /// Reports that a client has exceeded `limit` before it was connected. Returns whether limits are only counted (a
-    /// dry run).
+    /// Reports to the log, the counters and the observers that a connecting client has exceeded `limit`. Returns `true`
+    /// in a dry run, in which the client is accepted anyway.
     fn note_limit(&self, limit: Limit, socket_id: Option<&str>) -> bool {
         let is_dry = self.limits.rates.dry_run;
         // The line needs no `peer` field, because the span of the request has the client's address.

@@ -15,14 +15,15 @@ use crate::socket::LoginTime;
 use crate::worker::StaleLogin;
 
 impl OpenSocket<'_> {
-    /// Why the client may no longer use its socket, or its channel in `topic`.
+    /// Why the client may no longer use its socket, or its channel in `topic`: an expiry, a logout or a kick. `None`
+    /// while it still may.
     #[inline]
     pub(super) fn lost_right(&self, topic: Option<&str>) -> Option<&'static Reason> {
         if self.has_expired() { Some(&Reason::Expired) } else { self.client.removal(topic) }
     }
 
-    /// Creates the `AccessRight` with which a channel checks for a logout, a kick or an expiry by itself, when it still
-    /// runs after it has left this socket.
+    /// Creates the `AccessRight` for a channel that still runs callbacks after its client has left or disconnected.
+    /// With it, the channel checks for a logout, a kick or an expiry by itself.
     pub(super) fn right(&self, topic: &Topic, instance: u32) -> AccessRight {
         AccessRight::new(self.client, topic, instance, self.expiry().map(|expiry| expiry.deadline))
     }
@@ -55,8 +56,9 @@ impl OpenSocket<'_> {
 
     /// Carries out a kick that the node has learnt of at `time`. Afterwards the client may join again.
     pub(super) fn handle_kick(&mut self, topic: &Topic, time: u64, cx: &mut transport::Context<'_>) {
-        // Mark the removals up to `time` as carried out, unless an earlier logout is among them. The event of that
-        // logout may still be on its way, and the client must count as logged out until it arrives.
+        // Record that all logouts and kicks up to `time` have been applied to this client, unless a logout is still
+        // pending. The command that closes the connection may still be on its way, and the client must count as logged
+        // out until it arrives.
         if !self.client.is_logged_out() {
             self.client.checked.advance(time);
         }

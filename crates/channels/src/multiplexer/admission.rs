@@ -37,15 +37,16 @@ impl OpenSocket<'_> {
         if message.len() > SMALL_BYTES { self.admit_large(message, cx) } else { Admission::Admitted }
     }
 
-    /// Whether [`admit`](Self::admit) neither counts nor refuses any message but a join.
+    /// Whether pushes may skip [`admit`](Self::admit), because the mount has neither a rate limit for them nor
+    /// `max_waiting_bytes`.
     #[inline]
     pub(super) fn admits_every_push(&self) -> bool {
         let mounted = &self.client.mounted;
         !mounted.limits_messages && mounted.options.max_waiting_bytes == usize::MAX
     }
 
-    /// Applies backpressure after a message with the size `bytes` was handled, because a waiting callback may still
-    /// hold a large message in memory.
+    /// Call this after a message of `bytes` bytes was handled. If it is large, checks whether to pause reading from the
+    /// client, because a waiting callback may still hold the message in memory.
     #[inline]
     pub(super) fn regulate_after(&mut self, bytes: usize, cx: &mut transport::Context<'_>) {
         if bytes > SMALL_BYTES {
@@ -100,7 +101,7 @@ impl OpenSocket<'_> {
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
         let most = mounted.limits.rates.messages;
         if event == Some(events::LEAVE) {
-            // A leave is handled even if the bucket is empty.
+            // A leave counts towards the rate limit of messages, but is handled even if it exceeds that limit.
             let _ = most.map(|most| self.buckets().messages.take(most.refill(), 1, rate::now()));
             return None;
         }

@@ -23,8 +23,8 @@ pub(super) trait AnySocket: Any {
     /// Calls [`Socket::unscope`].
     fn unscope<'t>(&self, topic: &'t str) -> &'t str;
 
-    /// The index of the slot whose topic the client knows as `name`. The search is a method of this trait so that a
-    /// push needs one dynamic call, and not a call of `unscope` for each slot.
+    /// The index in `slots` of the topic that the client knows as `name`. The search is a method of this trait so that
+    /// a push needs one dynamic call, and not a dynamic call of `unscope` for each of the client's topics.
     fn find_slot(&self, slots: &TopicSlots, name: &str) -> Option<usize>;
 
     /// Reads the payload of a `reauth`, and returns a future that checks its credentials.

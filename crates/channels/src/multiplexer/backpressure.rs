@@ -46,8 +46,9 @@ struct Pause {
     _end: Alarm,
 }
 
-/// Counts the `bytes` of messages that an ending channel still holds in the server's budget for input. The channel's
-/// task keeps the claim, because the task can outlive the connection.
+/// Makes the `bytes` of the client's messages that an ending channel still holds count towards the server's memory
+/// budget for input, as long as the result exists. The channel's task keeps the result, because the task can outlive
+/// the connection.
 pub(super) fn claim_for_task(bytes: usize, cx: &mut transport::Context<'_>) -> Option<Claim> {
     (bytes > SMALL_BYTES).then(|| {
         let mut claim = cx.claim_input();
@@ -61,9 +62,9 @@ impl OpenSocket<'_> {
         self.rare.as_ref().is_some_and(|rare| rare.backpressure.is_some())
     }
 
-    /// Whether the server has to ignore the client's messages. It does so if it should pause reading, but cannot,
-    /// because it has sent its Close frame and must read on. The messages are ignored until the connection ends, so no
-    /// later push runs after a skipped one.
+    /// Whether the server has to ignore the client's messages. That is the case if it should pause reading, but has
+    /// sent its Close frame, and so must keep reading to get the client's Close. The messages are ignored until the
+    /// connection ends, so no later push runs after a skipped one.
     #[inline]
     pub(super) fn ignores_messages(&self, cx: &transport::Context<'_>) -> bool {
         let state = self.rare.as_ref().and_then(|rare| rare.backpressure.as_ref());
@@ -88,9 +89,9 @@ impl OpenSocket<'_> {
         if is_counted {
             state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes);
         }
-        // If the application has set `max_waiting_bytes`, only memory beyond that limit pauses the reading. Such memory
-        // can exist because the limit does not count the overhead of each push. A single push never causes a pause,
-        // because its callback may take any time.
+        // If the application has set `max_waiting_bytes`, only memory beyond that limit pauses the reading. The memory
+        // can exceed that limit, because the limit does not count the overhead of each push. A single waiting push
+        // never causes a pause: its callback may take any time, but a pause has a time limit.
         let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
         let bytes = if count > 1 { memory_bytes.saturating_sub(allowed.unwrap_or(0)) } else { 0 };
         let is_above_share = || bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
@@ -100,8 +101,8 @@ impl OpenSocket<'_> {
                 cx.pause();
                 let max_pause = self.max_pause(&mut state);
                 let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
-                // Resume only when an eighth of the memory is free again. Pausing and resuming for each push would cost
-                // more than handling the push.
+                // Resume reading only when the memory of the waiting pushes has fallen by an eighth. Pausing and
+                // resuming for each push would cost more than handling the push.
                 state.pause = Some(Pause { resume_bytes: bytes / 8 * 7, _end: end });
             }
             Some(pause) if bytes <= pause.resume_bytes => {

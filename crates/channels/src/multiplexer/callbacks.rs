@@ -34,7 +34,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Passes a notification to a channel. Does nothing if the channel has ended.
+    /// Passes an info, a fired timer or another `Notification` to the channel with the number `instance`. Does nothing
+    /// if that channel has ended.
     pub(super) fn notify(&mut self, instance: u32, notification: Notification, cx: &mut transport::Context<'_>) {
         let is_expiry = match &notification {
             Notification::Alarm(alarm) if !alarm.is_current() => return,
@@ -64,8 +65,8 @@ impl OpenSocket<'_> {
                 self.interrupt(index, busy, Reason::Expired, cx);
             }
             SlotStage::Busy(mut busy) => {
-                // If the channel expires while its `join` waits, the client first gets the reply to the join. So the
-                // alarm goes into the mailbox, and only the channel's presences end now.
+                // If the channel expires while its `join` waits, the client must first get the reply to the join. So
+                // the expiry is queued in the channel's mailbox, and only the channel's presences end now.
                 if is_expiry {
                     self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
@@ -144,7 +145,7 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Handles the result of a callback.
+    /// Carries out the result of a callback: sends its reply, if any, and lets the channel continue or ends it.
     fn settle(
         &mut self,
         index: usize,
@@ -195,8 +196,8 @@ impl OpenSocket<'_> {
         let topic = self.slots[index].topic.clone();
         let Busy { activity, mut task, mut mailbox, .. } = *busy;
         // If the task has only waited for space in the client's output, clear `wait`, because the next callback may
-        // reuse the task. Also restart the grace period of a queued leave: the time in which the client did not read
-        // must not count against the channel.
+        // reuse the task. Also restart the timing of a queued `phx_leave`. A leave that waits too long is the sign of a
+        // hanging callback, and this delay was the client's fault.
         if task.wait.take().is_some() {
             mailbox.restart_leave();
         }
@@ -221,8 +222,9 @@ impl OpenSocket<'_> {
             return self.open_mailbox(&topic, mailbox, cx);
         }
         SpareTask { task, finished }.offer(|| self.open_mailbox(&topic, mailbox, cx));
-        // If the next callback waits, it may only be waiting for a task that is ready to run. So hold the output
-        // briefly: the reply of that callback can then share one write with the reply that was just sent.
+        // The channel's next callback has had to wait, but perhaps only for a task that is ready to run. So delay the
+        // write of the output briefly: that callback's reply can then share one write with the reply that was just
+        // queued.
         if self.slots.find(&topic).is_some_and(|index| matches!(self.slots[index].stage, SlotStage::Busy(_))) {
             cx.hold_output();
         }

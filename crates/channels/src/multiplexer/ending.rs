@@ -49,8 +49,8 @@ impl OpenSocket<'_> {
         self.terminate(&slot.topic, join.instance, actor, reason);
     }
 
-    /// Sends `phx_close`, which has no reason in Phoenix. After a kick, a client of server-sent events does get the
-    /// reason, because it would otherwise reconnect by itself.
+    /// Sends `phx_close`. As in Phoenix, its payload has no reason, except for a kicked client of server-sent events.
+    /// That client needs to learn of the kick, because it would otherwise reconnect by itself.
     fn send_close(&self, join_ref: &JoinRef, topic: &str, reason: &Reason, cx: &mut transport::Context<'_>) {
         let told = (*reason == Reason::Kicked && self.client.is_sse()).then(|| Refusal::reason(reason));
         let join_ref = join_ref.given();
@@ -60,7 +60,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Runs `terminate` of a channel whose slot is already removed, so the client may join the topic again meanwhile.
+    /// Runs `terminate` of a channel that is already removed from the client's topics, so the client may join the topic
+    /// again while `terminate` runs.
     pub(super) fn terminate(&mut self, topic: &Topic, instance: u32, actor: Box<dyn Actor>, reason: &Reason) {
         let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_pending() {
@@ -138,8 +139,8 @@ impl OpenSocket<'_> {
         self.slots[index].stage = SlotStage::Busy(busy);
     }
 
-    /// Call this for a channel that ends. If its client was kicked or has expired, the worker drops any replies that
-    /// the channel sends later.
+    /// Call this for a channel that ends. If its client was kicked or has expired, makes the worker drop all replies
+    /// that the application sends later through a `SocketRef` of this channel.
     pub(super) fn note_end(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
         let channel = MemberId { connection: self.client.connection.id(), instance };
         if reason.is_dismissal() && !Deliveries::of(cx.turn()).dismiss(channel) {
@@ -161,8 +162,8 @@ impl OpenSocket<'_> {
         joins.iter().for_each(|join| self.refuse_for_good(topic, join, None, &Reason::Kicked, cx));
     }
 
-    /// Refuses a join that has waited, and sends `phx_close` for the earlier join that it replaces. Then sends
-    /// `phx_close` for the refused join, too, so that the client does not try again.
+    /// Refuses a join that has waited for the broker or for the end of an earlier channel. Sends `phx_close` for the
+    /// earlier join in `replaces`, and then also for the refused join, so that the client does not try again.
     fn refuse_for_good(
         &self,
         topic: &Topic,
@@ -217,7 +218,8 @@ impl OpenSocket<'_> {
         self.send(&Outgoing::Error { join_ref: join_ref.given(), topic: &slot.topic, reason }, cx);
     }
 
-    /// Handles the end of a task whose channel is ending.
+    /// Called when the task of an ending channel has finished. Runs `terminate` if it has not run yet. Otherwise frees
+    /// the topic, and sends `phx_error` or starts the join that replaces the channel, if either is due.
     pub(super) fn settle_end(
         &mut self,
         index: usize,

@@ -94,12 +94,12 @@ impl OpenSocket<'_> {
         self.rare.as_ref()?.expiry.as_deref()
     }
 
-    /// Asks the client to renew, and sets the next alarm.
+    /// Sends `phx_expiring`, which asks the client to renew its credentials, and sets the next timer.
     pub(super) fn handle_expiry_alarm(&mut self, cx: &mut transport::Context<'_>) {
         let expiry = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut());
         let Some(expiry) = expiry.filter(|expiry| expiry.alarm.is_due()) else { return };
         expiry.alarm = next_alarm(expiry.deadline, cx);
-        // A socket without an id cannot be renewed.
+        // A socket without an id cannot be renewed, so its client is not asked to renew.
         if let Some(payload) = &expiry.remaining().filter(|_| self.client.id.is_some()) {
             let topic = &Topic::from(events::PHOENIX);
             self.send(&Outgoing::Push { join_ref: Ref::NULL, topic, event: events::EXPIRING, payload }, cx);

@@ -25,7 +25,7 @@ type SharedQueue = Arc<Mutex<ExpiryQueue>>;
 #[derive(Default)]
 struct ExpiryQueue {
     entries: BTreeSet<ExpiryEntry>,
-    /// The number of the newest entry.
+    /// The `serial` of the most recently added entry. Each new entry gets the next number.
     serial: u32,
     /// The task that fires the alarms. It runs while there are entries, and wakes no later than the first entry is due.
     task: Option<AbortHandle>,

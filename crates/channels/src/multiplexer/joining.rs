@@ -48,8 +48,8 @@ pub(super) fn is_too_long(join: &Message<'_>) -> bool {
 /// A join whose callback has not been called.
 struct JoinAttempt<'a> {
     message: &'a Message<'a>,
-    /// The earlier join of the same topic, which this join replaces. The client gets its `phx_close` after the reply to
-    /// this join, so a step that delays the reply takes this value along.
+    /// The earlier join of the same topic, which this join replaces. The client must get the earlier join's `phx_close`
+    /// after the reply to this join. So if this join has to wait, the value moves into the state of the waiting join.
     replaces: Option<JoinRef>,
     /// The broker's confirmed subscription to the topic, if the join has already waited for it.
     confirmed: Option<BrokerSubscription>,
@@ -63,7 +63,7 @@ enum JoinHalt {
     Refused(Cow<'static, str>),
     /// The client was logged out or kicked, or has expired.
     LostRight(&'static Reason),
-    /// A task waits, and the join continues with its result.
+    /// The join waits in a task, for the broker or for the `join` callback. It continues when that task has ended.
     Waits,
 }
 
@@ -187,7 +187,7 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Returns the topic as the client names it, and its route.
+    /// Returns the topic as the client names it, and the function with which the matching route joins it.
     fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinFunction), JoinHalt> {
         let routes = &self.client.mounted.routes;
         let name = message.topic.as_str().filter(|name| !name.starts_with(revocations::TOPIC_PREFIX));
@@ -288,7 +288,8 @@ impl OpenSocket<'_> {
         Ok(Some(Box::new(RecoveryRequest { history, request })))
     }
 
-    /// Gives the join its instance number, and registers this worker for the broadcasts of `topic` from now on.
+    /// Gives the join the number that identifies its channel on this connection (`instance`), and registers this worker
+    /// for the broadcasts of `topic` from now on.
     fn begin_joining(
         &mut self,
         topic: &Topic,
@@ -331,7 +332,7 @@ impl OpenSocket<'_> {
         Err(JoinHalt::Waits)
     }
 
-    /// Sends the reply. Returns the channel if it has joined.
+    /// Sends the reply to a join whose callback has ended. Returns the channel if the join was accepted.
     fn answer_join(
         &mut self,
         topic: &Topic,
@@ -339,8 +340,8 @@ impl OpenSocket<'_> {
         done: CallbackEnd,
         cx: &mut transport::Context<'_>,
     ) -> Option<AcceptedChannel> {
-        // A client of server-sent events gets the refusal's HTTP status in place of `error`. Its HTTP response needs
-        // that status, which the refusal's payload does not contain.
+        // For a client of server-sent events, the reply's status is the refusal's HTTP status, such as `403`, instead
+        // of `error`. The client's HTTP response needs that status, which the refusal's payload does not contain.
         let kind = match &done {
             CallbackEnd::Refused(refusal) if self.client.is_sse() => Some(refusal.status()),
             _ => None,

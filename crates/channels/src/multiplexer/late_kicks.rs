@@ -12,8 +12,8 @@ use super::open_socket::OpenSocket;
 use super::slots::{SlotStage, TaskActivity};
 use crate::reason::Reason;
 
-/// How long a late kick is kept to refuse the client's next join. Clients join again within 10 s, but a hidden browser
-/// tab runs its timers only once a minute.
+/// How long the server remembers a kick that came after its channel had ended, to refuse the client's next join.
+/// Clients join again within 10 s, but a hidden browser tab runs its timers only once a minute.
 const KEPT_FOR: Duration = Duration::from_secs(120);
 
 /// The topics whose next join is refused, each with the time of its kick. The oldest is first.
@@ -36,8 +36,8 @@ impl OpenSocket<'_> {
         kicks.push_back((topic, Instant::now()));
     }
 
-    /// Removes the late kick that is kept for `topic`, if any, and returns the reason to refuse the join. A later join
-    /// is allowed again.
+    /// If a kick from `topic` came after the client's channel had ended, returns the reason to refuse this join. The
+    /// kick is then forgotten, so a later join is allowed again.
     pub(super) fn take_late_kick(&mut self, topic: &Topic) -> Option<&'static Reason> {
         let LateKicks(kicks) = &mut self.rare.as_mut()?.seldom.as_mut()?.late_kicks;
         let (_, at) = kicks.remove(kicks.iter().position(|(other, _)| other == topic)?)?;

@@ -66,9 +66,10 @@ pub(super) struct Mailbox {
     /// The number of messages, and their size in bytes.
     messages: usize,
     bytes: usize,
-    /// The number of leaves among the messages.
+    /// How many of the messages are `phx_leave`.
     leaves: usize,
-    /// When the grace period of the oldest waiting leave began.
+    /// Since when the oldest `phx_leave` has waited. If it waits longer than `shutdown_grace`, the callback counts as
+    /// hanging, and a new join replaces the channel.
     left_at: Option<Instant>,
     /// The number of infos and broadcasts, and the size of the broadcasts in bytes.
     infos: usize,
@@ -100,13 +101,14 @@ impl Mailbox {
         self.leaves > 0 && self.messages > self.leaves && self.left_at.is_some_and(|at| at.elapsed() < grace)
     }
 
-    /// Restarts the grace period of a waiting leave.
+    /// Sets the waiting time of a queued `phx_leave` back to zero, see [`is_leaving_within`](Self::is_leaving_within).
     pub(super) fn restart_leave(&mut self) {
         self.left_at = (self.leaves > 0).then(Instant::now);
     }
 
-    /// Whether an item will end the channel `instance`: a leave whose `join_ref` is current, or a
-    /// [`Notification::End`]. The search begins at the back, because usually few items follow such an item.
+    /// Whether a queued item will end the channel with the number `instance`: a leave whose `join_ref` passes
+    /// `is_current`, or a [`Notification::End`]. The search begins at the back, because usually few items follow such
+    /// an item.
     pub(super) fn has_end(&self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> bool {
         self.items.iter().rev().any(|item| match item {
             MailboxItem::Message(message) => {
@@ -169,7 +171,7 @@ impl Mailbox {
         }
     }
 
-    /// Removes and returns the joins.
+    /// Removes and returns all `phx_join` messages. The other items stay, in their order.
     pub(super) fn take_joins(&mut self) -> Vec<MessageBuf> {
         let mut joins = Vec::new();
         for _ in 0..self.items.len() {
@@ -231,7 +233,8 @@ impl Mailbox {
                 self.messages -= 1;
                 self.bytes -= bytes;
                 self.leaves -= leaves;
-                // Taking a leave shows that the channel does not hang, so the next leave gets a new grace period.
+                // The channel has reached a queued leave, so its callbacks do not hang. The waiting time of the next
+                // leave therefore starts at zero.
                 if leaves > 0 {
                     self.restart_leave();
                 }
@@ -271,9 +274,10 @@ impl Mailbox {
         self.messages
     }
 
-    /// Whether the mailbox may stay unhandled until a slow client has read its output. It may if it has messages of the
-    /// client, and its notifications are below half of their limits. A client would not notice dropped notifications,
-    /// whereas it does notice if its output overflows.
+    /// Whether the handling of this mailbox may pause until a slow client has read its output. It may if the mailbox
+    /// has messages of the client, and its infos and broadcasts are below half of their limits. A longer pause could
+    /// make the mailbox drop those, which the client would not notice. It is better to let the output overflow, which
+    /// the client does notice.
     pub(super) fn may_wait_for_output(&self) -> bool {
         self.messages > 0 && self.infos < MAX_INFOS / 2 && self.broadcast_bytes < MAX_BROADCAST_BYTES / 2
     }

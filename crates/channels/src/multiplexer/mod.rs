@@ -244,8 +244,9 @@ impl OpenSocket<'_> {
 
     /// Handles what tasks, timers and broadcasts have sent to this connection.
     fn dispatch(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
-        // The alarm at the socket's deadline ends the socket through this check. So does any other info that arrives
-        // after the deadline: the result of a task would otherwise start the messages that wait in its mailbox.
+        // This check ends an expired socket, normally when the timer for its deadline fires. It also runs for any other
+        // info that arrives after the deadline: the result of a task would otherwise start the callbacks for the
+        // messages in its channel's mailbox.
         if self.has_expired() {
             return self.expire(cx);
         }
@@ -284,7 +285,8 @@ impl OpenSocket<'_> {
         self.notify(instance, notification, cx);
     }
 
-    /// The client sent a malformed message.
+    /// Handles a malformed message: replies with an error, or closes the connection if the client has exceeded
+    /// `max_malformed`.
     fn handle_malformed(&mut self, error: &dyn std::fmt::Display, cx: &mut transport::Context<'_>) {
         let limit = self.client.mounted.options.max_malformed;
         let malformed = self.rare.as_ref().map_or(0, |rare| rare.malformed);

@@ -5,7 +5,7 @@ use crate::channel::{Asker, MAX_OPEN_QUESTIONS, Question};
 /// The largest id of a question. It fits the signed 32-bit integers of clients in any language.
 const MAX_ID: u64 = i32::MAX as u64;
 
-/// See the [module](self).
+/// The application's questions to one client that have no answer yet.
 #[derive(Default)]
 pub(super) struct OpenQuestions {
     sent: Vec<SentQuestion>,
@@ -39,7 +39,8 @@ impl OpenQuestions {
         self.sent.push(SentQuestion { id, instance, asker });
     }
 
-    /// Removes the question `id`, if the channel `instance` has asked it.
+    /// Removes the sent question `id` if it belongs to the channel with the number `instance`, and returns the sender
+    /// for its answer.
     pub(super) fn take_sent(&mut self, id: u64, instance: u32) -> Option<Asker> {
         let index = self.sent.iter().position(|question| question.id == id && question.instance == instance)?;
         let question = self.sent.swap_remove(index);
@@ -51,7 +52,8 @@ impl OpenQuestions {
         self.early.push(question);
     }
 
-    /// Removes the questions that have waited for the join of the channel `instance`.
+    /// Removes and returns the questions that the channel with the number `instance` has asked before the reply to its
+    /// join.
     pub(super) fn take_early(&mut self, instance: u32) -> Vec<Question> {
         self.early.extract_if(.., |question| question.instance == instance).collect()
     }

@@ -39,7 +39,7 @@ pub(super) struct SocketState {
     /// The socket's membership in the topic whose name is the socket's id. Logouts and kicks are broadcast to that
     /// topic.
     member_index: Option<MemberIndex>,
-    /// The rate limit of joins.
+    /// The token bucket for the rate limit of this client's joins.
     joins: Bucket,
     rare: Option<Box<RareSocketState>>,
 }
@@ -56,7 +56,8 @@ pub(super) struct OpenSocket<'a> {
     pub(super) member_index: &'a mut Option<MemberIndex>,
     pub(super) joins: &'a mut Bucket,
     pub(super) rare: &'a mut Option<Box<RareSocketState>>,
-    /// All channels have ended, so the multiplexer must drop the state after this event.
+    /// Set when all channels have ended with the connection. The `Multiplexer` then drops the socket's state after the
+    /// current event.
     pub(super) has_ended: bool,
 }
 
@@ -69,7 +70,7 @@ pub(super) struct RareSocketState {
     /// Counts the channels that have left their topics and still run `terminate`: each of them holds a clone of this
     /// `Arc`.
     pub(super) ending: Option<Arc<()>>,
-    /// The rate limits of messages.
+    /// The token buckets for the rate limits of this client's messages and refusals.
     buckets: Option<Box<Buckets>>,
     /// Counts this connection towards `max_connections_per_id`, if that limit is set.
     pub(super) _counted: Option<Box<CountedConnection>>,
@@ -89,7 +90,7 @@ pub(super) struct SeldomState {
     pub(super) questions: OpenQuestions,
 }
 
-/// There may be millions of idle clients, so the size matters.
+/// Checks the size of a field that every client has, because there may be millions of idle clients.
 const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
 
 /// What happens to the events and infos that wait in mailboxes when the connection ends.
@@ -223,8 +224,8 @@ impl OpenSocket<'_> {
         let SlotStage::Busy(busy) = &mut self.slots[index].stage else { return };
         let is_rejoin =
             message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, TaskActivity::Handling(..));
-        // The time limit is for callbacks that hang. It does not apply while the channel only waits for its client to
-        // read.
+        // A new join waits behind a queued leave only for `shutdown_grace`, because the running callback may hang. That
+        // limit does not apply while the channel only waits for its client to read.
         let grace = if busy.task.wait.is_some() { Duration::MAX } else { options.shutdown_grace };
         let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(grace);
         if may_wait && has_space && busy.mailbox.push_message(message, options) {
@@ -319,7 +320,7 @@ impl OpenSocket<'_> {
             match slot.stage {
                 SlotStage::Raw(join, raw) => {
                     self.leave_topic(&slot.topic, &join, cx);
-                    // The connection is closed, so nothing can be sent.
+                    // The connection is closed, so the closure discards any message that `handle_end` sends.
                     raw.handle_end(reason.clone(), &mut |_| {});
                 }
                 SlotStage::Idle(join, actor) => {

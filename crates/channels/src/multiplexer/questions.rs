@@ -111,7 +111,7 @@ impl OpenSocket<'_> {
         true
     }
 
-    /// Fails the open questions of the channel `instance`.
+    /// Makes all unanswered questions of the channel with the number `instance` fail with `AskError::Ended`.
     pub(super) fn end_questions(&mut self, instance: u32) {
         self.questions().into_iter().for_each(|questions| questions.retain(|other, _| other != instance));
     }
@@ -125,7 +125,7 @@ impl OpenSocket<'_> {
         Some(&mut self.rare.as_mut()?.seldom.as_mut()?.questions)
     }
 
-    /// Like a reply, a question is never dropped for a slow client.
+    /// Sends a question to the client as `phx_ask`. Like a reply, it is never dropped for a slow client.
     fn send_question(
         &self,
         index: usize,
@@ -135,8 +135,8 @@ impl OpenSocket<'_> {
     ) -> Result<(), EncodeError> {
         let slot = &self.slots[index];
         let Some(join) = slot.join() else { return Ok(()) };
-        // Write the flag only if it is not set yet, because all workers read it, and each write would invalidate their
-        // caches.
+        // Write the route's `has_asked` only if it is not set yet, because all workers read that flag, and each write
+        // would invalidate their CPU caches.
         let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
         if let Some(route) = route.filter(|route| !route.has_asked.load(Ordering::Relaxed)) {
             route.has_asked.store(true, Ordering::Relaxed);

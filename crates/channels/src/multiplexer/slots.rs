@@ -25,7 +25,8 @@ pub(super) struct TopicSlot {
 }
 
 impl TopicSlot {
-    /// The instance number of the slot's join, which distinguishes it from the client's other joins.
+    /// The number that identifies this topic's channel among all joins of the client; `None` while the stage is
+    /// `Vacant`.
     pub(super) fn instance(&self) -> Option<u32> {
         match &self.stage {
             SlotStage::Idle(join, _) | SlotStage::Raw(join, _) => Some(join.instance),
@@ -50,7 +51,7 @@ impl TopicSlot {
     }
 }
 
-/// The state of a topic.
+/// What the channel in one topic of a client is doing.
 pub(super) enum SlotStage {
     /// A channel without a running callback.
     Idle(ActiveJoin, Box<dyn Actor>),
@@ -58,12 +59,12 @@ pub(super) enum SlotStage {
     Raw(ActiveJoin, Box<dyn AnyRawChannel>),
     /// A callback waits in a task.
     Busy(Box<Busy>),
-    /// A placeholder while the real stage is taken out of the slot: while a callback is polled, or before the slot is
-    /// removed.
+    /// A placeholder while the real value is moved out of its `TopicSlot`: while a callback is polled, or just before
+    /// the topic is removed.
     Vacant,
 }
 
-/// The join of a channel that is a member of its topic.
+/// Identifies a channel whose join was accepted, and which is now a member of its topic.
 pub(super) struct ActiveJoin {
     pub(super) join_ref: JoinRef,
     pub(super) instance: u32,
@@ -71,8 +72,9 @@ pub(super) struct ActiveJoin {
     pub(super) member_index: Option<MemberIndex>,
 }
 
-/// The ref of a join. If the client sent no `join_ref`, Phoenix uses the join's `ref` in the messages of the channel,
-/// but null when it compares refs and closes the channel (the transcript `join_ref_forms`).
+/// The ref that identifies a join. If the client sent no `join_ref`, Phoenix uses the join's `ref` instead in the
+/// channel's messages. But it uses null when it compares refs, and when it closes the channel (see
+/// `conformance/transcripts/join_ref_forms_v2.json`).
 #[derive(Clone)]
 pub(super) struct JoinRef {
     stamp: RefBuf,
@@ -85,7 +87,8 @@ impl JoinRef {
         Self { stamp: if was_given { join_ref } else { message_ref }.to_buf(), was_given }
     }
 
-    /// The `join_ref` in the channel's messages.
+    /// The `join_ref` that the server writes into the channel's messages: the client's `join_ref`, or else the `ref` of
+    /// its join.
     pub(super) fn stamp(&self) -> &RefBuf {
         &self.stamp
     }
@@ -206,7 +209,7 @@ pub(super) struct Joining {
     pub(super) at_broker: BrokerSubscription,
 }
 
-/// The messages of one client in mailboxes and waiting callbacks.
+/// The memory and the number of one client's messages that are in mailboxes or held by waiting callbacks.
 #[derive(Default)]
 pub(super) struct WaitingPushes {
     pub(super) memory_bytes: usize,
@@ -252,7 +255,7 @@ impl TopicSlots {
         self.0.iter().position(|slot| unscope(&slot.topic) == name)
     }
 
-    /// The slot of the join with this instance number.
+    /// The index of the topic whose channel has the number `instance`. Each join of a client has its own number.
     pub(super) fn find_instance(&self, instance: u32) -> Option<usize> {
         self.0.iter().position(|slot| slot.instance() == Some(instance))
     }
@@ -273,7 +276,8 @@ impl TopicSlots {
         slot
     }
 
-    /// Takes the stage out, leaving the slot vacant.
+    /// Moves the state of the topic at `index` out, and leaves `SlotStage::Vacant` in its place. The caller must put a
+    /// state back, or remove the topic.
     pub(super) fn take(&mut self, index: usize) -> SlotStage {
         std::mem::replace(&mut self.0[index].stage, SlotStage::Vacant)
     }

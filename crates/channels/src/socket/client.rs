@@ -150,7 +150,8 @@ pub(crate) struct MountState {
     /// The serializer for each protocol version; the first match wins.
     pub(crate) versions: Vec<(Requirement, SerializerId)>,
     pub(crate) socket_options: Arc<SocketOptions>,
-    /// The options for long-poll sessions, if the mount has them.
+    /// The transport's options for the connections of long-poll sessions. Equal to `socket_options` if the mount has no
+    /// long polling.
     pub(crate) polled_options: Arc<SocketOptions>,
     pub(crate) started_at: Instant,
     /// Limits the warnings about topics that no channel serves.

@@ -120,7 +120,8 @@ struct MountDrainer {
     drainer: Drainer,
     socket: &'static str,
     log: Option<Level>,
-    /// The field `log` of the first `DrainOptions` that the plan has returned. Unset if it has returned none.
+    /// The log level of the batches, from the first `DrainOptions` that the mount's `Drainer` has returned. Unset as
+    /// long as the `Drainer` has returned no options.
     planned_log: OnceLock<Option<Option<Level>>>,
     telemetry: Arc<Telemetry>,
 }

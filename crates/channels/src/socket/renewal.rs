@@ -43,12 +43,13 @@ struct ConnectTarget {
 }
 
 thread_local! {
-    /// The target of the last client that connected on this thread. Most clients have the same target, so they can
-    /// share its memory.
+    /// The URI and the path variables of the last client that connected on this thread. Most clients have the same
+    /// ones, and so can share one copy.
     static LAST_TARGET: RefCell<Arc<ConnectTarget>> = RefCell::default();
 }
 
-/// The payload of a `reauth` (protocol.md). Logs and the inspector mask values with these names.
+/// The payload of a `reauth` (protocol.md). The fields are named so that the log and the inspector mask their values as
+/// secrets.
 #[derive(Deserialize)]
 struct ReauthCredentials {
     #[serde(default)]

@@ -224,7 +224,8 @@ impl<S: Socket> Routes<S> {
 }
 
 impl RouteTable {
-    /// Applies the options, which the application sets after it has added a route.
+    /// Copies each route's policy for slow clients out of its options. This must be done last, because the application
+    /// sets the options after it has added the route.
     fn finish(mut self) -> Self {
         for route in &mut self.routes {
             route.slow = route.options.slow.drops().then(|| Arc::new(route.options.slow.clone()));

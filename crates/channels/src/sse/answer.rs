@@ -54,7 +54,7 @@ struct RetryDetails {
     retry_after_ms: Option<u64>,
 }
 
-/// The event with the reply to a join.
+/// The JSON data of the server-sent event that carries the reply to a refused join.
 #[derive(Deserialize)]
 struct ReplyEvent {
     payload: RefusalReply,
@@ -82,7 +82,7 @@ impl StreamRefusal {
         Self { status, body, retry_after_ms: retry_after_ms.unwrap_or_default() }
     }
 
-    /// The connection has ended before all joins had their replies.
+    /// The temporary refusal for a stream whose connection has ended before all its joins had their replies.
     pub(super) fn closed() -> Self {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, body: "the connection has ended".into(), retry_after_ms: 0 }
     }
@@ -97,8 +97,8 @@ impl StreamRefusal {
         remove_line_breaks(&mut body);
         body.push(b'\n');
         write_retry(self.retry_after_ms.saturating_add(1000), 4000, &mut body);
-        // Repeat the client's id, or the client would lose it. By the standard, each response begins with an empty id,
-        // which the client adopts at the first empty line (§9.2.6).
+        // Repeat the last event id that the client has sent, or the client would lose it. By the HTML Standard, each
+        // response begins with an empty event id, which the client adopts at the first empty line (§9.2.6).
         id.write(&mut body);
         body.push(b'\n');
         events(ResponseBody::new(body).with_refusal(self.status))

@@ -16,7 +16,8 @@ pub(super) const UNKNOWN: &str = "none";
 const KEY_BYTES: usize = 8;
 const MAX_POSITION_BYTES: usize = 64;
 
-/// The positions of a stream's topics, in the order of its topics.
+/// The id of a server-sent event: the client's position in the history of each topic, in the order of the stream's
+/// topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct EventId(Box<[IdEntry]>);
 
@@ -45,8 +46,8 @@ impl EventId {
                 return None;
             }
             for entry in self.0.iter_mut().filter(|entry| entry.key == key.as_bytes()) {
-                // If the id has the same key twice, two topics have the same hash. The position of both is then
-                // unknown.
+                // If the event id has the same topic hash twice, two topics share that hash. Their positions cannot be
+                // told apart, so both count as unknown.
                 let is_unknown = !entry.position.is_empty() || position[1..] == *UNKNOWN;
                 entry.position = if is_unknown { UNKNOWN } else { position }.into();
             }

@@ -7,7 +7,7 @@
 /// The byte that ends a message's head. The topic cannot contain it, because JSON escapes a tab.
 pub(super) const END_OF_HEAD: u8 = b'\t';
 
-/// The meaning of a message for its stream.
+/// The kind of a message from the connection, which decides what the stream of server-sent events does with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LineKind {
     /// A push or a broadcast. The head's `detail` is its position in the history, if it has one.

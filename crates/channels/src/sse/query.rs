@@ -53,7 +53,8 @@ impl SseQuery {
         Ok((params, Self { topics, id, last }))
     }
 
-    /// The join of each topic. Its `join_ref` is the index of the topic.
+    /// Builds the `phx_join` message for each topic, with its request for the history. The `join_ref` is the index of
+    /// the topic.
     pub(super) fn joins(&self) -> Vec<String> {
         let join = |(index, topic): (usize, _)| {
             let mut history = json!({ "last": self.last });

@@ -95,8 +95,8 @@ fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, 
     }
 }
 
-/// Writes a reply. A stream uses the event name of each message as its ref, so `message_ref` shows whether the reply is
-/// to a join or to a heartbeat.
+/// Writes a reply. A stream sends its joins with the ref `phx_join` and its heartbeats with the ref `heartbeat`, so
+/// `message_ref` shows which of them the reply answers.
 fn write_reply(topic: &str, message_ref: &str, status: &str, response: &Payload, output: &mut Vec<u8>) {
     match message_ref {
         events::JOIN => {

@@ -37,10 +37,10 @@ pub(super) struct SseStream {
     heartbeat: Pin<Box<Sleep>>,
 }
 
-/// The progress of the joins before the response begins.
+/// What a stream has received and still waits for while it joins its topics, before its HTTP response begins.
 #[derive(Default)]
 struct JoinsProgress {
-    /// How much of the input the translator has previewed.
+    /// How many bytes of the buffered input have been passed to `Translator::preview`.
     seen_bytes: usize,
     awaited: AwaitedMessages,
     has_sent_heartbeat: bool,
@@ -55,8 +55,9 @@ impl SseStream {
         joins: &[String],
         translator: Translator,
     ) -> Result<Self, OpenError> {
-        // The messages to the connection need no limit of their own: the size of a request head limits the joins, and
-        // the number of open questions limits the answers.
+        // The messages that the stream sends to its connection need no size limit. There are few: the joins come from
+        // the request's URL, whose size is limited, and there is one answer for each of the limited number of open
+        // questions.
         let limits = MemoryLimits::default().with_max_waiting(PIECE_BYTES / 2, 128).with_max_unread_bytes(usize::MAX);
         let (connection, client) = memory(limits);
         client.receive_as_lines();
@@ -117,7 +118,8 @@ impl SseStream {
         }
     }
 
-    /// Gives the translator the next input, or the end of the connection.
+    /// Passes the next bytes from the connection to the `Translator`, which turns them into events. If the connection
+    /// has closed, passes on its Close frame instead.
     fn poll_translate(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.input.is_empty() {
             let Some(lines) = ready!(self.poll_lines(cx)) else {

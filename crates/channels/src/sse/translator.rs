@@ -14,10 +14,10 @@ use super::answer::{StreamRefusal, write_retry};
 use super::event_id::{EventId, UNKNOWN};
 use super::head::{END_OF_HEAD, LineHead, LineKind};
 
-/// The translator stops when its output has this size.
+/// The translator takes no more input while its output has this many bytes.
 pub(super) const PIECE_BYTES: usize = 16 << 10;
 
-/// [`Socket::unscope`](crate::Socket::unscope).
+/// The application's [`Socket::unscope`](crate::Socket::unscope), which converts a topic to the name that clients use.
 pub(super) type Unscope = fn(&str) -> &str;
 
 pub(super) struct Translator {
@@ -74,9 +74,9 @@ impl Translator {
         Self { topics, id, has_new_id: true, unscope, head, current: None, output, answers, has_ended: false }
     }
 
-    /// Inspects a complete message before the response begins, and returns what the stream still has to wait for. It
-    /// also puts the starting position of each new topic into the id. The first event then has these positions, so a
-    /// client loses nothing if it gets only that event.
+    /// Inspects a complete message before the HTTP response begins, and returns what the stream still has to wait for.
+    /// For each topic in which the client is new, it also puts the starting position into the event id. The first event
+    /// then has these positions, so a client loses nothing if it gets only that event.
     ///
     /// # Errors
     /// The message refuses a join.
@@ -92,8 +92,9 @@ impl Translator {
                     if self.topics[topic].stage == StreamJoinStage::Accepted =>
                 {
                     self.topics[topic].stage = StreamJoinStage::Placed;
-                    // Take only the starting position of a new client now. Any other position must wait for its own
-                    // event, which may report a gap.
+                    // Put a position into the event id now only if the client is new in the topic. For a returning
+                    // client, the id must change only with the `phx_history` event itself, because that event may
+                    // report a gap which the client must not miss.
                     if head.kind == LineKind::Start {
                         self.id.set(topic, head.detail);
                     }
@@ -176,8 +177,8 @@ impl Translator {
                 self.topics[topic].stage = StreamJoinStage::Placed;
                 self.move_to(topic, detail);
             }
-            // The response began before this join was accepted, so the id has no position for the topic. Mark the
-            // position as unknown: if the stream breaks before `phx_history`, the client then gets a gap when it
+            // The HTTP response began before this join was accepted, so the event id has no position for the topic. Set
+            // the position to `UNKNOWN`: if the stream breaks before `phx_history`, the client then gets a gap when it
             // reconnects.
             (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => self.move_to(topic, UNKNOWN),
             (LineKind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
@@ -204,8 +205,8 @@ impl Translator {
         }
     }
 
-    /// Moves all topics with history to the position `at` from the reply to a heartbeat. Without this update, a client
-    /// of a quiet topic would keep an old position, and get a gap when it reconnects.
+    /// Sets the position of all topics with history in the event id to `at`, which comes from the reply to a heartbeat.
+    /// Without this update, a client of a quiet topic would keep an old position, and get a gap when it reconnects.
     fn handle_position(&mut self, at: &str) {
         for topic in 0..self.topics.len() {
             if self.topics[topic].stage == StreamJoinStage::Placed && self.id.position(topic) != Some(UNKNOWN) {

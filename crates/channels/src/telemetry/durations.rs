@@ -13,7 +13,8 @@ const CONNECT: &str = "wingbeat_channels_connect_duration_seconds";
 const JOIN: &str = "wingbeat_channels_join_duration_seconds";
 const HANDLE_IN: &str = "wingbeat_channels_handle_in_duration_seconds";
 
-/// How long a thread uses a histogram before it asks the recorder again, which may forget idle histograms.
+/// How long a thread uses its cached handle of a histogram before it asks the metrics recorder for a new one. The
+/// recorder may drop an idle histogram, after which the old handle records nothing.
 const LOOKUP_LASTS: Duration = Duration::from_millis(100);
 
 thread_local! {
@@ -114,8 +115,8 @@ impl RecorderDetector {
     }
 }
 
-/// Converts to 0, so the gauge in `detect` does not change. The call itself shows that a recorder is installed, and
-/// sets the flag.
+/// Lets `detect` find out whether a metrics recorder is installed: the crate `metrics` calls `into_f64` only if there
+/// is one. The call sets the detector's flag, and returns 0, so that the gauge in `detect` does not change.
 impl IntoF64 for &RecorderDetector {
     fn into_f64(self) -> f64 {
         describe_histogram!(CONNECT, Unit::Seconds, "How long connect takes, by socket");

@@ -32,7 +32,7 @@ macro_rules! span_at {
 
 pub(crate) use {log_at, span_at};
 
-/// The level, if there is one and a subscriber has enabled it.
+/// Returns `level` if the `tracing` subscriber logs lines of that level; otherwise `None`.
 #[inline]
 pub(crate) fn enabled(level: Option<Level>) -> Option<Level> {
     let level = level?;

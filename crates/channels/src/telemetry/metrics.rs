@@ -133,8 +133,8 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
     ] {
         counter!(name, "result" => result).increment(after - before);
     }
-    // A sum that is read while workers count may briefly wrap around below 0. So compute the difference with wrapping
-    // integers, and convert it to a float only then.
+    // These values are sums of the workers' counters. A sum that is read while the workers change them may briefly wrap
+    // around below 0. So compute the difference with wrapping integers, and convert it to a float only then.
     let history_bytes = after.history_bytes.wrapping_sub(before.history_bytes);
     gauge!("wingbeat_channels_history_bytes").increment(history_bytes as i64 as f64);
     gauge!("wingbeat_channels_nodes").increment(after.nodes.wrapping_sub(before.nodes) as i64 as f64);

@@ -96,8 +96,8 @@ impl Telemetry {
         is_first
     }
 
-    /// Sets up the worker that runs `turn`: it counts the messages that it drops, publishes the counters, and marks the
-    /// node as draining when it ends.
+    /// Installs three hooks on the worker that runs `turn`. They count the messages that it drops for slow clients,
+    /// publish the counters as metrics, and mark the node as draining when the worker ends.
     pub(crate) fn watch(self: Arc<Self>, turn: &mut Turn) {
         let worker = turn.worker();
         turn.local::<WorkerEnd>().0.get_or_init(|| self.clone());
@@ -109,7 +109,7 @@ impl Telemetry {
         turn.at_drop(move |count| self.tally(worker).dropped.add(count));
     }
 
-    /// The server has started to drain, or a worker has ended.
+    /// Marks the node as draining. Called when the server starts to drain, and when a worker ends.
     pub(crate) fn note_draining(&self) {
         self.is_draining.store(true, Ordering::Relaxed);
     }
@@ -156,7 +156,7 @@ impl Telemetry {
         self.notify_observers(|observer| observer.handle_broadcast(topic, event, payload));
     }
 
-    /// A client has exceeded a rate limit.
+    /// Counts that a client has exceeded a rate limit, and reports it to the observers.
     pub(crate) fn note_limit(&self, limit: &ObservedLimit<'_>) {
         let tally = limit.connection.map_or(&self.shared_tally, |connection| self.tally(connection.worker()));
         let count = if limit.is_dry { &tally.would_limit } else { &tally.rate_limited };
@@ -164,7 +164,7 @@ impl Telemetry {
         self.notify_observers(|observer| observer.handle_limit(limit));
     }
 
-    /// A client has disconnected.
+    /// Counts that a client has disconnected, and reports it to the observers.
     pub(crate) fn note_disconnect(&self, connection: ConnectionId, closed: &Closed) {
         self.tally(connection.worker()).disconnects.increment();
         self.notify_observers(|observer| observer.handle_disconnect(connection, closed));
@@ -180,8 +180,8 @@ impl Drainer for Telemetry {
     }
 }
 
-/// Marks the node as draining when the worker that holds this value ends. Normally a drainer has done that earlier, but
-/// a drainer is called only if it has connections.
+/// Marks the node as draining when the worker that holds this value ends. Normally the `Drainer` of a mount has done
+/// that earlier, but the server does not call a `Drainer` whose mount has no connections.
 #[derive(Default)]
 struct WorkerEnd(OnceCell<Arc<Telemetry>>);
 

@@ -24,7 +24,7 @@ impl Count {
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
-    /// Sets a value that is measured rather than counted.
+    /// Replaces the value. This is for statistics that show a current amount, such as the memory of histories.
     #[inline]
     pub(crate) fn set(&self, value: u64) {
         self.0.store(value, Ordering::Relaxed);

@@ -46,7 +46,7 @@ impl<'a> ConnectWatch<'a> {
         Self { telemetry, socket, begun: is_wanted.then(Instant::now), level, span }
     }
 
-    /// Runs the callback in a span, to which its log lines belong.
+    /// Wraps the future of `connect` in this connection's `tracing` span, so that its log lines get the span's fields.
     pub(crate) fn within<F>(&self, connect: F) -> Instrumented<F> {
         connect.instrument(self.span.clone())
     }
@@ -92,7 +92,8 @@ pub(crate) struct WatchedChannel<'a> {
 }
 
 impl WatchedChannel<'_> {
-    /// The level at which a callback is logged. The outer `None` means that neither the log nor an observer needs it.
+    /// Decides how a callback is reported. `None` means that neither the log nor an observer needs it, `Some(None)`
+    /// that only observers do, and `Some(Some(level))` that it is logged at `level`.
     #[inline]
     fn wanted(&self, level: Option<Level>) -> Option<Option<Level>> {
         let level = enabled(level).filter(|_| !self.topic.starts_with(OWN_TOPICS));
@@ -100,8 +101,8 @@ impl WatchedChannel<'_> {
     }
 }
 
-/// Measures a running callback of a channel, if the log or an observer needs that. If the watch is dropped before the
-/// callback ends, it reports the callback as abandoned, or a late `join` as timed out.
+/// Measures a running callback of a channel, if the log or an observer needs that. If this value is dropped before the
+/// callback ends, it reports the callback as abandoned, or as timed out if it is a `join` past its timeout.
 pub(crate) struct Watch(Option<Box<WatchedCallback>>);
 
 struct WatchedCallback {
@@ -161,13 +162,15 @@ impl Watch {
         }
     }
 
-    /// A watch that does nothing; `None` if the log or an observer needs the callback.
+    /// Returns a `Watch` that measures nothing, for a callback that neither the log nor an observer needs. `None` if
+    /// one of them does need it.
     #[inline]
     pub(crate) fn unless_wanted(watched: WatchedChannel<'_>, level: Option<Level>) -> Option<Self> {
         watched.wanted(level).is_none().then_some(Self(None))
     }
 
-    /// This is a separate function, so that pushes that nobody observes stay fast.
+    /// Starts to measure a `handle_in` that the log or an observer needs. It is a separate, cold function, so that all
+    /// other pushes stay fast.
     #[cold]
     fn begin_handle_in(
         watched: WatchedChannel<'_>,
@@ -214,31 +217,31 @@ impl Watch {
         })))
     }
 
-    /// Runs the callback in a span, to which its log lines belong.
+    /// Wraps the future of the callback in its `tracing` span, so that its log lines get the span's fields.
     pub(crate) fn within<F>(&self, callback: F) -> Instrumented<F> {
         callback.instrument(self.0.as_ref().map_or_else(Span::none, |callback| callback.span.clone()))
     }
 
-    /// `join` has ended.
+    /// Reports the end of `join` to the log and the observers, and counts a refused or crashed join.
     #[inline]
     pub(crate) fn joined(mut self, tally: &Tally, result: Verdict<'_>) {
         match result {
             Verdict::Refused(_) => tally.joins_refused.increment(),
             Verdict::Crashed => tally.joins_crashed.increment(),
-            // Joins that succeed or time out are counted elsewhere, when the client gets the reply.
+            // `multiplexer/joining.rs` counts the joins that succeed or time out, when it sends their reply.
             _ => {}
         }
         self.end(result);
     }
 
-    /// `handle_in` has ended.
+    /// Counts a call of `handle_in` that has ended, and reports it to the log and the observers.
     #[inline]
     pub(crate) fn handled(mut self, tally: &Tally, result: Verdict<'_>) {
         tally.handled.increment();
         self.end(result);
     }
 
-    /// The callback has ended.
+    /// Reports the callback's duration and `result` to the log and the observers, if they need it.
     #[inline]
     pub(crate) fn end(&mut self, result: Verdict<'_>) {
         if let Some(callback) = self.0.take() {
@@ -283,7 +286,8 @@ fn failure(result: Verdict<'_>) -> Option<&'static str> {
     (!matches!(result, Verdict::Ok)).then(|| result.name())
 }
 
-/// The span of the callback has the topic, the channel and the event, so the line does not repeat them.
+/// Logs the end of a `join` or a `handle_in`. The line leaves out the topic, the channel and the event, because the
+/// callback's span has them.
 fn log(level: Level, what: &CallbackKind, result: Option<&str>, duration: Duration, params: Option<&str>) {
     match what {
         CallbackKind::Join(_) => {

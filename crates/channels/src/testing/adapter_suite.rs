@@ -118,7 +118,7 @@ impl<A: Adapter> SuiteCluster<A> {
     }
 }
 
-/// A node, its adapter, and an endpoint with a socket around it.
+/// One node of a test's cluster: the adapter under test, and the running endpoint that uses it.
 struct SuiteNode<A> {
     name: String,
     adapter: Arc<A>,

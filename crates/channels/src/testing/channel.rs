@@ -72,7 +72,7 @@ impl TestChannel {
         &self.topic
     }
 
-    /// The client.
+    /// The client that has joined this topic.
     pub fn socket(&self) -> TestSocket {
         TestSocket(self.client.clone())
     }

@@ -16,7 +16,7 @@ use super::recorder::RecordedBroadcast;
 /// How long an assertion waits for a message by default.
 const WITHIN: Duration = Duration::from_millis(100);
 
-/// The expected message.
+/// The push, reply or broadcast that an assertion waits for.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub enum __Wanted<'a> {
@@ -28,7 +28,7 @@ pub enum __Wanted<'a> {
 
 use __Wanted as Wanted;
 
-/// Whether a payload matches.
+/// Whether a payload matches the JSON or the pattern in an assertion.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum __Match {
@@ -206,7 +206,7 @@ fn describe_broadcasts(channel: &TestChannel, event: &str, pattern: PayloadPatte
     state.broadcasts.iter().map(describe).collect()
 }
 
-/// Why a message with the right event or status does not match.
+/// The text for a failed assertion that says why a message with the expected event or status has the wrong payload.
 fn why(payload: &Payload, (_, matches): PayloadPattern<'_>) -> String {
     match matches(payload) {
         Match::Unreadable(error) => format!(" (not what the pattern is of: {error})"),

@@ -47,8 +47,10 @@ struct SupabaseBroadcast<'a> {
 }
 
 impl ServerMessage {
+    /// Decodes a message from the server.
+    ///
     /// # Panics
-    /// If the server's message cannot be decoded, which is a bug in the server.
+    /// If the message cannot be decoded, which is a bug in the server.
     pub(super) fn read(message: &OwnedMessage) -> Self {
         let read = match message {
             OwnedMessage::Text(text) => Self::read_text(text),

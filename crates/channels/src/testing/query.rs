@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
-/// The beginning of each query.
+/// The first parameter in the URL of every test client. It selects version 2 of the protocol.
 pub(super) const VSN: &str = "vsn=2.0.0";
 
 #[track_caller]

@@ -13,7 +13,8 @@ use crate::delivery::Interest;
 use crate::refusal::Refusal;
 use crate::telemetry::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedTerminate, Observer, Verdict};
 
-/// All tasks that wait in this test. The worker wakes all of them, whichever task has polled it last.
+/// The wakers of all tasks that wait in this test. When the test's worker has new work, it wakes all these tasks, and
+/// not only the one that has polled it last.
 #[derive(Debug, Default)]
 pub(super) struct Waiters(Mutex<Vec<Waker>>);
 
@@ -47,8 +48,8 @@ pub(super) struct RecordedEvents {
     /// Otherwise presence would make no diffs for a topic that has no members.
     pub(super) subscribed: HashMap<Topic, Interest>,
     pub(super) broadcasts: VecDeque<RecordedBroadcast>,
-    /// The successful joins that no test client has moved to its own list yet. Raw channels are not included, because
-    /// their end is not reported.
+    /// The successful joins that their `TestSocket` has not taken yet. It takes them to know which channels `close`
+    /// must wait for. Raw channels are not included, because observers are not told of their end.
     pub(super) joined: Vec<(ConnectionId, Topic)>,
     pub(super) terminated: Vec<(ConnectionId, Topic)>,
     refusal: Option<Refusal>,
@@ -69,7 +70,8 @@ impl TestRecorder {
         Self { state: Mutex::default(), waiters }
     }
 
-    /// The refusal of `connect` since the last call, and whether a client has exceeded a limit before it was connected.
+    /// Returns and clears the latest refusal of `Socket::connect`, and the flag that a connecting client has exceeded a
+    /// limit.
     pub(super) fn take_refusal(&self) -> (Option<Refusal>, bool) {
         let mut state = self.state();
         (state.refusal.take(), std::mem::take(&mut state.is_limited))

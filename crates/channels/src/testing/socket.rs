@@ -1,5 +1,5 @@
-//! A client that is connected through memory instead of a network. Messages stay in its mailbox until an assertion
-//! takes them.
+//! A client that is connected through memory instead of a network. It keeps the messages that it receives until an
+//! assertion takes them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -55,7 +55,7 @@ pub(super) struct TestSocketState {
     refs: Cell<u64>,
     /// Received messages that no assertion has taken yet.
     mailbox: RefCell<VecDeque<ServerMessage>>,
-    /// The topics of joined channels whose end was not reported yet.
+    /// The topics that this client has joined, until it finds the end of their channels in the `TestRecorder`.
     joined: RefCell<Vec<Topic>>,
     types: Option<TypeCheck>,
 }
@@ -205,7 +205,7 @@ impl TestSocket {
     }
 }
 
-/// Whether more messages may come.
+/// Whether the client may still receive messages: `No` once its connection has closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReceiveStatus {
     Yes,
@@ -248,7 +248,7 @@ impl TestSocketState {
         MessageRef(message_ref)
     }
 
-    /// Moves received messages to the mailbox.
+    /// Moves received messages from the connection to the queue in which assertions look for them.
     pub(super) fn receive(&self, cx: &mut task::Context<'_>) -> ReceiveStatus {
         loop {
             match self.client.poll_recv(cx) {
@@ -301,7 +301,8 @@ impl TestSocketState {
         self.client.closed().is_some()
     }
 
-    /// Remembers a channel whose end will be reported.
+    /// If the join of `topic` has succeeded, remembers its channel, so that `TestSocket::close` waits until it has
+    /// terminated.
     fn note_join(&self, topic: &Topic) {
         let joined = &mut self.kit.recorder.state().joined;
         if let Some(index) = joined.iter().position(|(connection, of)| *connection == self.connection && of == topic) {
@@ -321,7 +322,8 @@ impl TestSocketState {
     }
 }
 
-/// Checks the messages that the test has not read, too, against the declared types of their routes.
+/// Receives the messages that the test has not read, so that they are also checked against the types that their routes
+/// declare.
 impl Drop for TestSocketState {
     fn drop(&mut self) {
         if self.types.is_some() && !std::thread::panicking() {

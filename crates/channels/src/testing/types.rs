@@ -59,7 +59,7 @@ impl TypeCheck {
     fn check_reply(&self, route: &RouteShapes, frame: &ServerMessage, payload: &Value) -> Result<(), String> {
         let sent = self.sent.borrow();
         match (frame.event.as_str(), sent.get(&frame.message_ref).map(String::as_str)) {
-            // A refusal may have more fields than its type names.
+            // Any error with a string `reason` is a refusal, which needs no declared type. It may have further fields.
             ("error", _) if payload["reason"].is_string() => Ok(()),
             ("error", _) => self.check(payload, &route.error, "with_error"),
             ("ok", Some(events::JOIN)) => self.check(payload, &route.join_reply, "with_join_reply"),

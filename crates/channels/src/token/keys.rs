@@ -86,8 +86,8 @@ impl TokenKeys {
 
     pub(super) fn derive(&self, salt: &str, options: KeyOptions) -> Arc<[u8]> {
         let name = (Box::from(salt), options);
-        // `Tokens` is declared unwind safe: a panic cannot leave a wrong key in the cache, because each entry is
-        // inserted complete.
+        // A panic cannot leave a wrong key in this cache, because each entry is inserted complete. `Tokens` relies on
+        // that when it declares itself unwind safe.
         if let Some(key) = self.derived.read().get(&name) {
             return Arc::clone(key);
         }

@@ -173,7 +173,7 @@ impl Tokens {
 pub(super) struct VerifiedPayload {
     data: Term,
     signed_at_ms: i128,
-    /// The maximum age that was checked.
+    /// The maximum age that applies: that of the `VerifyOptions`, or else the one in the token.
     max_age: MaxAge,
 }
 

@@ -1,4 +1,5 @@
-//! The shapes of all messages of a socket, by route and event.
+//! Collects the types of all messages of a socket, by route and event. Each type is a `Shape`: the structure of a JSON
+//! value, as far as TypeScript can express it.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,8 @@ use super::schema::Schemas;
 use super::shape::{Definition, Definitions, Shape, ShapeField, ShapeFields};
 use crate::socket::declared_types::{ChannelTypes, QuestionTypes, RustType};
 
-/// The key under which the definitions hold the type of errors with a `reason`. It begins with a space, so no Rust type
-/// has this name.
+/// The name under which `Definitions` holds the built-in type of errors with a `reason`. It begins with a space, so no
+/// Rust type has this name.
 pub(super) const REFUSAL: &str = " Refusal";
 
 #[derive(Debug)]
@@ -23,7 +24,7 @@ pub(crate) struct Catalog {
     pub(crate) output: Definitions,
 }
 
-/// The shapes of one route. `None` is a part that the application has not declared.
+/// The types of one route's messages. A field is `None` if the application has not declared that type.
 #[derive(Debug)]
 pub(crate) struct RouteShapes {
     pub(crate) pattern: TopicPattern,
@@ -40,7 +41,7 @@ pub(crate) struct RouteShapes {
     pub(crate) is_typed: bool,
 }
 
-/// The shapes of one question to the client.
+/// The types of one question to the client: of its payload, and of its answer.
 #[derive(Debug)]
 pub(crate) struct QuestionShapes {
     pub(crate) payload: Shape,
@@ -96,7 +97,7 @@ impl QuestionShapes {
     }
 }
 
-/// The payloads of the enum `of` by event.
+/// Maps the name of each event in the enum `of` to the type of its payload.
 fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<ShapeFields, TypesFault> {
     let no_events = || TypesFault::NoEvents { route: route.to_owned(), of: of.name };
     let mut payloads = ShapeFields::new();
@@ -136,7 +137,7 @@ fn refusal() -> Definition {
     ];
     let fields = fields.map(|(name, field)| (name.to_owned(), field)).into();
     let doc = "An error of the channel, of the server, or of the client itself.";
-    // The type allows no further fields. If it allowed fields of any name, TypeScript could not distinguish it from an
-    // error type that the application has declared.
+    // The type of refusals allows no other fields than these four. If it allowed fields of any name, TypeScript could
+    // not distinguish it from an error type that the application has declared.
     Definition { shape: Shape::Object(fields, None), doc: Some(doc.to_owned()) }
 }

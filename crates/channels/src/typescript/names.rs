@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::catalog::{Catalog, REFUSAL, RouteShapes};
 use super::shape::{Definitions, Shape, ShapeFields};
 
-/// The name of the list of all routes.
+/// The name of the generated TypeScript type that lists all routes.
 pub(super) const ROUTES: &str = "Routes";
 
 /// Maps the key of each definition to its name in TypeScript. Only the types that a route uses have a name.

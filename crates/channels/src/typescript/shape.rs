@@ -14,7 +14,7 @@ pub(crate) enum Shape {
     Any,
     Null,
     Boolean,
-    /// A `number` that JavaScript must read exactly.
+    /// An integer. Its TypeScript type is `number`, so a value fits only if JavaScript can hold it without rounding.
     Integer,
     Number,
     String,
@@ -66,7 +66,7 @@ impl Shape {
         Self::Object(ShapeFields::new(), None)
     }
 
-    /// A union without nested unions and repetitions.
+    /// Creates the union of `shapes`. Flattens nested unions, and removes duplicates.
     pub(super) fn union(shapes: impl IntoIterator<Item = Self>) -> Self {
         let mut all = Vec::new();
         for shape in shapes.into_iter().flat_map(Self::into_alternatives) {
@@ -87,7 +87,7 @@ impl Shape {
         }
     }
 
-    /// The alternatives of this shape, none of which is a union or a name.
+    /// Lists the alternatives of this shape. Flattens unions, and replaces each named type with its definition.
     pub(super) fn alternatives<'a>(&'a self, definitions: &'a Definitions) -> Vec<&'a Self> {
         let (mut found, mut open, mut followed) = (Vec::new(), vec![self], Vec::new());
         while let Some(shape) = open.pop() {

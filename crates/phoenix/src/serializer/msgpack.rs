@@ -47,7 +47,8 @@ impl Serializer for Msgpack {
         let payload = match to_json(bytes, scratch) {
             // The text may contain half a surrogate pair: replace it and try again.
             Err(_) => {
-                // The copy has the same length, so the payload has the same offset in the frame.
+                // `repaired` has the same length as the frame, so a binary payload in it can be borrowed from the same
+                // offset of the frame.
                 let repaired = replace_halves(bytes);
                 let payload = to_json(&repaired, scratch).map_err(DecodeError::Msgpack)?;
                 payload.map(|part| &bytes[part.as_ptr() as usize - repaired.as_ptr() as usize..][..part.len()])
@@ -79,7 +80,7 @@ impl Serializer for Msgpack {
         append(output, plain, |output| write::<true>(outgoing, position, output))
     }
 
-    /// Always true.
+    /// Always `true`, because MessagePack is sent only in binary frames.
     fn is_binary(&self, _: &Outgoing<'_>) -> bool {
         true
     }
@@ -93,8 +94,8 @@ fn to_json<'a>(bytes: &'a [u8], scratch: &mut Vec<u8>) -> Result<Option<&'a [u8]
     // reaches its maximum depth.
     deserializer.set_max_depth(MAX_DEPTH + 2);
     let payload = deserializer.deserialize_any(MsgpackArrayVisitor(scratch))?;
-    // Checks for the end of the frame. Every value begins with a marker, so reading a bool finds no marker only at the
-    // end.
+    // Check that no bytes follow the array. Every MessagePack value begins with a marker byte, so reading a bool fails
+    // with `InvalidMarkerRead` only at the end of the frame.
     if !matches!(bool::deserialize(&mut deserializer), Err(decode::Error::InvalidMarkerRead(_))) {
         return Err(de::Error::custom("expected nothing behind the array, got more bytes"));
     }
@@ -136,8 +137,8 @@ fn replace_halves(frame: &[u8]) -> Vec<u8> {
     repaired
 }
 
-/// Writes the five items as the JSON of version 2. More items are ignored; fewer are an error. Returns the payload if
-/// it is bytes; the JSON then has `null`.
+/// Converts the five items of a message's MessagePack array to the JSON of version 2. More items are ignored; fewer are
+/// an error. Returns the payload if it is bytes; the JSON then has `null` in its place.
 struct MsgpackArrayVisitor<'a>(&'a mut Vec<u8>);
 
 impl<'de> Visitor<'de> for MsgpackArrayVisitor<'_> {

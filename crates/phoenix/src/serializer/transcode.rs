@@ -9,8 +9,8 @@ use serde::ser::{self, Serialize, SerializeMap, SerializeSeq, Serializer};
 /// Passes what a deserializer reads to a serializer.
 pub(super) struct Transcode<'a, 'de, S> {
     pub(super) to: S,
-    /// The place for the value if the value is bytes; the serializer then gets `null`. If this field is `None`, bytes
-    /// are an error.
+    /// Receives the value if it is bytes, which JSON cannot express; the serializer then gets `null`. If this field is
+    /// `None`, bytes are an error.
     pub(super) bytes: Option<&'a mut Option<&'de [u8]>>,
 }
 

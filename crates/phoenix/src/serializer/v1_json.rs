@@ -67,7 +67,7 @@ impl Serializer for V1Json {
     }
 }
 
-/// Writes the four keys in the same order as Phoenix.
+/// Writes a message as a JSON object, with its keys in the same order as Phoenix: `event`, `payload`, `ref`, `topic`.
 fn write_object(
     output: &mut Vec<u8>,
     event: &str,
@@ -86,8 +86,8 @@ fn write_object(
     output.push(b'}');
 }
 
-/// Reads the object. If a key is repeated, its last value is used. Unknown keys are ignored; a missing one is an error
-/// that names it.
+/// Reads the JSON object of a message. If a key is repeated, its last value is used. Unknown keys are ignored; a
+/// missing one is an error that names it.
 struct MessageObjectVisitor;
 
 #[derive(Deserialize)]
@@ -207,7 +207,7 @@ mod tests {
         let topic = Name::from("r:\"1");
         let (topic_text, event, payload) = ("r:\"1", "new", &list);
         for (outgoing, expected) in [
-            // Not checked: in version 1, the payload of a push may be any JSON.
+            // The payload is an array, which is no error: in version 1, the payload of a push may be any JSON.
             (Outgoing::Push { join_ref: one.clone(), topic: topic_text, event, payload }, ("new", "[1]", "null")),
             (Outgoing::Broadcast { topic: topic_text, event, payload }, ("new", "[1]", "null")),
             (

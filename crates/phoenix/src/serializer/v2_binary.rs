@@ -44,7 +44,8 @@ pub(super) fn decode<'a>(bytes: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Me
     })
 }
 
-/// Reads the `N` fields after the kind. Returns them with the payload.
+/// Reads the `N` text fields of a binary frame, such as topic and event. They follow the frame's first byte and their
+/// `N` lengths. Returns the fields and the payload.
 pub(super) fn names<const N: usize>(bytes: &[u8]) -> Result<([&str; N], &[u8]), DecodeError> {
     let fail = |expected, at| DecodeError::Bytes { expected, at };
     let lengths = bytes.get(1..=N).ok_or_else(|| fail("expected the lengths of all names", bytes.len()))?;

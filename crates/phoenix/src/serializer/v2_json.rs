@@ -35,7 +35,8 @@ impl Serializer for V2Json {
         self.encode_at(outgoing, &Ref::NULL, output)
     }
 
-    /// True for JSON payloads: a binary broadcast has no ref that could hold the position.
+    /// `true` for JSON payloads, where the position in the history takes the place of the ref. The binary frame of a
+    /// broadcast has no ref that could hold it.
     fn carries_position(&self, outgoing: &Outgoing<'_>) -> bool {
         !outgoing.has_binary_payload()
     }
@@ -158,7 +159,7 @@ enum OutgoingEvent<'a> {
     Any(&'a str),
 }
 
-/// Reads the array. Items after the fifth are ignored; fewer than five are an error.
+/// Reads the JSON array of a message. Items after the fifth are ignored; fewer than five are an error.
 struct JsonArrayVisitor;
 
 impl<'de> Visitor<'de> for JsonArrayVisitor {

@@ -18,7 +18,7 @@ const WRITE_BYTES: usize = 4096;
 const GATHER_TIME: Duration = Duration::from_millis(5);
 /// How long the process waits at its exit for the queued lines to be written.
 const EXIT_TIME: Duration = Duration::from_millis(800);
-/// The writer is behind if it has not emptied the queue for this time.
+/// If the writer thread has not emptied the queue for this long, threads that log no longer wait for it.
 const BEHIND_AFTER: Duration = Duration::from_millis(100);
 
 pub(super) struct LogQueue {
@@ -64,7 +64,7 @@ impl LogQueue {
         }
     }
 
-    /// Waits until all is written, for at most [`EXIT_TIME`].
+    /// Waits until all queued lines are written, for at most [`EXIT_TIME`].
     pub(super) fn finish(&self) {
         self.wait(self.lock(), EXIT_TIME);
     }
@@ -93,7 +93,8 @@ impl LogQueue {
         }
     }
 
-    /// Waits for lines. Returns them, and the number of dropped ones.
+    /// Waits until the writer thread has work, and empties the queue. Returns the queued lines, and the number of lines
+    /// that were dropped because the queue was full.
     fn take(&self) -> (Vec<u8>, u64) {
         let state = self.has_work.wait_while(self.lock(), |state| {
             state.is_asleep = state.busy_since.is_none();
@@ -132,7 +133,8 @@ impl<W: Write> Write for BlockingWriter<W> {
     }
 }
 
-/// Writes `lines`, and then reports the `lost` ones. Returns the number of lost lines that are not reported yet.
+/// Writes `lines`, and then a warning with the number of `lost` lines, if any. Returns the number of lost lines for
+/// which no warning has been written yet.
 fn write(output: &mut impl Write, mut lines: &[u8], mut lost: u64) -> u64 {
     let is_end = |byte: &u8| *byte == b'\n';
     while !lines.is_empty() {

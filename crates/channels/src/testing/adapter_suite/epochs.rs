@@ -34,7 +34,8 @@ pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A,
     let [run] = random();
     let cluster = format!("suite-{run:08x}-epochs");
     let start = async |node: &str| LeaseHolder::start(connect(cluster.clone(), node.into()).await, LONG).await;
-    // Each check has its own node: after one refusal, an adapter may refuse a lease without asking the broker.
+    // Each check uses its own node. After the broker has refused one call, an adapter may refuse further calls for that
+    // lease without asking the broker, so a second check on that node would prove nothing.
     let early = HolderPair { renews: start("a").await, claims: start("b").await };
     let late = HolderPair { renews: start("c").await, claims: start("d").await };
     let begun_again = HolderPair { renews: start("e").await, claims: start("f").await };

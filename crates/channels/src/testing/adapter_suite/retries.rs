@@ -45,7 +45,7 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
         reader.expect("two nodes have called `append` with the same id at once", &["raced"]).await;
     }
 
-    // Simulates a caller's timeout: it drops an append, which may or may not have reached the broker.
+    // Simulate a caller that times out: drop the future of an append, which may or may not have reached the broker.
     let id = new_id();
     drop(poll_once(&mut a.append(id, entry("dropped"))));
     append(&*a, id, "dropped").await;

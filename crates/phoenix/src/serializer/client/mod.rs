@@ -65,8 +65,8 @@ pub trait ClientSerializer: Any + fmt::Debug + Send + Sync {
     }
 }
 
-/// Converts a message that a server's serializer has read. Only the payload of replies differs between the two
-/// directions.
+/// Converts a message from a server, which a `Serializer` has decoded as if a client had sent it. That works because
+/// the two directions have the same format, except that a reply's payload must be split into status and response.
 fn incoming(message: Message<'_>) -> Result<Incoming<'_>, DecodeError> {
     let incoming = Incoming::from_message(message);
     let wrong = || DecodeError::Json(de::Error::custom("expected topic and event to be strings"));

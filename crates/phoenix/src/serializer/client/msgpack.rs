@@ -13,7 +13,8 @@ impl ClientSerializer for Msgpack {
         Err(DecodeError::Kind("text"))
     }
 
-    /// A reply with a binary response is an error: the response is inside the payload, which becomes JSON.
+    /// Reads a MessagePack frame. Fails for a reply whose response is bytes: the response is nested in the payload,
+    /// which is converted to JSON, and JSON has no bytes.
     fn read_binary<'a>(&self, bytes: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Incoming<'a>, DecodeError> {
         incoming(self.decode_binary(bytes, scratch)?)
     }
@@ -22,7 +23,7 @@ impl ClientSerializer for Msgpack {
         msgpack::write_message(message, output)
     }
 
-    /// Always true.
+    /// Always `true`, because MessagePack is sent only in binary frames.
     fn writes_binary(&self, _: &Message<'_>) -> bool {
         true
     }
