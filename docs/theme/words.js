@@ -13,14 +13,22 @@ const STOP_WORDS = new Set(
 
 /** @type {[RegExp, string][]} Gives words with several spellings one, and keeps the names of products in one piece. */
 const SPELLINGS = [
-  [/\b(?:can'?t|cannot|won'?t|unable)\b|n't\b/gi, " not"],
+  [/\b(?:(?:ca|wo|do|does|did|is|are)n'?t|cannot|unable)\b|n't\b/gi, " not"],
   [/\b(?:log|sign)(?:s|g?ed|g?ing)?[ -](in|out)\b/gi, "log$1"],
   [/\btim(?:e|es|ed|ing)[ -]out\b/gi, "timeout"],
   [/\b(socket|engine)[. -]?io\b/gi, "$1io"],
   [/\bweb[ -]?socket/gi, "websocket"],
+  [/\bweb[ -]?hook/gi, "webhook"],
+  [/\bhttp\/2\b/gi, "http2"],
+  [/\bre-(?=\w)/gi, "re"],
   [/\bweb[ -]?assembly/gi, "wasm"],
   [/\b(?:postgresql|pg)\b/gi, "postgres"],
   [/\b(java|type)script\b/gi, "$1script"],
+  [/\bnode\.?js\b/gi, "nodejs"],
+  // A name such as `push/3` is that of a function in Elixir.
+  [/(?<=[a-z!?])\/\d\b(?!\.\d)/g, " arity"],
+  // These methods are stop words, so they count only as a part of a name.
+  [/\b(io|socket|channel)\.(in|of|on|to)\b/g, "$1_$2"],
 ];
 
 /** Words whose stem would be that of an unrelated word, such as `publication` and `public`. */
