@@ -88,8 +88,8 @@ impl BypassReports {
         Some(Note::Strays { id: *id, broadcasts, patterns: batch.patterns.iter().cloned().collect() })
     }
 
-    /// Call this when the node reads any node's report of broadcasts that have bypassed the log. Returns whether it is
-    /// this node's own report, and says that its connected clients may have missed broadcasts.
+    /// Call this when the node reads any node's report of broadcasts that have bypassed the log. Returns `true` only
+    /// for a report of this node itself, and only if its connected clients may have missed these broadcasts.
     pub(super) fn handle_read(&mut self, id: u64) -> bool {
         self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, batch)| batch.is_missed)
     }

@@ -43,7 +43,7 @@ impl OnlineService {
         self.sockets.count(id)
     }
 
-    /// Whether this node could take over the reports from another node. Once `true`, it stays `true`.
+    /// Whether this node could take over from the node that reports who is online. Once `true`, it stays `true`.
     pub(crate) fn is_ready(&self) -> bool {
         self.is_ready.load(Ordering::Relaxed)
     }

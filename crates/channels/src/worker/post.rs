@@ -203,8 +203,8 @@ pub(crate) fn job_between_callbacks(
     workers.run_always(worker, move |turn| turn.run_later(job))
 }
 
-/// As [`job_between_callbacks`], for a job that only reads. A full inbox refuses it, because its caller may give up and
-/// ask again without end.
+/// As [`job_between_callbacks`], for a job that only reads. A full inbox refuses the job, because a caller that gives
+/// up and asks again without end would otherwise fill the inbox without limit.
 pub(crate) fn question(
     workers: &Workers,
     worker: WorkerId,

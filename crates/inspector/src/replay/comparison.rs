@@ -43,7 +43,7 @@ pub enum Difference {
     Missing {
         /// The side that sent it.
         from: Side,
-        /// The number of the message among those of this side, counted from 1.
+        /// The number of the message among those that `from` has sent, counted from 1.
         number: usize,
         /// The message.
         said: SessionMessage,
@@ -52,7 +52,7 @@ pub enum Difference {
     New {
         /// The side that sent it.
         from: Side,
-        /// The number of the message among those of this side, counted from 1.
+        /// The number of the message among those that `from` has sent, counted from 1.
         number: usize,
         /// The message.
         said: SessionMessage,

@@ -165,7 +165,8 @@ fn a_late_job_leaves_the_changes_of_a_callback_to_its_worker() {
     let (mut node, topic) = (ShardFixture::new(PresenceOptions::new().with_window(Duration::ZERO)), Topic::from(TOPIC));
     node.track(1);
     assert!(node.shard.schedule_publishing(&topic, 0));
-    // The callback makes a list, which publishes the change before the job runs.
+    // Worker 0 now has a job to publish the change. But its callback builds a presence list, and building a list
+    // publishes all earlier changes, so nothing is left for that job.
     node.changes();
     node.shard.end_publishing(&topic, node.now);
     node.track(2);
