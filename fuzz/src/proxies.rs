@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use http::uri::Scheme;
 use http::{HeaderName, Request};
 
-use crate::forwarded::{ForwardedFields, Trust};
+use crate::forwarded::{ForwardedFields, TrustedProxies};
 use crate::proxy_protocol::{ProxyHeader, parse};
 
 /// The address of a trusted proxy, and the client's address that it reports.
@@ -43,7 +43,7 @@ fn header(bytes: &[u8]) {
 /// Checks that a client cannot choose its address, even if the proxy appends its own entry to the fields that the
 /// client has sent.
 fn fields(sent: &[u8], kind: ForwardedFields, name: &'static str, appended: &str) {
-    let trust = Trust { networks: vec!["10.0.0.0/8".parse().expect("a network")], fields: kind };
+    let trust = TrustedProxies { networks: vec!["10.0.0.0/8".parse().expect("a network")], fields: kind };
     let name = HeaderName::from_static(name);
     let apart = [sent.to_vec(), appended.into()];
     let joined = [[sent, b", ", appended.as_bytes()].concat()];
