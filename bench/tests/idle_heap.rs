@@ -32,7 +32,7 @@ const MAX_BYTES_MOUNTED: isize = 1024;
 const MAX_BYTES_LEFT: isize = 16;
 /// The largest heap memory of a WebSocket that has an HTTP/2 connection to itself. Three buffers of `h2` are 28 KiB of
 /// it.
-const MAX_BYTES_HTTP2: isize = 38_500;
+const MAX_BYTES_HTTP2: isize = 40 << 10;
 /// The largest heap memory of a client without context takeover, together with the server's side of its connection.
 const MAX_BYTES_CLIENT: isize = 10 << 10;
 

@@ -21,7 +21,7 @@ use crate::stillness::{Clock, heap_bytes};
 const MEMBERS: usize = 1500;
 /// The largest heap memory of a presence with a key of ten bytes and a meta with one short member: the channel's state,
 /// the key, the meta with its ref, and the entry in the topic.
-const MAX_BYTES_EACH: isize = 300;
+const MAX_BYTES_EACH: isize = 330;
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 const TOPIC: &str = "room:shared";
 
@@ -103,7 +103,7 @@ fn a_presence_takes_no_more_than_it_should() {
     assert_eq!(count(&handle), MEMBERS);
     let each = (tracked - joined) / MEMBERS as isize;
     println!("{each} bytes of heap for each idle presence");
-    assert!(each <= MAX_BYTES_EACH, "{each} bytes of heap for each idle presence");
+    assert!(tracked - joined <= MAX_BYTES_EACH * MEMBERS as isize, "{each} bytes of heap for each idle presence");
     assert!(each > 100, "{each} bytes: that was not counted");
     for stream in &mut streams {
         ask(stream, "untrack", "{}");

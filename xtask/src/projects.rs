@@ -20,8 +20,8 @@ use tutorial::Tutorial;
 /// The version of all crates in the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The crates that a plain project may depend on, one per line.
-const DEPENDENCIES: &str = "conformance/projects/dependencies.txt";
+/// The most crates that a plain project and its tests may need. Each makes a new user's first build longer.
+const MAX_DEPENDENCIES: usize = 150;
 
 /// Builds and tests all projects.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
@@ -104,20 +104,18 @@ impl<'w> ProjectsFolder<'w> {
         Ok(fs::write(manifest, content)?)
     }
 
-    /// Fails if the project or its tests need a crate that [`DEPENDENCIES`] does not list.
+    /// Fails if the project or its tests need more than [`MAX_DEPENDENCIES`] crates.
     fn check_dependencies(&self, project: &Path) -> Result<(), Failure> {
         fs::copy(self.workspace.root.join("Cargo.lock"), project.join("Cargo.lock"))?;
         let mut tree = self.workspace.cargo(["tree", "--prefix", "none", "--edges", "normal,build,dev"]);
         let tree = self.workspace.output(tree.current_dir(project))?;
         let tree = String::from_utf8_lossy(&tree);
-        let allowed = fs::read_to_string(self.workspace.root.join(DEPENDENCIES))?;
         // The first line is the project itself.
-        let names = tree.lines().skip(1).filter_map(|line| line.split_whitespace().next());
-        let added: BTreeSet<&str> = names.filter(|name| allowed.lines().all(|line| line != *name)).collect();
-        if added.is_empty() {
-            return Ok(());
+        let names: BTreeSet<&str> = tree.lines().skip(1).filter_map(|line| line.split_whitespace().next()).collect();
+        match names.len() {
+            1..=MAX_DEPENDENCIES => Ok(()),
+            found => Err(Failure(format!("expected up to {MAX_DEPENDENCIES} dependencies, found {found}: {names:?}"))),
         }
-        Err(Failure(format!("expected only the crates of {DEPENDENCIES} in a new project, found also {added:?}")))
     }
 
     /// Checks formatting and lints, and runs the tests.

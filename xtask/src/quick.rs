@@ -167,7 +167,7 @@ mod tests {
         let packages = workspace.packages().unwrap();
         for (files, names, targets) in [
             ("README.md crates/jwt/README.md deny.toml bench/guard/src/main.rs", "", ""),
-            ("xtask/src/deleted.rs", "xtask", "--bin=xtask --test=layering"),
+            ("xtask/src/deleted.rs", "xtask", "--bin=xtask --test=all"),
             ("crates/channels-client/src/lib.rs", "wingbeat-channels-client", "--lib --test=all"),
             (
                 "crates/channels/js/a.js crates/jwt/a.rs crates/jwt/b.rs",

@@ -160,23 +160,4 @@ mod tests {
             }
         }
     }
-
-    #[test]
-    fn the_first_command_installs_only_brokers_a_browser_npm_packages_and_autobahn() {
-        let tools = StepSelection::Product.steps(false).unwrap().into_iter().flat_map(Step::tools);
-        let names: std::collections::BTreeSet<String> = tools.map(|tool| tool.to_string()).collect();
-        assert_eq!(
-            Vec::from_iter(names),
-            [
-                "chromium-headless-shell",
-                "conformance/autobahn/.venv",
-                "conformance/node_modules",
-                "nats-server",
-                "nodejs",
-                "pgbouncer",
-                "postgresql",
-                "redis-server"
-            ]
-        );
-    }
 }

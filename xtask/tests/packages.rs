@@ -2,12 +2,12 @@
 //! examples.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::LazyLock;
 
-use cargo_metadata::{Metadata, MetadataCommand, Package, Target};
+use cargo_metadata::{Package, Target};
+
+use crate::sources::{METADATA, built_crates, code, read};
 
 const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
 const EXAMPLES: &str = "crates/wingbeat/examples/README.md";
@@ -15,19 +15,12 @@ const EXAMPLES: &str = "crates/wingbeat/examples/README.md";
 /// Makes rustdoc name the feature that an item needs. Only a nightly compiler accepts it.
 const FEATURE_LABELS: &str = "#![cfg_attr(docsrs, feature(doc_cfg))]";
 
-static METADATA: LazyLock<Metadata> = LazyLock::new(|| MetadataCommand::new().no_deps().exec().unwrap());
-
 fn published() -> impl Iterator<Item = &'static Package> {
     METADATA.packages.iter().filter(|package| package.publish.is_none())
 }
 
 fn folder(package: &Package) -> &Path {
     package.manifest_path.parent().unwrap().as_std_path()
-}
-
-fn read(path: impl AsRef<Path>) -> String {
-    let path = path.as_ref();
-    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// The absolute paths of the files in the package of a crate.
@@ -77,10 +70,8 @@ fn has_what_its_build_needs_and_no_test_program(package: &Package, files: &BTree
     let is_test = |path: &Path| path.ends_with("tests.rs") || path.parent().is_some_and(|it| it.ends_with("tests"));
     let sources = files.iter().filter(|path| path.extension().is_some_and(|extension| extension == "rs"));
     for path in sources.filter(|path| !is_test(path) && !is_template(path)) {
-        let source = read(path);
-        let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
         // Markdown files are included only for doctests.
-        for line in code.lines().filter(|line| !line.contains("#[doc = ")) {
+        for line in code(&read(path)).iter().filter(|line| !line.contains("#[doc = ")) {
             let Some((_, rest)) = line.split_once("include_str!(\"") else { continue };
             let included = path.with_file_name(rest.split('"').next().unwrap());
             assert!(has(files, &included), "add {} to `include` of {}", included.display(), package.name);
@@ -92,8 +83,8 @@ fn has_what_its_build_needs_and_no_test_program(package: &Package, files: &BTree
 #[test]
 fn packages_require_the_exact_version_of_each_other() {
     for package in published() {
-        let is_published = |name: &str| published().any(|other| *other.name == name);
-        for dependency in package.dependencies.iter().filter(|dependency| is_published(&dependency.name)) {
+        let is_another = |name: &str| *package.name != name && published().any(|other| *other.name == name);
+        for dependency in package.dependencies.iter().filter(|dependency| is_another(&dependency.name)) {
             let exact = format!("={}", package.version);
             assert_eq!(dependency.req.to_string(), exact, "{} requires {}", package.name, dependency.name);
         }
@@ -133,13 +124,9 @@ fn the_list_of_examples_has_the_command_of_each_example() {
     assert_eq!(listed, expected, "{EXAMPLES}");
 }
 
-/// Each crate in a build of the program with only these features, as a line with its name, version and features.
+/// The crates in a build of the program with only these features.
 fn crates_of_program(features: &str) -> String {
-    let tree = "tree --locked --package wingbeat-cli --edges normal --prefix none --no-default-features".split(' ');
-    let output = Command::new(env!("CARGO")).args(tree).args(["--format", "{p} {f}", "--features", features]).output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    built_crates(&["--package", "wingbeat-cli", "--no-default-features", "--features", features])
 }
 
 #[test]

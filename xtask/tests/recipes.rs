@@ -1,15 +1,10 @@
 //! The recipes for rooms quote the JavaScript of the packages in `examples`, which is tested. Their Rust blocks are
 //! doctests.
 
-use std::fs;
-use std::path::Path;
+use crate::sources::read;
 
 /// The files that the recipes quote.
 const SOURCES: [&str; 2] = ["assistant/src/page/assistant.js", "editor/page/editor.js"];
-
-fn read(path: &str) -> String {
-    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)).unwrap()
-}
 
 fn without_indentation(code: &str) -> String {
     code.lines().map(str::trim).collect::<Vec<_>>().join("\n")
@@ -17,7 +12,7 @@ fn without_indentation(code: &str) -> String {
 
 #[test]
 fn the_javascript_of_the_recipes_is_in_the_examples() {
-    let sources = SOURCES.map(|file| without_indentation(&read(&format!("examples/{file}"))));
+    let sources = SOURCES.map(|file| without_indentation(&read(format!("examples/{file}"))));
     let page = read("docs/guide/room-recipes.md");
     let blocks = page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
     let quotes: Vec<_> = blocks.filter(|(language, _)| *language == "js").collect();

@@ -3,8 +3,7 @@
 //! Each line of a `text` block in these pages is a quote: a level, a message, and fields such as `limit="output"`. Only
 //! the message is required. `…` stands for a part that varies or is left out.
 
-use std::fs;
-use std::path::Path;
+use crate::sources::{code, is_test, read, root, rust_files};
 
 const PAGES: [&str; 3] = ["troubleshooting.md", "limits.md", "observing.md"];
 
@@ -12,22 +11,14 @@ const LEVELS: [&str; 4] = ["DEBUG", "INFO", "WARN", "ERROR"];
 
 /// The lines of a Rust file that have a string, without comments and unit tests. A continued string becomes one line.
 fn lines_with_strings(source: &str) -> Vec<String> {
-    let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let joined: String = code.split("\\\n").map(str::trim_start).collect();
-    let lines = joined.lines().filter(|line| line.contains('"') && !line.trim_start().starts_with("//"));
+    let joined: String = code(source).join("\n").split("\\\n").map(str::trim_start).collect();
+    let lines = joined.lines().filter(|line| line.contains('"'));
     lines.map(|line| line.replace("\\\"", "\"")).collect()
 }
 
-fn read_sources(path: &Path) -> Vec<String> {
-    if path.ends_with("tests") || path.ends_with("tests.rs") {
-        Vec::new()
-    } else if path.is_dir() {
-        fs::read_dir(path).unwrap().flat_map(|entry| read_sources(&entry.unwrap().path())).collect()
-    } else if path.extension().is_some_and(|extension| extension == "rs") {
-        lines_with_strings(&fs::read_to_string(path).unwrap())
-    } else {
-        Vec::new()
-    }
+/// The text of each Rust file of the crates, except their tests.
+fn read_sources() -> impl Iterator<Item = String> {
+    rust_files(&root().join("crates")).into_iter().filter(|file| !is_test(file)).map(read)
 }
 
 /// Whether `line` has `text` as a whole string.
@@ -47,23 +38,22 @@ fn is_in_sources(quote: &str, sources: &[String]) -> bool {
 
 #[test]
 fn the_quoted_log_lines_and_errors_are_in_the_sources() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let crates = fs::read_dir(root.join("crates")).unwrap();
-    let sources: Vec<_> = crates.flat_map(|entry| read_sources(&entry.unwrap().path().join("src"))).collect();
+    let sources: Vec<_> = read_sources().flat_map(|source| lines_with_strings(&source)).collect();
     for name in PAGES {
-        let page = fs::read_to_string(root.join("docs/guide").join(name)).unwrap();
+        let page = read(format!("docs/guide/{name}"));
         let blocks = page.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix("text\n"));
         let mut quotes: Vec<_> = blocks.flat_map(str::lines).collect();
         assert!(!quotes.is_empty(), "expected quotes in {name}, found none");
         quotes.retain(|quote| !is_in_sources(quote, &sources));
-        assert!(quotes.is_empty(), "{name} quotes lines that are not in crates/*/src:\n{}", quotes.join("\n"));
+        assert!(quotes.is_empty(), "{name} quotes lines that are in no crate:\n{}", quotes.join("\n"));
     }
 }
 
 /// `%topic` would write a client's line breaks into the log.
 #[test]
 fn topics_and_events_are_logged_as_strings() {
-    let mut lines = read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates"));
+    let sources: String = read_sources().collect();
+    let mut lines = code(&sources);
     lines.retain(|line| ["%topic", "topic = %", "%event", "event = %"].iter().any(|field| line.contains(field)));
     assert!(lines.is_empty(), "expected fields such as `topic = topic.as_str()`, found:\n{}", lines.join("\n"));
 }

@@ -1,5 +1,5 @@
 //! How long to wait before the next attempt to connect or join, with jitter. Deterministic: random numbers are an
-//! argument.
+//! argument. This file does no IO.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! When a room ticks, is saved and is unloaded. Time is an argument.
+//! When a room ticks, is saved and is unloaded. Time is an argument. This file does no IO.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
 //! Computes who is present from the server's events: the complete state after each join, then diffs
 //! (`docs/guide/protocol.md`, "Presence"). A diff can arrive before the state of its join. Then it must wait, because
-//! the state replaces the whole list. No IO and no locks.
+//! the state replaces the whole list. This file does no IO.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

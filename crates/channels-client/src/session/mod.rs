@@ -1,5 +1,5 @@
 //! The client's side of the protocol as a state machine without sockets, clocks or tasks. Time is an argument, and
-//! random numbers come from a seed.
+//! random numbers come from a seed. This folder does no IO.
 //!
 //! - **A ref belongs to one message**, from the command until the reply, the timeout or the loss of the connection.
 //! - **A join is sent only while the connection is open.** It is never queued, because its payload could be outdated by

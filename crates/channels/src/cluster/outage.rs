@@ -1,4 +1,5 @@
 //! Whether the broker refuses the shared log. The node retries without end, but warns only once of each cause.
+//! This file does no IO.
 
 use std::time::{Duration, Instant};
 

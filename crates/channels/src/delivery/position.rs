@@ -1,6 +1,6 @@
 //! The position of a message in the order that all nodes share, and the id of its sender. Clients keep both as text and
 //! send them back when they join again, perhaps to a newer release. A release that cannot parse an old position reports
-//! a gap to the client.
+//! a gap to the client. This file does no IO.
 
 use std::fmt;
 use std::hash::{BuildHasher as _, Hash, RandomState};

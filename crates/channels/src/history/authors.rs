@@ -1,5 +1,5 @@
 //! Finds the member or subscriber that sent a message, so that it does not get its own message. This is needed because
-//! messages come back from the log, which stores only an [`Author`] for their sender.
+//! messages come back from the log, which stores only an [`Author`] for their sender. This file does no IO.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};

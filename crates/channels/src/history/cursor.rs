@@ -1,6 +1,6 @@
 //! How far a node has read the shared log, and whether it is still the same log. [`LogCursor::resume`] must be called
 //! after every new connection: a broker that restarts may have lost its newest entries, and clients would miss messages
-//! without being told.
+//! without being told. This file does no IO.
 
 use std::cmp::Ordering;
 

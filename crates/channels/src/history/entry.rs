@@ -1,4 +1,4 @@
-//! The binary format of an entry in the shared log. One entry holds several messages of one node.
+//! The binary format of an entry in the shared log. One entry holds several messages of one node. This file does no IO.
 //!
 //! ```text
 //! version  mark   then each message:

@@ -1,6 +1,6 @@
 //! The marks of a log's entries: random numbers that show whether the position that a client sends belongs to this log.
 //! If the log has lost its newest entries and continued with others, the marks differ, and the client must be told of a
-//! gap.
+//! gap. This file does no IO.
 
 use std::collections::VecDeque;
 

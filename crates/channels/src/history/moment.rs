@@ -1,4 +1,4 @@
-//! The current time as a value, because the code in this folder takes the time as an argument.
+//! The current time as a value, because the code in this folder takes the time as an argument. This file does no IO.
 
 use std::time::{Instant, SystemTime};
 

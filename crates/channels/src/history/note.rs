@@ -1,4 +1,5 @@
 //! Notes: the messages that nodes write into the shared log for each other. Clients never get them.
+//! This file does no IO.
 //!
 //! A note has the form of a `disconnect` of a random id, with a binary payload. Releases without notes neither keep
 //! such a message nor log a warning, and none of their clients can guess the id. No application can forge a note,

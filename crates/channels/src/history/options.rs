@@ -1,4 +1,4 @@
-//! The limits of a history: how many broadcasts are kept, for how long, and in how much memory.
+//! The limits of a history: how many broadcasts are kept, for how long, and in how much memory. This file does no IO.
 
 use std::time::Duration;
 

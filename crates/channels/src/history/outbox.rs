@@ -1,4 +1,5 @@
 //! The messages that a node has to append to the shared log, and the rules for when it retries or gives up.
+//! This file does no IO.
 //!
 //! The node appends one entry at a time, with the messages that have waited meanwhile. So the messages of each sender
 //! keep their order, and entries grow with the load. An entry keeps its id until the broker confirms it: the broker

@@ -1,5 +1,5 @@
 //! How far one worker has delivered the log, and which of its members are at another position. Only the worker's thread
-//! uses this state.
+//! uses this state. This file does no IO.
 //!
 //! Most members are *in step*: they get each message when the worker delivers it, and need no state in this module. The
 //! worker skips the other members until they are in step again. Broadcasts that are not in the log, such as those of

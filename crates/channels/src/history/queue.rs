@@ -1,4 +1,4 @@
-//! The items that each worker has not delivered yet, in the order of the log.
+//! The items that each worker has not delivered yet, in the order of the log. This file does no IO.
 //!
 //! A worker with an empty queue gets only the messages of its topics. It learns how far the log has advanced meanwhile
 //! from its next item, or by calling [`FeedQueues::passed`]. A worker whose queue is not empty has to run anyway, and

@@ -1,4 +1,5 @@
 //! The reader of a node: it decides what to ask the shared log next, and passes the entries to the [`Feed`].
+//! This file does no IO.
 //!
 //! ```text
 //!             has entries

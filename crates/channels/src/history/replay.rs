@@ -1,4 +1,4 @@
-//! Sends one client the messages that it has missed, as fast as it reads them.
+//! Sends one client the messages that it has missed, as fast as it reads them. This file does no IO.
 //!
 //! In the turn in which the client gets its last missed message, it also begins to get new messages from its worker.
 //! Between two turns, the worker could deliver a new message, and the client would miss it.

@@ -1,6 +1,6 @@
 //! Caches the messages that were lately replayed to clients that were away. After a restart, many clients ask for the
 //! same messages. They get the same [`Broadcast`], so each message is encoded once, and their connections share its
-//! frame.
+//! frame. This file does no IO.
 
 use std::collections::HashMap;
 use std::sync::Arc;

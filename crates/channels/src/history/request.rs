@@ -1,5 +1,5 @@
 //! The history that a client requests when it joins, and the decision which messages it gets. The names in the JSON of
-//! both are part of the protocol (`docs/guide/protocol.md`).
+//! both are part of the protocol (`docs/guide/protocol.md`). This file does no IO.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;

@@ -1,6 +1,6 @@
 //! Stores the marks (the random identifiers) of old log entries in little memory. A node gives consecutive marks to the
 //! entries that it appends. So a *run* of thousands of entries is described by its range of marks and its range of
-//! offsets.
+//! offsets. This file does no IO.
 //!
 //! A run does not record which of its marks belongs to which offset. That is enough to recognise a position of another
 //! log: its mark is outside the run's range, except with a probability of the run's length divided by 2³².

@@ -1,6 +1,6 @@
 //! What a node has read of the log: the recent messages of all topics with history, and their order. Offsets are
 //! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be
-//! read.
+//! read. This file does no IO.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

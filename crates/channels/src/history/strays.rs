@@ -1,5 +1,5 @@
 //! The topics with history whose broadcasts have bypassed the log, because the sender's node lacks the history. That
-//! happens in a deploy that adds a history.
+//! happens in a deploy that adds a history. This file does no IO.
 //!
 //! Connected clients get such a broadcast as usual. Clients that were away must get a gap, on every node and also
 //! later, so this node reports the topic in the log, with a [`Note::Strays`]. Until the node has read that report back,

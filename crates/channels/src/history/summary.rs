@@ -1,5 +1,5 @@
 //! How a node describes one of its histories to other nodes, which may have other histories or limits. Nodes of
-//! different releases exchange it as JSON, so a new field needs a default.
+//! different releases exchange it as JSON, so a new field needs a default. This file does no IO.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The messages in the shared log that no history keeps, such as a `disconnect` from SQL.
+//! The messages in the shared log that no history keeps, such as a `disconnect` from SQL. This file does no IO.
 //!
 //! A node that reads the log from its start delivers no message of a history, and sends its clients a gap instead. No
 //! gap covers the messages that no history keeps. So the node delivers such a message if it is newer than the last one

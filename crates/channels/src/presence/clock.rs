@@ -1,5 +1,5 @@
 //! The version vectors of presences. A replica is one run of a node, and its clock is a counter of its joins and
-//! leaves. Each presence has a dot: its replica, and the value of that clock when it joined.
+//! leaves. Each presence has a dot: its replica, and the value of that clock when it joined. This file does no IO.
 //!
 //! Each node records which dots of each replica it has seen. A dot must never be used twice: if a node has seen a dot
 //! and has no presence for it, that presence counts as removed.

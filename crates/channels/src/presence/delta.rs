@@ -1,6 +1,6 @@
 //! Changes of presences: a [`Section`] is sent to other nodes, a [`ShardDiff`] is what clients and trackers get. The
 //! clock values in a `Section` must ascend, because messages store only their differences, and merging relies on the
-//! order.
+//! order. This file does no IO.
 
 use std::collections::HashMap;
 use std::hash::Hash;

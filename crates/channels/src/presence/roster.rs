@@ -1,4 +1,4 @@
-//! The presences of one topic by key, with the oldest of each key first.
+//! The presences of one topic by key, with the oldest of each key first. This file does no IO.
 //!
 //! To save memory, all keys are in one vector of slots. With [`INDEXED`] or more keys, a hash table with linear probing
 //! finds them. Each entry of the table is the index of a slot, in four bytes, so code that moves a slot must update the

@@ -1,5 +1,5 @@
 //! The rosters of all topics of one shard. A roster holds the presences of one topic, and exists only while the topic
-//! has a presence.
+//! has a presence. This file does no IO.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};

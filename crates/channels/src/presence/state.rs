@@ -12,7 +12,7 @@
 //! - **The presences of a replica that is down are kept, but not listed.** They are stored separately, so that lists
 //!   and counts need not check which replicas are up.
 //!
-//! This is pure data, without IO, clock or tasks. Changes by other replicas are returned as a [`ShardDiff`].
+//! This file does no IO. Changes by other replicas are returned as a [`ShardDiff`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;

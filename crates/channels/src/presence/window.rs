@@ -1,4 +1,4 @@
-//! The changes of a topic that were not published yet. This is pure data, without a clock or tasks.
+//! The changes of a topic that were not published yet. This file does no IO.
 //!
 //! A presence that joins and leaves between two diffs appears in no diff. A presence that is updated several times
 //! appears only with its last meta. But if a list was built between the join and the leave, a client may know the

@@ -1,4 +1,5 @@
-//! Turns the messages of a connection into events, piece by piece, and keeps the event id up to date. It does no IO.
+//! Turns the messages of a connection into events, piece by piece, and keeps the event id up to date.
+//! This file does no IO.
 //!
 //! A new id is sent in the same event as the message that has changed it. A client drops an event that is cut off, and
 //! so keeps the id of the last message that it has received completely.

@@ -1,5 +1,6 @@
 //! The content of a signed or encrypted token: its data, when it was signed, and how long it is valid. It is encoded as
 //! Phoenix.Token does it, and also decoded from two older forms. There is no clock here: callers pass the current time.
+//! This file does no IO.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -11,6 +11,8 @@
 //! Messages can come from anyone, and long ones are cut at [`MAX_DECODED_BYTES`]: a decoder accepts any bytes without a
 //! panic, and returns `None` for what it cannot read.
 
+// This folder does no IO.
+
 mod cursor;
 mod encoding;
 mod latency;

@@ -12,6 +12,8 @@
 //!
 //! Files can come from anyone, so their size is limited, and the data of each frame is checked.
 
+// This folder does no IO.
+
 mod connection;
 mod date;
 pub mod devtools;

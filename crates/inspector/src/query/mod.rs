@@ -20,6 +20,8 @@
 //!
 //! `&str → parser → QueryTerm → matches(Candidate)`. `Display` returns a text with the same meaning.
 
+// This folder does no IO.
+
 mod error;
 mod key;
 mod number;

@@ -1,5 +1,6 @@
 //! Splits a connection string into its parameters, as libpq does (PostgreSQL's manual, "Connection Strings"). It also
 //! reads the URLs of Ecto and SQLAlchemy, so that a node can share the `DATABASE_URL` of an application.
+//! This file does no IO.
 //!
 //! In a malformed string, any part may belong to a password. So errors are constant texts. A string is also refused if
 //! libpq would take a part of its password for a host, a user or a database, because later errors show these three

@@ -1,5 +1,5 @@
 //! The messages between nodes. Each is the binary payload of an envelope: a [`WireHead`] as one line of JSON, and a
-//! body.
+//! body. This file does no IO.
 //!
 //! Nodes of different releases work together during a deploy, so names and meanings must stay. A node ignores fields
 //! that it does not know. A message that it cannot read counts as lost.

@@ -1,5 +1,4 @@
-//! The deadlines of a worker's connections, with a precision of one tick. Nothing here reads a clock:
-//! `xtask/tests/layering.rs` checks this.
+//! The deadlines of a worker's connections, with a precision of one tick. This file does no IO.
 //!
 //! A connection has one deadline at a time; the connection's phase decides what the deadline means. Postponing a
 //! deadline only changes a field of the connection. When the old entry in this queue is due, the worker checks the

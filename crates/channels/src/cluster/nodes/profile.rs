@@ -1,5 +1,5 @@
 //! The settings that a node announces, and how two nodes differ in them. Nodes of different releases exchange them as
-//! JSON, so a new field needs a default.
+//! JSON, so a new field needs a default. This file does no IO.
 
 use serde::{Deserialize, Serialize};
 

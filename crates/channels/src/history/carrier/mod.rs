@@ -1,5 +1,5 @@
 //! Writes checkpoints of the histories into the shared log, and reads them, so that a node that starts later gives
-//! clients the same messages as the running nodes do.
+//! clients the same messages as the running nodes do. This folder does no IO.
 //!
 //! A node drops messages by topic, but a broker drops the oldest entries of the whole log. So a busy topic pushes the
 //! messages of quiet topics out of the log. Before that happens, one node appends a *checkpoint* of the history, as

@@ -1,5 +1,5 @@
 //! One node's view of the log of histories. The [`Feed`] keeps the recent messages, and adds each new message to the
-//! queues of the workers.
+//! queues of the workers. This folder does no IO.
 //!
 //! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.

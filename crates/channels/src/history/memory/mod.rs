@@ -1,5 +1,6 @@
 //! The recent messages of the topics that one pattern matches, within the limits of their [`History`]. It also keeps
 //! the place up to which messages of a topic were dropped: a client that has missed one of these must be told of a gap.
+//! This folder does no IO.
 
 mod losses;
 mod recent;

@@ -1,5 +1,5 @@
-//! Replicates the presences of one shard between nodes. This is a state machine without IO: callers pass in the time
-//! and the messages of other nodes, and get messages and diffs.
+//! Replicates the presences of one shard between nodes. This is a state machine: callers pass in the time
+//! and the messages of other nodes, and get messages and diffs. This file does no IO.
 //!
 //! - **Heartbeats contain the changes.** Once a period, a node sends its changes to all other nodes. It adds its
 //!   clocks: for each replica (one run of a node), the number up to which it has seen that replica's changes.

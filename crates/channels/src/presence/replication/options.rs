@@ -1,5 +1,5 @@
 //! The options for the replication of presences between nodes. Combinations with which a healthy node would count as
-//! down are refused.
+//! down are refused. This file does no IO.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Splits sections (the changes of replicas) into parts that fit into one message of the adapter. The receiver merges
-//! the parts one by one, so each part must be correct without the later ones.
+//! the parts one by one, so each part must be correct without the later ones. This file does no IO.
 
 use super::super::delta::Section;
 use super::message::{REMOVED_BYTES, VALUE_BYTES, WireMeta, section_bytes};

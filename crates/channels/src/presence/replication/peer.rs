@@ -1,5 +1,5 @@
 //! What this node knows about one other node: whether it is up, which changes of each replica it has seen, and which
-//! parts of its split heartbeat or answer must arrive next.
+//! parts of its split heartbeat or answer must arrive next. This file does no IO.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
 //! The other nodes: which of them are up, which have left, and which of them to ask for missed changes.
+//! This file does no IO.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

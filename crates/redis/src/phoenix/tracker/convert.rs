@@ -1,5 +1,5 @@
 //! Converts one presence between Erlang terms and JSON. A presence that cannot be converted is left out, but the other
-//! presences of the same message are still used.
+//! presences of the same message are still used. This file does no IO.
 
 use serde_json::value::RawValue;
 use wingbeat_channels::etf::{Limits, Reader, Term};

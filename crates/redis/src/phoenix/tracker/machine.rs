@@ -1,5 +1,5 @@
-//! The protocol of `Phoenix.Tracker` for one node, without IO: callers pass in the time, the messages of other replicas
-//! and the changes of this node. Each call returns what to send, to list and to log.
+//! The protocol of `Phoenix.Tracker` for one node. Callers pass in the time, the messages of other replicas
+//! and the changes of this node. Each call returns what to send, to list and to log. This file does no IO.
 
 use std::mem::take;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! Reads the messages of `Phoenix.Tracker`, as phoenix_pubsub 2.2 sends them. Their format is not documented, so
-//! anything with another shape is an error.
+//! anything with another shape is an error. This file does no IO.
 //!
 //! A Tracker also repeats the entries and removals of other replicas. The reader skips them: each replica is the only
 //! source of its own entries. The fuzzer compiles this file alone, so it imports nothing else of this crate.

@@ -1,4 +1,4 @@
-//! This node as a replica of the Tracker: its entries, and the messages that it sends.
+//! This node as a replica of the Tracker: its entries, and the messages that it sends. This file does no IO.
 //!
 //! Every heartbeat and every answer describes only this replica, in each of the Tracker's fields `clocks`, `context`
 //! and `clouds`. So Phoenix asks this node only for its own entries, one answer is enough, and no message can remove an

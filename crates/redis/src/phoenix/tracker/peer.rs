@@ -1,5 +1,5 @@
 //! The Tracker of another node, called a replica: which of its presences this node lists, and when to ask it for its
-//! state.
+//! state. This file does no IO.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

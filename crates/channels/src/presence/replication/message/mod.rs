@@ -1,4 +1,4 @@
-//! The binary format of the messages about presences between nodes:
+//! The binary format of the messages about presences between nodes. This folder does no IO.
 //!
 //! ```text
 //! version  kind          shards           from

@@ -1,8 +1,9 @@
 //! Finds out which files of a crate import which others, from their source text.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::Path;
+
+use crate::sources::{code, is_test, read};
 
 /// The files of a crate by their path in its `src`, each with those that it imports. Tests do not count.
 pub(crate) struct Imports(BTreeMap<String, BTreeSet<String>>);
@@ -12,9 +13,9 @@ impl Imports {
     pub(crate) fn read(folder: &Path, files: &[impl AsRef<Path>]) -> Self {
         let source = folder.join("src");
         let inside = |file: &Path| file.strip_prefix(&source).ok()?.to_str().map(str::to_owned);
-        let files = files.iter().map(AsRef::as_ref).filter(|file| !file.ends_with("tests.rs"));
+        let files = files.iter().map(AsRef::as_ref).filter(|file| !is_test(file));
         let texts: BTreeMap<_, _> =
-            files.filter_map(|file| Some((inside(file)?, code(&fs::read_to_string(file).unwrap())))).collect();
+            files.filter_map(|file| Some((inside(file)?, code(&read(file)).join("\n")))).collect();
         // Files may import from `lib.rs` what it re-exports.
         let exports: BTreeMap<_, _> = paths("lib.rs", &texts["lib.rs"])
             .into_iter()
@@ -65,12 +66,6 @@ impl Imports {
         }
         reached
     }
-}
-
-/// Returns the code before the tests, without comments.
-fn code(text: &str) -> String {
-    let lines = text.lines().take_while(|line| *line != "#[cfg(test)]");
-    lines.filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns all paths in `text` that lead into the same crate, relative to the crate's root.

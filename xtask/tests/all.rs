@@ -1,0 +1,9 @@
+//! The guards: tests that read the project's files. Each protects a promise to users, or the layers of the code.
+
+mod cargo_commands;
+mod imports;
+mod layering;
+mod packages;
+mod recipes;
+mod sources;
+mod troubleshooting;
