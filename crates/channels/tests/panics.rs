@@ -186,7 +186,6 @@ fn an_info_nobody_takes_may_panic_when_it_is_dropped() {
     scene.end();
 }
 
-#[cfg(feature = "testing")]
 #[tokio::test(start_paused = true)]
 async fn a_disconnect_is_counted_even_if_dropping_the_socket_panics() {
     use wingbeat_channels::testing::TestEndpoint;

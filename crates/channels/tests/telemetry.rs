@@ -648,7 +648,6 @@ async fn a_panic_in_an_observer_has_no_effect() {
     socket.join("room:1", json!({})).await.expect("admitted");
 }
 
-#[cfg(feature = "metrics")]
 #[tokio::test(start_paused = true)]
 async fn metrics_go_to_the_installed_recorder() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
@@ -680,7 +679,6 @@ async fn metrics_go_to_the_installed_recorder() {
     assert!(figures.render().lines().any(|line| line == "wingbeat_channels_joined 0"));
 }
 
-#[cfg(feature = "metrics")]
 #[tokio::test(start_paused = true)]
 async fn limits_are_counted_by_name() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
@@ -695,7 +693,6 @@ async fn limits_are_counted_by_name() {
     assert!(text.lines().any(|line| line == r#"wingbeat_limits_total{limit="waiting_pushes"} 1"#), "{text}");
 }
 
-#[cfg(feature = "metrics")]
 #[tokio::test(start_paused = true)]
 async fn durations_are_recorded_by_route() {
     let endpoint = TestEndpoint::start(endpoint());

@@ -121,9 +121,7 @@ async fn connections_their_events_and_the_log_show_no_secret() {
         let observed = printed.clone();
         let settings = ConnectionOptions::default().with_dial(server(redirects));
         let settings = settings.with_observer(move |event| observed.add(event));
-        #[cfg(feature = "cookies")]
         let jar = Arc::new(wingbeat_client::connection::CookieJar::default());
-        #[cfg(feature = "cookies")]
         let settings = settings.with_cookies(jar.clone());
         let open = || Connection::open("http://hunter2:hunter2@test", settings.clone()).unwrap().0;
         let connection = open();
@@ -132,7 +130,6 @@ async fn connections_their_events_and_the_log_show_no_secret() {
         printed.add(&(exchange.recv().await, &exchange, &connection, &settings));
         printed.add(&open().keep_websocket(PATH, options(), |_, _| {}).await);
         printed.add(&open().tunnel(Request::connect("ann:hunter2@other:80").body(()).unwrap()).await);
-        #[cfg(feature = "cookies")]
         printed.add(&jar);
     }
     printed.add(&log.text());

@@ -2,7 +2,6 @@
 
 mod access;
 mod cluster;
-#[cfg(feature = "credentials")]
 mod credentials;
 mod leases;
 mod node;

@@ -7,7 +7,7 @@ mod support;
 
 mod accepting;
 mod answers;
-#[cfg(all(target_os = "linux", feature = "testing"))]
+#[cfg(target_os = "linux")]
 mod as_bsd;
 mod bursts;
 mod commands;
@@ -21,13 +21,11 @@ mod flow;
 mod fragments;
 mod http;
 mod http_answers;
-#[cfg(feature = "axum")]
 mod http_mount;
 mod input_budget;
 mod keep_alive;
 mod lanes;
 mod memory;
-#[cfg(feature = "axum")]
 mod mounted;
 mod observer;
 mod panics;

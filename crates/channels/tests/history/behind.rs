@@ -99,7 +99,6 @@ fn clients_stay_and_are_told_of_a_gap_if_the_log_carries_only_histories() {
     assert_eq!(said(&mut client).1, 1);
 }
 
-#[cfg(feature = "testing")]
 #[tokio::test(start_paused = true)]
 async fn a_worker_closes_its_clients_in_batches() {
     let broker = Broker::default();

@@ -159,7 +159,6 @@ fn the_first_messages_of_a_log_that_was_empty_reach_subscribers() {
     assert_eq!(block_on(subscription.recv()).expect("no lag").event(), "said");
 }
 
-#[cfg(all(feature = "metrics", feature = "testing"))]
 #[tokio::test(start_paused = true)]
 async fn a_metric_shows_that_the_broker_is_away() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();

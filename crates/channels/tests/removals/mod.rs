@@ -1,5 +1,4 @@
 //! Tests that a logout, a kick and an expiry hold at every moment of a connection's life.
 
-#[cfg(feature = "testing")]
 mod edges;
 mod seeded;

@@ -2,7 +2,6 @@
 //! this name.
 
 mod authorities;
-#[cfg(feature = "cookies")]
 mod cookies;
 pub(crate) mod dials;
 mod early;

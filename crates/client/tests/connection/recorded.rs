@@ -7,6 +7,7 @@ use std::process::Command;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Exchange, Protocols, RequestError};
+use wingbeat_engine::testing::find_or_skip;
 use wingbeat_testkit::Program;
 
 use Body::{Pieces, PiecesAfterResponse, Whole};
@@ -130,8 +131,10 @@ impl Server {
     }
 }
 
-fn servers() -> [Server; 2] {
-    [Protocols::Http1, Protocols::Http2].map(Server::start)
+/// Starts both servers. Without Node, it skips the test.
+fn servers() -> Option<[Server; 2]> {
+    find_or_skip("node", "cargo xtask test")?;
+    Some([Protocols::Http1, Protocols::Http2].map(Server::start))
 }
 
 const TRAILER: &[(&str, &str)] = &[("trailer", "x-other, X-Sum")];
@@ -140,7 +143,7 @@ const CHUNKED: &[(&str, &str)] = &[("transfer-encoding", "chunked")];
 
 #[test]
 fn every_method_delivers_every_kind_of_body() {
-    for mut server in servers() {
+    for mut server in servers().into_iter().flatten() {
         for (method, empty_length) in [
             ("GET", "none"),
             ("HEAD", "none"),
@@ -171,7 +174,7 @@ fn every_method_delivers_every_kind_of_body() {
 
 #[test]
 fn an_early_success_does_not_cut_the_body() {
-    for mut server in servers() {
+    for mut server in servers().into_iter().flatten() {
         let early = |body| case("POST", "early", body);
         for (case, length) in [
             (early(Whole(0)), "0"),
@@ -189,7 +192,7 @@ fn an_early_success_does_not_cut_the_body() {
 
 #[test]
 fn the_caller_learns_that_the_server_has_stopped_the_upload() {
-    let [mut http1, mut http2] = servers();
+    let Some([mut http1, mut http2]) = servers() else { return };
     let large = |behaviour| case("POST", behaviour, Whole(LARGE));
     http1.expect_no_delivery(large("refuse"), "413");
     http2.expect_no_delivery(large("refuse"), "413");
@@ -206,7 +209,7 @@ fn the_caller_learns_that_the_server_has_stopped_the_upload() {
 #[test]
 fn a_body_that_does_not_fit_its_head_is_an_error() {
     let post = |body| case("POST", "late", body);
-    let [mut http1, mut http2] = servers();
+    let Some([mut http1, mut http2]) = servers() else { return };
     for (case, error) in [
         (post(Whole(0)).with(LENGTH_5), "5 bytes, as `Content-Length` says, found 0"),
         (post(Whole(6)).with(LENGTH_5), "5 bytes, as `Content-Length` says, found 6"),
@@ -226,7 +229,7 @@ fn a_body_that_does_not_fit_its_head_is_an_error() {
 #[test]
 fn a_trailer_arrives_or_is_an_error() {
     let post = |trailer| case("POST", "late", Pieces(&[2, 3], Some(trailer)));
-    let [mut http1, mut http2] = servers();
+    let Some([mut http1, mut http2]) = servers() else { return };
     for (case, error) in [
         (post("x-sum"), "name it in the header `Trailer`"),
         (post("x-third").with(TRAILER), "name it in the header `Trailer`"),

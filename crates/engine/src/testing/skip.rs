@@ -50,7 +50,8 @@ pub(super) fn find_also_in_or_skip(program: &str, folder: Option<PathBuf>, insta
     let path = env::var_os("PATH").unwrap_or_default();
     // Debian installs servers in `/usr/sbin`, which is not in the `PATH` of ordinary users.
     let folders = env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]).chain(folder);
-    let found = folders.map(|folder| folder.join(program)).find(|program| program.is_file());
+    let file = format!("{program}{}", env::consts::EXE_SUFFIX);
+    let found = folders.map(|folder| folder.join(&file)).find(|program| program.is_file());
     if found.is_none() {
         let reason = format!("needs {program}, which `{installer}` installs");
         assert!(env::var_os("CI").is_none_or(|ci| ci.is_empty()), "this test {reason}; with CI set, it must run");
