@@ -12,6 +12,7 @@ pub(crate) const RELEASES: &[&str] = &[
     "8addc16330a0c62e9a4551fbaed70e12e27224bc",
     "c077ef258ba6d720bbc70723fb51a302e16c52e0",
     "2dd2c2ecc06ea965534d232e1f2a760a9553f7bb",
+    "01ed9062ade7049ec9977a3db44df50f65745000",
 ];
 
 const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
