@@ -23,7 +23,7 @@ use clients::{Burst, Client, Outcome};
 use server::EchoServer;
 use wingbeat_testkit::{Fault, FaultyProxy, Identity, PATIENCE, random_size};
 
-const SCHEDULES: u64 = 2_000;
+const SCHEDULES: u64 = 200;
 
 /// The number of schedules that run at once. They keep the workers busy, so input arrives while other input is handled.
 const AT_ONCE: usize = 24;

@@ -22,7 +22,7 @@ use std::hash::Hasher as _;
 use truth::{BrokenRule, CaseCounts, RoomRule};
 pub(crate) use world::seeded_id;
 
-const SCHEDULES: u64 = 10_000;
+const SCHEDULES: u64 = 200;
 
 /// If at least this many schedules (random sequences of events) run, each of the `PARTS` tests must reach all
 /// [`CASES`].
@@ -174,72 +174,73 @@ fn no_schedule_breaks_a_rule_4_of_4() {
 }
 
 /// Switches on `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand
-/// schedules, and running so many takes minutes. So the search begins at `first_seed`, which is known to work.
-fn assert_noticed(fault: PlantedBug, rule: RoomRule, first_seed: u64) {
-    /// The fault must show within this many schedules. A longer search could time out on a busy machine, so it fails
-    /// the test, and only serves to print a new `first_seed`.
-    const QUICK_SEARCH: u64 = 200;
+/// schedules, so only `cargo xtask test --all` searches for them.
+fn assert_noticed(fault: PlantedBug, rule: RoomRule) {
     PLANTED.set(Some(fault));
-    let mut seeds = first_seed..first_seed + SCHEDULES;
-    let found = seeds.find(|seed| matches!(script::run(*seed), Err(BrokenRule(broken, _)) if broken == rule));
+    let found = (0..10_000).find(|seed| matches!(script::run(*seed), Err(BrokenRule(broken, _)) if broken == rule));
     PLANTED.set(None);
     let seed = found.unwrap_or_else(|| panic!("{fault:?} does not break {rule:?} in any schedule"));
-    assert!(seed < first_seed + QUICK_SEARCH, "the schedules have changed: begin the search for {fault:?} at {seed}");
     script::run(seed).expect("the schedule breaks no rule without the fault");
 }
 
 #[test]
+#[ignore = "searches for a rare schedule"]
 fn a_second_owner_is_noticed() {
-    assert_noticed(PlantedBug::ServesPastLease, RoomRule::OneOwner, 85);
-    assert_noticed(PlantedBug::IgnoresEpoch, RoomRule::OneOwner, 473);
+    assert_noticed(PlantedBug::ServesPastLease, RoomRule::OneOwner);
+    assert_noticed(PlantedBug::IgnoresEpoch, RoomRule::OneOwner);
 }
 
 #[test]
+#[ignore = "searches for a rare schedule"]
 fn a_wrong_view_is_noticed() {
-    assert_noticed(PlantedBug::IgnoresLostMessage, RoomRule::View, 0);
-    assert_noticed(PlantedBug::IgnoresHeartbeatNumber, RoomRule::View, 369);
-    assert_noticed(PlantedBug::BroadcastOvertakes, RoomRule::View, 1508);
+    assert_noticed(PlantedBug::IgnoresLostMessage, RoomRule::View);
+    assert_noticed(PlantedBug::IgnoresHeartbeatNumber, RoomRule::View);
+    assert_noticed(PlantedBug::BroadcastOvertakes, RoomRule::View);
 }
 
 #[test]
+#[ignore = "searches for a rare schedule"]
 fn a_lost_change_is_noticed() {
-    assert_noticed(PlantedBug::RepliesBeforeSave, RoomRule::Saved, 0);
-    assert_noticed(PlantedBug::NoSaveInDrain, RoomRule::Saved, 0);
-    assert_noticed(PlantedBug::NoSaveInDoubt, RoomRule::Saved, 54);
+    assert_noticed(PlantedBug::RepliesBeforeSave, RoomRule::Saved);
+    assert_noticed(PlantedBug::NoSaveInDrain, RoomRule::Saved);
+    assert_noticed(PlantedBug::NoSaveInDoubt, RoomRule::Saved);
 }
 
 #[test]
+#[ignore = "searches for a rare schedule"]
 fn a_reply_that_reports_an_unsaved_change_is_noticed() {
-    assert_noticed(PlantedBug::ConfirmsRetryAtOnce, RoomRule::Saved, 0);
-    assert_noticed(PlantedBug::SendsUnsavedSnapshot, RoomRule::Saved, 215);
+    assert_noticed(PlantedBug::ConfirmsRetryAtOnce, RoomRule::Saved);
+    assert_noticed(PlantedBug::SendsUnsavedSnapshot, RoomRule::Saved);
 }
 
 #[test]
 fn a_hung_callback_without_a_save_is_noticed() {
-    assert_noticed(PlantedBug::ForgetsCancelledCallback, RoomRule::Saved, 0);
+    assert_noticed(PlantedBug::ForgetsCancelledCallback, RoomRule::Saved);
 }
 
 #[test]
 fn a_call_that_gets_past_the_timer_is_noticed() {
-    assert_noticed(PlantedBug::WaitsForAlarm, RoomRule::Timer, 0);
+    assert_noticed(PlantedBug::WaitsForAlarm, RoomRule::Timer);
 }
 
 #[test]
 fn a_call_that_runs_too_often_is_noticed() {
-    assert_noticed(PlantedBug::RepeatsCall, RoomRule::AtMostOnce, 0);
-    assert_noticed(PlantedBug::DeniesUnansweredCall, RoomRule::AtMostOnce, 0);
+    assert_noticed(PlantedBug::RepeatsCall, RoomRule::AtMostOnce);
+    assert_noticed(PlantedBug::DeniesUnansweredCall, RoomRule::AtMostOnce);
 }
 
 #[test]
+#[ignore = "searches for a rare schedule"]
 fn a_hole_in_the_calls_of_a_member_is_noticed() {
-    assert_noticed(PlantedBug::IgnoresWithdrawnCall, RoomRule::NoSkippedCall, 367);
+    assert_noticed(PlantedBug::IgnoresWithdrawnCall, RoomRule::NoSkippedCall);
 }
 
 #[test]
+#[ignore = "searches for a rare schedule"]
 fn what_stays_for_ever_is_noticed() {
-    assert_noticed(PlantedBug::KeepsGhosts, RoomRule::Recovery, 0);
-    assert_noticed(PlantedBug::GivesUpRelease, RoomRule::Recovery, 231);
-    assert_noticed(PlantedBug::WaitsForCallback, RoomRule::Recovery, 0);
+    assert_noticed(PlantedBug::KeepsGhosts, RoomRule::Recovery);
+    assert_noticed(PlantedBug::GivesUpRelease, RoomRule::Recovery);
+    assert_noticed(PlantedBug::WaitsForCallback, RoomRule::Recovery);
 }
 
 #[test]

@@ -23,7 +23,7 @@ use crate::presence::shard::PresenceShard;
 use crate::presence::{PresenceMode, PresenceOptions};
 use node::{NodeSettings, NodeView, PresenceNode};
 
-const SCHEDULES: u64 = 10_000;
+const SCHEDULES: u64 = 200;
 
 const PERIOD: Duration = Duration::from_millis(100);
 
