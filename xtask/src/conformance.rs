@@ -107,9 +107,8 @@ impl Suite {
 /// The files of `conformance/phoenix` that test npm's phoenix in Node.
 const NPM_PHOENIX_TESTS: [&str; 2] = ["phoenix.test.js", "phoenix-1.7.test.js"];
 
-/// The files of `conformance/browser` that test examples, or that a busy machine can fail. The others test the chat.
-const EXAMPLE_TESTS: [&str; 6] =
-    ["assistant.test.js", "board.test.js", "dashboard.test.js", "editor.test.js", "hello.test.js", "shutdown.test.js"];
+/// The file of `conformance/browser` that tests the main uses of the chat.
+const CHAT_TESTS: [&str; 1] = ["chat.test.js"];
 
 /// The file of `conformance/peers` that tests the WebSocket that reconnects.
 const FEED_TESTS: [&str; 1] = ["feed.test.js"];
@@ -289,20 +288,20 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Tests the chat in a browser, with the program that `cargo run` builds.
 pub(crate) fn chat(workspace: &Workspace) -> Result<Tally, Failure> {
-    let files = tests_except(workspace, "conformance/browser", &EXAMPLE_TESTS)?;
     let mut node = node_test(workspace, "browser");
-    node.args(files);
+    node.args(CHAT_TESTS);
     node.env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
 }
 
-/// Tests the pages of the examples in a browser.
+/// Tests the rest of the chat, and the pages of the examples, in a browser.
 pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     let editor = workspace.root.join("examples/editor");
     workspace.run(workspace.command("npm").args(["run", "--silent", "build"]).current_dir(editor))?;
     // After a failure, the timers of Yjs clients could keep Node.js running.
     let mut node = node_test(workspace, "browser");
-    node.arg("--test-force-exit").args(EXAMPLE_TESTS);
+    node.arg("--test-force-exit").args(tests_except(workspace, "conformance/browser", &CHAT_TESTS)?);
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     node.env("ASSISTANT_EXAMPLE", workspace.build("assistant")?).env("EDITOR_EXAMPLE", workspace.build("editor")?);
     node.env("DASHBOARD_EXAMPLE", workspace.build("dashboard")?)
         .env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?);

@@ -5,13 +5,12 @@ use std::fs;
 use std::path::Path;
 
 use crate::tally::Tally;
-use crate::workspace::{Failure, Workspace};
+use crate::workspace::{Failure, PINNED_RUST, Workspace};
 
 /// The table: one line per function, with name and instructions.
 const TABLE: &str = "bench/guard/instructions.tsv";
 
-/// The allowed difference from the table in percent, in both directions: another compiler version changes the counts
-/// slightly.
+/// The allowed difference from the table in percent, in both directions: unrelated edits change the counts slightly.
 const TOLERANCE: u64 = 5;
 
 /// A measured operation, and the instructions that one repetition takes.
@@ -23,6 +22,9 @@ struct Count {
 
 /// Counts instructions and compares them with the table.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    if !workspace.has_pinned_rust()? {
+        return Ok(Tally::skip("the instruction counts", &format!("the table has those of Rust {PINNED_RUST}")));
+    }
     let counts = count(workspace)?;
     let table = parse(&fs::read_to_string(workspace.root.join(TABLE))?)?;
     let wrong = differences(&counts, &table);

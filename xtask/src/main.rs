@@ -31,6 +31,7 @@ mod specs;
 mod steps;
 mod suite;
 mod tally;
+mod test_programs;
 mod unit_tests;
 mod workspace;
 
@@ -56,7 +57,7 @@ enum Command {
         /// Run only these steps; --list prints their names.
         #[arg(value_name = "STEP")]
         only: Vec<String>,
-        /// Run the other steps that a change must pass: lints, types, documents, platforms, projects, more suites.
+        /// Run the other steps that a change must pass: lints, documents, tools, load, simulations, more suites.
         #[arg(long, conflicts_with_all = ["only", "all", "quick"])]
         rest: bool,
         /// Run all steps, and the long runs: all schedules and cases, fuzzing, the API check, current brokers,
@@ -69,6 +70,9 @@ enum Command {
         /// Print the names of the steps, and exit.
         #[arg(long)]
         list: bool,
+        /// Print the steps that a change must pass, in one line for each machine, and exit.
+        #[arg(long, conflicts_with = "list")]
+        list_jobs: bool,
     },
     /// Lists the rows of a specification that have no test, and fails if there are any.
     Spec {
@@ -132,6 +136,7 @@ fn run(command: Command) -> Result<bool, Failure> {
     let workspace = Workspace::find()?;
     match command {
         Command::Test { list: true, .. } => suite::list().map(|()| true),
+        Command::Test { list_jobs: true, .. } => suite::list_jobs().map(|()| true),
         Command::Test { only, quick: true, .. } => quick::run(&workspace.incremental(), &only),
         Command::Test { only, rest, all, .. } => {
             let selection = match (only.is_empty(), all, rest) {

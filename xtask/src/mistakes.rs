@@ -8,19 +8,18 @@ use cargo_metadata::Message;
 use cargo_metadata::diagnostic::DiagnosticLevel;
 
 use crate::tally::Tally;
-use crate::workspace::{Failure, Workspace};
+use crate::workspace::{Failure, PINNED_RUST, Workspace};
 
 const FOLDER: &str = "crates/channels/tests/mistakes";
 const PROGRAMS: [&str; 2] = ["declared", "waiting"];
 
-/// The compiler whose messages the `.stderr` files contain. Other versions have other messages, so the check is skipped
-/// with them.
-const RUSTC: &str = "rustc 1.95.";
-
 /// Compiles each program, and compares its errors with the expected ones. Each program counts as one test.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    if !workspace.run(workspace.command("rustc").arg("--version"))?.starts_with(RUSTC) {
-        return Ok(Tally::skip("the compiler's messages", &format!("the expected ones are those of {RUSTC}x")));
+    if !workspace.has_pinned_rust()? {
+        return Ok(Tally::skip(
+            "the compiler's messages",
+            &format!("the expected ones are those of Rust {PINNED_RUST}"),
+        ));
     }
     for name in PROGRAMS {
         let (found, expected) = (errors(workspace, name)?, format!("{FOLDER}/{name}.stderr"));

@@ -5,7 +5,7 @@
 //! code, but only the changed packages run their integration tests.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -17,14 +17,12 @@ use crate::report::{Report, Verdict};
 use crate::steps::{STEPS, Step};
 use crate::suite;
 use crate::tally::Tally;
+use crate::test_programs::{TestPrograms, has_nextest};
 use crate::unit_tests::{self, Group};
 use crate::workspace::{Failure, Workspace};
 
 /// The maximum number of packages whose integration tests run.
 const MAX_PACKAGES: usize = 2;
-
-/// Parts of the names of tests that take 20 s or more, alone or as a group.
-const SLOW_TESTS: &[&str] = &["as_bsd::", "a_hundred_thousand_", "a_node_warns_of_what_is_wrong_and_of_nothing_else"];
 
 /// The folder that the step `client` tests.
 const BROWSER_CLIENT: &str = "crates/channels/js/";
@@ -121,39 +119,37 @@ struct Tests<'p> {
 
 impl Tests<'_> {
     fn build(&self, workspace: &Workspace) -> Result<Tally, Failure> {
-        if unit_tests::has_nextest(workspace)? {
-            unit_tests::list_programs(workspace, &self.targets())?;
+        if has_nextest(workspace)? {
+            self.programs(workspace)?.build(workspace)?;
         } else {
-            workspace.run(self.select(&mut workspace.cargo(["test", "--no-run"])))?;
+            workspace.run(self.cargo_test(workspace).arg("--no-run"))?;
         }
         Ok(Tally::PASSED)
     }
 
     fn run(&self, workspace: &Workspace) -> Result<Tally, Failure> {
-        let packages: String = self.packages.iter().map(|package| format!(" | package(={})", package.name)).collect();
-        let mut runner = unit_tests::runner(workspace, &format!("kind(lib){packages}"), |test| self.select(test))?;
-        runner.args(Group::Ordinary.filter()).args(SLOW_TESTS.iter().flat_map(|name| ["--skip", name]));
-        unit_tests::run(workspace, &mut runner)
+        let mut runner;
+        if has_nextest(workspace)? {
+            runner = self.programs(workspace)?.runner(workspace)?;
+        } else {
+            runner = self.cargo_test(workspace);
+            runner.arg("--");
+        }
+        unit_tests::run(workspace, runner.args(Group::Ordinary.filter()))
     }
 
-    /// The options that select the test programs in the whole workspace. `--package` would select other features, and
-    /// compile the dependencies again.
-    fn targets(&self) -> Vec<String> {
-        let option = |target: &Target| match target {
-            _ if target.is_test() => format!("--test={}", target.name),
-            _ if target.is_bin() => format!("--bin={}", target.name),
-            _ if target.is_example() => format!("--example={}", target.name),
-            _ => "--lib".to_owned(),
-        };
-        let targets = self.packages.iter().flat_map(|package| &package.targets).filter(|target| target.test);
-        targets.map(option).collect::<BTreeSet<_>>().into_iter().collect()
+    fn programs(&self, workspace: &Workspace) -> Result<TestPrograms, Failure> {
+        let has_library = self.packages.iter().flat_map(|package| &package.targets).any(Target::is_lib);
+        Ok(TestPrograms::select(&workspace.packages()?, |package, target| {
+            self.packages.contains(&package) || (has_library && package.publish.is_none() && target.is_lib())
+        }))
     }
 
-    /// Adds the options that select the changed packages' tests for `cargo test`. Without nextest, only `--package` can
-    /// select them.
-    fn select<'c>(&self, test: &'c mut Command) -> &'c mut Command {
-        test.args(["--tests", "--all-features", "--locked"]);
-        test.args(self.packages.iter().flat_map(|package| ["--package", package.name.as_str()]))
+    /// Without nextest, only `--package` can select the changed packages' tests.
+    fn cargo_test(&self, workspace: &Workspace) -> Command {
+        let mut test = workspace.cargo(["test", "--tests", "--locked", "--no-fail-fast"]);
+        test.args(self.packages.iter().flat_map(|package| ["--package", package.name.as_str()]));
+        test
     }
 }
 
@@ -162,26 +158,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_selects_the_test_programs_of_its_packages() {
+    fn a_change_selects_its_packages() {
         let workspace = Workspace::find().unwrap();
         let packages = workspace.packages().unwrap();
-        for (files, names, targets) in [
-            ("README.md crates/jwt/README.md deny.toml bench/guard/src/main.rs", "", ""),
-            ("xtask/src/deleted.rs", "xtask", "--bin=xtask --test=all"),
-            ("crates/channels-client/src/lib.rs", "wingbeat-channels-client", "--lib --test=all"),
-            (
-                "crates/channels/js/a.js crates/jwt/a.rs crates/jwt/b.rs",
-                "wingbeat-jwt wingbeat-channels",
-                "--lib --test=all",
-            ),
+        for (files, names) in [
+            ("README.md crates/jwt/README.md deny.toml bench/guard/src/main.rs", ""),
+            ("xtask/src/deleted.rs", "xtask"),
+            ("crates/channels-client/src/lib.rs", "wingbeat-channels-client"),
+            ("crates/channels/js/a.js crates/jwt/a.rs crates/jwt/b.rs", "wingbeat-jwt wingbeat-channels"),
         ] {
             let files: Vec<_> = files.split(' ').map(str::to_owned).collect();
-            let tests = Tests { packages: changed_packages(&workspace.root, &packages, &files) };
-            let found: Vec<_> = tests.packages.iter().map(|package| package.name.as_str()).collect();
+            let changed = changed_packages(&workspace.root, &packages, &files);
+            let found: Vec<_> = changed.iter().map(|package| package.name.as_str()).collect();
             assert_eq!(found.join(" "), names);
-            let selected = tests.targets();
-            assert!(targets.split_whitespace().all(|target| selected.contains(&target.to_owned())), "{selected:?}");
-            assert!(!selected.contains(&"--test=network".to_owned()), "{selected:?}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::install::{Tool, program};
 use crate::platforms::{compiled, miri, qemu, wasm, wine};
 use crate::tally::Tally;
-use crate::unit_tests::{self, Group};
+use crate::unit_tests::{self, Group, Scope};
 use crate::workspace::{Failure, Workspace};
 use crate::{
     autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_nodes, old_programs,
@@ -19,7 +19,7 @@ pub(crate) struct Step {
     needs: &'static [&'static [Tool]],
     /// Whether the step runs even if a tool is missing, because its tests then count themselves as skipped.
     pub(crate) skips_tests: bool,
-    /// Whether the step runs only with `--all`.
+    /// Whether the step runs only with `--all`, or if it is named.
     pub(crate) is_long: bool,
     pub(crate) run: Check,
 }
@@ -99,23 +99,33 @@ use Kind::{Computes, MeasuresTime, Waits};
 pub(crate) const STEPS: &[Step] = &[
     Step::new("install", Waits, |_| Ok(Tally::PASSED),
         "the tools of the other steps; alone, those of all steps"),
-    Step::new("build", Computes, unit_tests::build,
-        "programs, tests and examples compile, with all features"),
-    Step::new("test", Waits, |workspace| Group::Ordinary.run(workspace),
-        "the Rust tests, with real NATS, Redis and PostgreSQL").uses(&[BROKERS, POSTGRES, NODE]),
-    Step::new("doctest", Computes, doc_tests,
-        "the examples in the documentation"),
+    Step::new("protocols", Computes, |workspace| Group::Ordinary.run(workspace, Scope::Protocols),
+        "the WebSocket protocol and that of Phoenix, without IO"),
+    Step::new("build", Computes, unit_tests::build_product,
+        "the crates, their tests and their programs compile, with all features"),
+    Step::new("test", Waits, |workspace| Group::Ordinary.run(workspace, Scope::AboveProtocols),
+        "the tests of the crates, with real NATS, Redis and PostgreSQL").uses(&[BROKERS, POSTGRES, NODE]),
     Step::new("npm-phoenix", Waits, conformance::npm_phoenix,
         "npm's phoenix, 1.7 and the latest, by WebSocket and long poll").needs(&[NPM]),
     Step::new("chat", MeasuresTime, conformance::chat,
-        "the chat in a real browser").needs(&[PAGES]),
-    Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace),
-        "the Rust tests that need the real clock").uses(&[BROKERS, POSTGRES]),
+        "people talk in the chat, in a real browser").needs(&[PAGES]),
+    Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Crates),
+        "the tests of the crates that need the real clock").uses(&[BROKERS, POSTGRES]),
     Step::new("transcripts", MeasuresTime, |workspace| conformance::transcripts(workspace, None, &[]),
         "recorded conversations with a real Phoenix server, replayed"),
     Step::new("autobahn", MeasuresTime, autobahn::core,
         "the core of the Autobahn suite, as server and client (--all: every case, also over TLS)").needs(&[AUTOBAHN]),
 
+    Step::new("build-rest", Computes, unit_tests::build_rest,
+        "the tools, benchmarks and examples compile, and their tests"),
+    Step::new("tools", Waits, |workspace| Group::Ordinary.run(workspace, Scope::Tools),
+        "the Rust tests outside the crates: guards, tools, benchmarks, examples, and many crates together"),
+    Step::new("tools-timed", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Tools),
+        "the Rust tests outside the crates that need the real clock"),
+    Step::new("load", Waits, |workspace| Group::Load.run(workspace, Scope::All),
+        "the Rust tests with crowds and floods").uses(&[BROKERS, POSTGRES]),
+    Step::new("doctest", Computes, doc_tests,
+        "the examples in the documentation"),
     Step::new("fmt", Computes, |workspace| cargo(workspace, "fmt --all -- --check --color never"),
         "the sources are formatted"),
     Step::new("deny", Computes, dependencies::check,
@@ -139,21 +149,15 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("projects", Computes, projects::check,
         "new projects outside the checkout, and the tutorial: build, tests, browser")
         .needs(&[PAGES, &[program("curl")]]),
-    Step::new("features", Computes, features,
-        "builds without default features"),
     Step::new("fuzz", Computes, fuzz::check,
         "the fuzz targets with their seeds, whole and damaged (--all: a minute of fuzzing each)"),
     Step::new("mistakes", Computes, mistakes::check,
         "the compiler names the cause of typical mistakes"),
-    Step::new("simulations", Computes, |workspace| Group::Simulations.run(workspace),
-        "2,000 schedules each of histories, presence, rooms and the network (--all: 10,000 of the first three)"),
-    Step::new("guard", Computes, guard::check,
-        "the instructions that hot functions take").needs(&[VALGRIND]),
+    Step::new("simulations", Computes, |workspace| Group::Simulations.run(workspace, Scope::All),
+        "2,000 schedules each of histories, presence, rooms and the network (--all: 10,000, and all planted bugs)"),
     Step::new("targets", Computes, compiled::targets,
-        "types and lints for macOS, Windows, FreeBSD, 32-bit ARM and wasm32"),
-    Step::new("wasm-build", Computes, wasm::build,
-        "the Rust client for channels and its example compile for browsers"),
-    Step::new("erlang", Waits, |workspace| Group::Erlang.run(workspace),
+        "types and lints for macOS, Windows and wasm32 (--all: also their tests, FreeBSD and 32-bit ARM)"),
+    Step::new("erlang", Waits, |workspace| Group::Erlang.run(workspace, Scope::All),
         "a real Erlang reads our packets for Phoenix")
         .needs(&[BROKERS, &[Tool::System { package: "erlang-base", file: "escript" }]]),
     Step::new("client", Waits, conformance::client,
@@ -198,13 +202,19 @@ pub(crate) const STEPS: &[Step] = &[
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),
     Step::new("browser", MeasuresTime, conformance::browser,
-        "the examples hello, board, assistant, editor and dashboard in a real browser; how fast the chat stops")
+        "the rest of the chat, and the examples hello, board, assistant, editor and dashboard, in a real browser")
         .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
-    Step::new("wasm", MeasuresTime, wasm::check,
-        "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, NPM]),
 
+    Step::new("features", Computes, features,
+        "builds without default features").long(),
+    Step::new("guard", Computes, guard::check,
+        "the instructions that hot functions take").needs(&[VALGRIND]).long(),
+    Step::new("wasm-build", Computes, wasm::build,
+        "the Rust client for channels and its example compile for browsers").long(),
+    Step::new("wasm", MeasuresTime, wasm::check,
+        "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, NPM]).long(),
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
     Step::new("semver", Computes, semver::check,

@@ -12,24 +12,24 @@ use crate::workspace::{Failure, Workspace};
 /// The next stage waits for all lanes.
 type Stage = &'static [&'static [&'static str]];
 
-/// Every run begins with this stage. Later steps use the programs of its build.
-const PREPARATION: Stage = &[&["build"], &["install"]];
+/// Every run begins with this stage: it builds and installs what its other steps need. The tests of the protocols
+/// come first, so that there is an early result.
+const PREPARATION: Stage = &[&["protocols", "build", "build-rest"], &["install"]];
 
-/// The steps of `cargo xtask test` without options. They show a newcomer that the product works.
-const PRODUCT: &[Stage] =
-    &[&[&["test"], &["doctest", "npm-phoenix"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
+/// The further steps of `cargo xtask test` without options. They show a newcomer that the product works.
+const PRODUCT: &[Stage] = &[&[&["test"], &["npm-phoenix"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
 
 /// The other steps that a change must pass. Steps that build in the same folder share a lane, because cargo would make
 /// them wait for each other.
 const REST: &[Stage] = &[
     &[&["fmt", "deny", "spec"]],
     &[
-        &["clippy", "doc", "package", "features", "mistakes", "scripts", "documents", "projects"],
+        &["clippy", "doc", "doctest", "package", "features", "mistakes", "scripts", "documents", "projects"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
-        &["simulations", "book"],
+        &["tools", "load", "simulations", "book"],
         &["erlang", "client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
+    &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
     &[&["defaults", "standalone"]],
@@ -87,9 +87,7 @@ pub(crate) fn install(report: &Report, workspace: &Workspace, missing: &Missing)
 /// already reported the failure.
 pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static Step) {
     let missing = Missing::among(workspace, step.tools());
-    if step.is_long && !workspace.is_thorough {
-        report.skip(step.name, "it runs only with --all");
-    } else if report.verdict("build") == Some(Verdict::Failed) {
+    if ["build", "build-rest"].iter().any(|build| report.verdict(build) == Some(Verdict::Failed)) {
         report.skip(step.name, "the build has failed");
     } else if !missing.is_empty() && !step.skips_tests && report.verdict("install") == Some(Verdict::Failed) {
         report.skip(step.name, &format!("it needs {missing}"));
@@ -103,13 +101,12 @@ pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static St
 
 impl StepSelection<'_> {
     fn steps(&self, is_thorough: bool) -> Result<Vec<&'static Step>, Failure> {
-        let stages = match self {
+        let names: Vec<&str> = match self {
             Self::Named(names) => return names.iter().map(|name| Step::named(name)).collect(),
-            Self::Product => PRODUCT.to_vec(),
-            Self::Rest => REST.to_vec(),
-            Self::All => [PRODUCT, REST].concat(),
+            Self::Product => PRODUCT.iter().copied().flat_map(names).chain(["install", "protocols", "build"]).collect(),
+            Self::Rest => REST.iter().copied().flat_map(names).chain(["install", "build-rest"]).collect(),
+            Self::All => stages().flat_map(names).collect(),
         };
-        let names: Vec<&str> = [PREPARATION].into_iter().chain(stages).flat_map(names).collect();
         Ok(STEPS.iter().filter(|step| names.contains(&step.name) && (is_thorough || !step.is_long)).collect())
     }
 }
@@ -125,6 +122,20 @@ pub(crate) fn list() -> Result<(), Failure> {
             (false, true) => "--all",
         };
         println!("{:<12} {option:<7} {}", step.name, step.about);
+    }
+    Ok(())
+}
+
+/// Prints the steps of `.ci/run` for several machines: each line has the arguments of one `cargo xtask test`.
+pub(crate) fn list_jobs() -> Result<(), Failure> {
+    let product = StepSelection::Product.steps(false)?;
+    println!("{}", product.iter().map(|step| step.name).collect::<Vec<_>>().join(" "));
+    let rest = StepSelection::Rest.steps(false)?;
+    for lane in REST.iter().copied().flatten() {
+        let names: Vec<_> = lane.iter().copied().filter(|name| rest.iter().any(|step| step.name == *name)).collect();
+        if !names.is_empty() {
+            println!("{}", names.join(" "));
+        }
     }
     Ok(())
 }

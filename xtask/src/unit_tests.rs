@@ -1,25 +1,51 @@
-//! Runs the Rust tests of the workspace in groups, with nextest if it is installed, otherwise with cargo.
+//! Runs the Rust tests of the workspace in groups.
 
-use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs, thread};
 
+use cargo_metadata::{Package, Target};
+
 use crate::tally::Tally;
-use crate::workspace::{Failure, Workspace};
+use crate::test_programs::TestPrograms;
+use crate::workspace::{Failure, PROTOCOL_TESTS, Workspace};
 
-const SELECTION: [&str; 3] = ["--workspace", "--all-features", "--locked"];
-
-/// The arguments for nextest. It prints a line for each test, which shows the progress, and the output of failed tests
-/// at the end.
-const NEXTEST: [&str; 6] = ["nextest", "run", "--status-level", "pass", "--failure-output", "final"];
-
-/// The number of random schedules that each simulation runs without `--all`. The simulations' own default is 10,000,
-/// which takes minutes.
+/// The number of random schedules that each simulation runs, without and with `--all`. Under `cargo test` they run 200.
 const SCHEDULES: u32 = 2_000;
+const ALL_SCHEDULES: u32 = 10_000;
 
-/// The number of tests that run at once on each core. It is more than one, because most tests wait for sockets, brokers
-/// or timers.
-const TESTS_PER_CORE: usize = 3;
+/// The programs that the suites of plain `cargo xtask test` start.
+const PRODUCT_PROGRAMS: [&str; 5] = ["autobahn-client", "reference-app", "transcripts", "wingbeat", "wingbeat-chat"];
+
+/// The test programs in which a step looks for its tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The integration tests of the two protocol crates, which compile long before the others.
+    Protocols,
+    /// Those of the published crates, except [`Self::Protocols`].
+    AboveProtocols,
+    /// Those of the published crates.
+    Crates,
+    /// Those of the other packages: tools, benchmarks and examples.
+    Tools,
+    All,
+}
+
+impl Scope {
+    fn has(self, package: &Package, target: &Target) -> bool {
+        let is_published = package.publish.is_none();
+        match self {
+            Self::Protocols => target.name == PROTOCOL_TESTS,
+            Self::AboveProtocols => is_published && target.name != PROTOCOL_TESTS,
+            Self::Crates => is_published,
+            Self::Tools => !is_published,
+            Self::All => true,
+        }
+    }
+
+    fn programs(self, workspace: &Workspace) -> Result<TestPrograms, Failure> {
+        Ok(TestPrograms::select(&workspace.packages()?, |package, target| self.has(package, target)))
+    }
+}
 
 /// Tests that run together, in one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,71 +54,62 @@ pub(crate) enum Group {
     Ordinary,
     /// Tests that need the real clock, and can fail if other work delays them.
     RealTime,
+    /// Tests with crowds or floods, each of which takes many seconds.
+    Load,
     /// Tests that compute thousands of seeded schedules.
     Simulations,
     /// Tests that compare with a real Erlang.
     Erlang,
 }
 
-/// Parts of the names of the tests in each group.
+/// Parts of the names of the tests in each group. The first part that fits decides.
 const NAMES: &[(Group, &str)] = &[
     (Group::RealTime, "_in_real_time"),
     (Group::Simulations, "simulation::"),
     (Group::Simulations, "however_the_network_cuts_it"),
     (Group::Erlang, "erlang::"),
+    (Group::Load, "a_crowd_"),
+    (Group::Load, "a_hundred_thousand_"),
+    (Group::Load, "a_thousand_channels_finish"),
+    (Group::Load, "a_thousand_channels_in_axum"),
+    (Group::Load, "_50_000_"),
+    (Group::Load, "backlog::"),
+    (Group::Load, "::seeded::"),
+    (Group::Load, "leave_the_heap_as_it_was"),
+    (Group::Load, "a_node_warns_of_what_is_wrong"),
 ];
 
 impl Group {
     /// The arguments that select the group's tests, for nextest and for the test programs.
     pub(crate) fn filter(self) -> Vec<&'static str> {
-        match self {
-            Self::Ordinary => NAMES.iter().flat_map(|(_, name)| ["--skip", name]).collect(),
-            _ => NAMES.iter().filter(|(group, _)| *group == self).map(|(_, name)| *name).collect(),
-        }
+        let earlier = NAMES.iter().take_while(|(group, _)| *group != self).flat_map(|(_, name)| ["--skip", name]);
+        NAMES.iter().filter(|(group, _)| *group == self).map(|(_, name)| *name).chain(earlier).collect()
     }
 
-    /// Runs the tests of the group.
-    pub(crate) fn run(self, workspace: &Workspace) -> Result<Tally, Failure> {
-        if !workspace.is_built() {
-            build(workspace)?;
-        }
-        let mut runner = runner(workspace, "all()", |test| test.arg("--tests").args(SELECTION))?;
-        if !workspace.is_thorough {
-            runner.envs(schedules(SCHEDULES));
+    /// Runs the tests of the group in the programs of `scope`.
+    pub(crate) fn run(self, workspace: &Workspace, scope: Scope) -> Result<Tally, Failure> {
+        let mut runner = scope.programs(workspace)?.runner(workspace)?;
+        runner.envs(schedules(if workspace.is_thorough { ALL_SCHEDULES } else { SCHEDULES }));
+        if self == Self::Simulations && workspace.is_thorough {
+            // These are the long searches for planted bugs.
+            runner.arg("--include-ignored");
         }
         run(workspace, runner.args(self.filter()))
     }
 }
 
-/// Builds everything that tests run. With nextest it also writes the list of test programs: otherwise nextest would ask
-/// cargo, which waits while other builds run.
-pub(crate) fn build(workspace: &Workspace) -> Result<Tally, Failure> {
-    workspace.build_all()?;
-    if has_nextest(workspace)? {
-        list_programs(workspace, &[])?;
-    }
+/// Builds what plain `cargo xtask test` runs.
+pub(crate) fn build_product(workspace: &Workspace) -> Result<Tally, Failure> {
+    Scope::Crates.programs(workspace)?.build(workspace)?;
+    workspace.build_targets(PRODUCT_PROGRAMS.map(|name| format!("--bin={name}")))?;
     Ok(Tally::PASSED)
 }
 
-/// The command that runs tests. With nextest, `filterset` selects among the programs of [`list_programs`]; without it,
-/// `select` adds options to `cargo test`. Further arguments select tests by name.
-pub(crate) fn runner(
-    workspace: &Workspace,
-    filterset: &str,
-    select: impl FnOnce(&mut Command) -> &mut Command,
-) -> Result<Command, Failure> {
-    let threads = TESTS_PER_CORE * thread::available_parallelism().map_or(1, usize::from);
-    let threads = format!("--test-threads={threads}");
-    let mut runner;
-    if has_nextest(workspace)? {
-        runner = workspace.cargo(NEXTEST);
-        runner.arg("--binaries-metadata").arg(list_of_programs(workspace));
-        runner.args(["--filterset", filterset, "--no-fail-fast", &threads, "--"]);
-    } else {
-        runner = workspace.cargo(["test"]);
-        select(&mut runner).args(["--no-fail-fast", "--", &threads]);
-    }
-    Ok(runner)
+/// Builds what the other steps run.
+pub(crate) fn build_rest(workspace: &Workspace) -> Result<Tally, Failure> {
+    workspace.build_all()?;
+    TestPrograms::list_all(workspace)?;
+    Ok(Tally::PASSED)
 }
 
 /// Runs a command that runs Rust tests, and counts them.
@@ -116,25 +133,9 @@ pub(crate) fn run(workspace: &Workspace, runner: &mut Command) -> Result<Tally, 
 }
 
 /// The variables that make each simulation run `count` schedules, except those that the user has set.
-pub(crate) fn schedules(count: u32) -> impl Iterator<Item = (&'static str, String)> {
-    let names = ["HISTORY_SCHEDULES", "PRESENCE_SCHEDULES", "ROOMS_SCHEDULES"].into_iter();
+fn schedules(count: u32) -> impl Iterator<Item = (&'static str, String)> {
+    let names = ["HISTORY_SCHEDULES", "NETWORK_SCHEDULES", "PRESENCE_SCHEDULES", "ROOMS_SCHEDULES"].into_iter();
     names.filter(|name| env::var_os(name).is_none()).map(move |name| (name, count.to_string()))
-}
-
-/// Builds the test programs that the options in `targets` select, or all, and writes their list.
-pub(crate) fn list_programs(workspace: &Workspace, targets: &[String]) -> Result<(), Failure> {
-    let list = ["nextest", "list", "--cargo-quiet", "--list-type", "binaries-only", "--message-format", "json"];
-    let list = workspace.output(workspace.cargo(list).args(SELECTION).args(targets))?;
-    Ok(fs::write(list_of_programs(workspace), list)?)
-}
-
-/// Whether nextest is installed.
-pub(crate) fn has_nextest(workspace: &Workspace) -> Result<bool, Failure> {
-    Ok(workspace.try_run(&mut workspace.cargo(["nextest", "--version"]))?.0)
-}
-
-fn list_of_programs(workspace: &Workspace) -> PathBuf {
-    workspace.target.join("test-programs.json")
 }
 
 #[cfg(test)]

@@ -13,6 +13,18 @@ use cargo_metadata::{MetadataCommand, Package};
 /// The profile of published binaries and benchmarks. Its builds are slow, its programs fast.
 pub(crate) const PROFILE: &str = "published";
 
+/// The options with which each build for tests gets the same features, so that no crate is compiled twice.
+pub(crate) const SAME_FEATURES: [&str; 3] = ["--workspace", "--all-features", "--locked"];
+
+/// The name of the test programs of the protocol crates.
+pub(crate) const PROTOCOL_TESTS: &str = "protocol";
+
+/// The examples that suites start. Clippy checks that the others compile.
+const STARTED_EXAMPLES: [&str; 3] = ["board", "hello", "replay"];
+
+/// The compiler whose messages and instruction counts are recorded. `.github/workflows/test.yml` installs it.
+pub(crate) const PINNED_RUST: &str = "1.95";
+
 /// The project's folder, and settings for commands that run in it.
 #[derive(Clone, Debug)]
 pub(crate) struct Workspace {
@@ -158,10 +170,23 @@ impl Workspace {
         self.try_run(&mut self.nightly_cargo(&["--version"])).is_ok_and(|(found, _)| found)
     }
 
-    /// Builds all programs, tests and examples with the features of the tests. One set of features avoids compiling a
-    /// crate twice.
+    /// Whether the compiler is [`PINNED_RUST`].
+    pub(crate) fn has_pinned_rust(&self) -> Result<bool, Failure> {
+        let version = self.output(self.command("rustc").arg("--version"))?;
+        Ok(version.starts_with(format!("rustc {PINNED_RUST}.").as_bytes()))
+    }
+
+    /// Builds the targets that `options` select. It adds a small test program, so that cargo selects the features of
+    /// the tests, and reuses what was compiled with them.
+    pub(crate) fn build_targets(&self, options: impl IntoIterator<Item = String>) -> Result<(), Failure> {
+        let mut build = self.cargo(["build", "--test", PROTOCOL_TESTS]);
+        self.quiet().run(build.args(SAME_FEATURES).args(options)).map(drop)
+    }
+
+    /// Builds all programs and tests, and the examples that suites start.
     pub(crate) fn build_all(&self) -> Result<(), Failure> {
-        self.run(&mut self.cargo(["build", "--workspace", "--all-features", "--all-targets", "--locked"]))?;
+        let examples = STARTED_EXAMPLES.map(|name| format!("--example={name}"));
+        self.run(self.cargo(["build", "--bins", "--tests"]).args(SAME_FEATURES).args(examples))?;
         self.is_built.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -172,23 +197,19 @@ impl Workspace {
     }
 
     /// Builds a binary with overflow checks and assertions, like the tests, and returns its path.
-    ///
-    /// It also builds an example, so that cargo selects the features of the tests and reuses what was compiled with
-    /// them.
     pub(crate) fn build(&self, binary: &str) -> Result<PathBuf, Failure> {
         // Skips cargo if everything is already built. Cargo would wait for other builds, only to find that it has
         // nothing to do.
         if !self.is_built() {
-            let as_tests = ["build", "--quiet", "--workspace", "--all-features", "--example", "echo", "--bin", binary];
-            self.run(&mut self.cargo(as_tests))?;
+            self.build_targets([format!("--bin={binary}")])?;
         }
         Ok(self.target.join("debug").join(binary))
     }
 
     /// Builds an example as [`Self::build`] builds a binary, and returns its path.
     pub(crate) fn build_example(&self, example: &str) -> Result<PathBuf, Failure> {
-        if !self.is_built() {
-            self.run(&mut self.cargo(["build", "--quiet", "--workspace", "--all-features", "--example", example]))?;
+        if !self.is_built() || !STARTED_EXAMPLES.contains(&example) {
+            self.build_targets([format!("--example={example}")])?;
         }
         Ok(self.target.join("debug/examples").join(example))
     }

@@ -36,7 +36,9 @@ fn no_test_is_left_out() {
         let (tests, programs): (Vec<_>, Vec<_>) = package.targets.iter().partition(|target| target.is_test());
         let named = |name: &str| {
             let is_module = |source: String| source.lines().any(|line| line == format!("mod {name};"));
-            tests.iter().any(|test| test.name == name || is_module(read(&test.src_path)))
+            tests.iter().any(|test| {
+                test.name == name || test.src_path.file_stem() == Some(name) || is_module(read(&test.src_path))
+            })
         };
         let folder = package.manifest_path.parent().unwrap().join("tests");
         for entry in folder.read_dir_utf8().into_iter().flatten() {

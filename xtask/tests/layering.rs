@@ -194,8 +194,7 @@ fn refusals(rules: &CrateRules, imports: &[String]) -> Vec<String> {
 
 #[test]
 fn crates_import_only_what_the_table_allows() {
-    let wrong: Vec<String> =
-        CRATE_RULES.iter().flat_map(|rules| refusals(rules, &dependencies(rules.name))).collect();
+    let wrong: Vec<String> = CRATE_RULES.iter().flat_map(|rules| refusals(rules, &dependencies(rules.name))).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

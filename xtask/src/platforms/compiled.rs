@@ -10,9 +10,8 @@ use crate::workspace::{Failure, Workspace};
 /// that differs between these systems.
 const TRANSPORT: &[&str] = &["-p", "wingbeat-transport"];
 
-/// The packages to check for Windows. It differs most from Linux, so the check includes the examples, and the tests of
-/// the system-specific code.
-const WINDOWS: &[&str] = &["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-transport", "--all-targets"];
+/// The packages to check for Windows, which differs most from Linux: the program, with the libraries that it uses.
+const WINDOWS: &[&str] = &["-p", "wingbeat-cli"];
 
 /// Everything that the GitHub workflow tests on macOS and Windows.
 const ALL_PORTABLE: &[&str] =
@@ -24,8 +23,8 @@ const WASM: &[&str] = &["-p", "wingbeat-websocket", "-p", "wingbeat-phoenix", "-
 const TARGETS: &[(&str, &[&str], &[&str])] = &[
     ("aarch64-apple-darwin", TRANSPORT, ALL_PORTABLE),
     ("x86_64-pc-windows-msvc", WINDOWS, ALL_PORTABLE),
-    ("x86_64-unknown-freebsd", TRANSPORT, TRANSPORT),
-    ("armv7-unknown-linux-gnueabihf", TRANSPORT, &["-p", "wingbeat"]),
+    ("x86_64-unknown-freebsd", &[], TRANSPORT),
+    ("armv7-unknown-linux-gnueabihf", &[], &["-p", "wingbeat"]),
     (super::wasm::TARGET, WASM, WASM),
 ];
 
@@ -40,13 +39,17 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
     let libraries: Vec<_> = in_c.filter_map(|package| package.links.as_ref()).collect();
     let (mut tally, mut failures) = (Tally::default(), Vec::new());
     for &(target, usual, thorough) in TARGETS {
+        let packages = if workspace.is_thorough { thorough } else { usual };
+        if packages.is_empty() {
+            continue;
+        }
         let Some(toolchain) = Toolchain::with_target(workspace, target)? else {
             tally += skip(target);
             continue;
         };
         let mut clippy = toolchain
             .cargo(workspace, &["clippy", "--quiet", "--keep-going", "--target", target, "--all-features", "--locked"]);
-        clippy.args(if workspace.is_thorough { thorough } else { usual });
+        clippy.args(packages);
         // Cargo skips a package's build script if the configuration has a setting for the library that the package
         // links.
         clippy.args(libraries.iter().map(|library| format!("--config=target.{target}.{library}.rustc-link-lib=[]")));

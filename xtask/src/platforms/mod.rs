@@ -26,8 +26,6 @@ fn run_emulated(
 ) -> Result<Tally, Failure> {
     test.args(["--quiet", "--lib", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
     test.args(packages.iter().flat_map(|package| ["-p", package])).arg("--");
-    // The simulations make no system calls, so a twentieth of their random schedules is enough under an emulator.
-    test.envs(unit_tests::schedules(500));
     let mut tally = Tally::default();
     for (name, reason) in exceptions {
         tally += Tally::skip(name, reason);
