@@ -14,28 +14,62 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: 0
+  # Lints, the compiler's messages and instruction counts depend on the version. `PINNED_RUST` in xtask has the same one.
+  PINNED_RUST: "1.95"
 
 jobs:
+  # Divides the steps of `.ci/run` among jobs, and adds the steps that need a build of their own.
+  plan:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: dtolnay/rust-toolchain@master
+        with:
+          toolchain: ${{ env.PINNED_RUST }}
+      - uses: Swatinem/rust-cache@v2
+      - id: list
+        shell: bash
+        run: |
+          jobs=$(cargo xtask test --list-jobs | jq --raw-input --null-input --compact-output '[inputs, "guard", "features wasm"]')
+          echo "jobs=$jobs" >>"$GITHUB_OUTPUT"
+
   # Debian, because the tests install brokers, proxies and Chromium under the names of its packages.
   linux:
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: ${{ fromJSON(needs.plan.outputs.jobs) }}
     runs-on: ubuntu-latest
     container:
       image: node:20-bookworm
       options: --init --shm-size 1g
-    timeout-minutes: 90
+    timeout-minutes: 45
     steps:
       # The check of the book reads the pages of earlier releases.
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - uses: dtolnay/rust-toolchain@stable
+      - uses: dtolnay/rust-toolchain@master
         with:
+          toolchain: ${{ env.PINNED_RUST }}
           components: clippy, rustfmt
+      - uses: taiki-e/install-action@nextest
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.steps }}
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+          workspaces: |
+            .
+            fuzz
       # The files belong to another user than the one in the container.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: cargo xtask test ${{ matrix.steps }}
 
-  # The tests that need no broker, proxy or browser.
+  # The tests that need no broker, proxy or browser, with the latest compiler.
   desktop:
     strategy:
       fail-fast: false
@@ -46,8 +80,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
       - run: >-
-          cargo test --locked --all-features --no-fail-fast
+          cargo test --locked --no-fail-fast
           -p wingbeat-websocket -p wingbeat-phoenix -p wingbeat-transport -p wingbeat-channels -p wingbeat-client
           -p wingbeat-channels-client -p wingbeat-inspector -p wingbeat-rooms -p wingbeat-supabase -p wingbeat
           -p wingbeat-base -p wingbeat-jwt -p wingbeat-chat
@@ -64,5 +99,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
       # This installs the compiler that `rust-version` in Cargo.toml names.
-      - run: cargo xtask test --all oldest
+      - run: cargo xtask test oldest
