@@ -88,6 +88,12 @@ fn mdbook(workspace: &Workspace) -> Result<PathBuf, Failure> {
             return Ok(program);
         }
     }
+    // conda-forge has it built, which saves minutes.
+    let mut download = workspace.command("micromamba");
+    download.args(["create", "--quiet", "--yes", "--channel", "conda-forge", &format!("mdbook={MDBOOK_VERSION}")]);
+    if workspace.quiet().run(download.arg("--prefix").arg(&root)).is_ok() {
+        return Ok(installed);
+    }
     // Optimisation and mdBook's own server would only make the installation longer.
     let mut install = workspace.cargo(["install", "mdbook", "--locked", "--debug", "--version", MDBOOK_VERSION]);
     workspace.run(install.args(["--no-default-features", "--features", "search", "--root"]).arg(root))?;
