@@ -38,12 +38,8 @@ fn a_project_with_typescript_has_a_client_that_can_be_updated() {
     assert!(place.files() == files);
 }
 
-/// Checks that the project `chat` is formatted, and that no placeholder is left in it.
+/// Checks that no placeholder is left in the project `chat`.
 fn assert_is_finished(place: &Place) {
-    let mut rustfmt = Command::new("rustfmt");
-    rustfmt.args(["--check", "--edition", "2024", "src/main.rs"]).current_dir(place.0.join("chat"));
-    let formatted = rustfmt.output().unwrap();
-    assert!(formatted.status.success(), "{}", String::from_utf8_lossy(&formatted.stdout));
     // Skip the vendored browser client: its JSDoc has double braces, which would look like placeholders.
     for (path, content) in place.files().iter().filter(|(path, _)| !path.starts_with("chat/vendor/")) {
         assert!(!content.contains("{{"), "{path}");

@@ -121,6 +121,7 @@ fn restart(signal: &str, clients: usize) -> (Tally, Duration, bool) {
 fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
     const CLIENTS: usize = 300;
 
+    let _ = wingbeat::transport::raise_open_files_limit();
     let (tally, took, is_in_order) = restart("TERM", CLIENTS);
     assert!(is_in_order && took < DEADLINE, "{took:?}");
     assert_eq!(tally.restarts.into_inner(), CLIENTS, "each got 1012 before the end");

@@ -46,6 +46,8 @@ pub fn serve_with(threads: usize, options: MountOptions) -> TestServer {
 }
 
 pub fn serve_at(address: SocketAddr, threads: usize, options: MountOptions) -> TestServer {
+    // Tests share their process, and many systems allow it only 1,024 open files by default.
+    let _ = wingbeat_transport::raise_open_files_limit();
     serve_config(Config::new().with_listen(address).with_threads(threads), options)
 }
 

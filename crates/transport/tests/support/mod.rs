@@ -58,6 +58,8 @@ pub(crate) struct TestServer {
 
 impl TestServer {
     pub(crate) fn start(server: Server) -> Self {
+        // Tests share their process, and many systems allow it only 1,024 open files by default.
+        let _ = wingbeat_transport::raise_open_files_limit();
         Self::of(server.start(not_found()).expect("a loopback port"))
     }
 
