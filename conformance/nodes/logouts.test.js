@@ -14,6 +14,9 @@ import { spareTime } from "./spare-time.js";
 /** How long the node may need after the network has returned, in milliseconds of spare time. */
 const WITHIN = 5_000;
 
+/** How long each cut lasts, in seconds. */
+const CUTS = [3, process.env.WINGBEAT_ALL ? 60 : 15];
+
 /** Joins a topic with the npm package `phoenix`. Adds each end of the channel or the connection to `ends`. */
 async function join(t, node, uid, ends) {
   const socket = connect(0, node.address, uid);
@@ -30,7 +33,7 @@ async function join(t, node, uid, ends) {
 // The tests mostly wait, so they run at the same time.
 describe("a node catches up on logouts", { concurrency: true }, () => {
   for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
-    test(`after cuts of 3 s and 60 s from ${name}`, { skip, timeout: 300_000 }, async (t) => {
+    test(`after cuts of ${CUTS.join(" s and ")} s from ${name}`, { skip, timeout: 300_000 }, async (t) => {
       const broker = await Broker.start(t, name);
       const start = async (url) => (await Cluster.start(t, 1, name, url)).nodes[0];
       const sender = await start(broker.url);
@@ -42,7 +45,7 @@ describe("a node catches up on logouts", { concurrency: true }, () => {
         const relay = await FaultyProxy.start(broker.url, t);
         const [node, ends, expected] = [await start(relay.reroute(broker.url)), [], []];
         const bystander = await join(t, node, "bystander", ends);
-        for (const seconds of [3, 60]) {
+        for (const seconds of CUTS) {
           const [ann, bob] = ["ann", "bob"].map((user) => `${user}-${fault}-${seconds}`);
           const users = [await join(t, node, ann, ends), await join(t, node, bob, ends)];
           relay[fault]();

@@ -149,6 +149,11 @@ pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     node
 }
 
+/// The variable that tells a suite with brokers how much to run.
+fn size(workspace: &Workspace) -> &'static str {
+    if workspace.is_thorough { "WINGBEAT_ALL" } else { "FEW_BROKERS" }
+}
+
 /// A command that runs a program of the npm packages in `conformance`.
 pub(crate) fn npm_tool(workspace: &Workspace, name: &str) -> Command {
     workspace.command(workspace.root.join("conformance/node_modules/.bin").join(name))
@@ -203,10 +208,9 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
         node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_BINARY", &binary).envs(install::browser_for_pages());
         node
     };
-    let size = if workspace.is_thorough { "WINGBEAT_ALL" } else { "FEW_BROKERS" };
     let mut outcomes = Vec::new();
     for suite in ["kit", "nodes", "promises"] {
-        outcomes.push(workspace.try_run(command(suite).env(size, "1"))?);
+        outcomes.push(workspace.try_run(command(suite).env(size(workspace), "1"))?);
     }
     if workspace.is_thorough && std::env::var_os("WINGBEAT_BROKERS").is_none() {
         // PostgreSQL has no routing by topic.
@@ -219,11 +223,10 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
 }
 
 /// Tests `wingbeat serve` with the options of the standalone server. `--all` runs the webhook's tests with many users
-/// on every broker.
+/// on every broker, and a million notes on small ones.
 pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "standalone");
-    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?)
-        .envs((!workspace.is_thorough).then_some(("FEW_BROKERS", "1")));
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env(size(workspace), "1");
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
@@ -301,6 +304,7 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     // After a failure, the timers of Yjs clients could keep Node.js running.
     let mut node = node_test(workspace, "browser");
     node.arg("--test-force-exit").args(tests_except(workspace, "conformance/browser", &CHAT_TESTS)?);
+    node.envs((!workspace.is_thorough).then_some(("FEW_BROKERS", "1")));
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     node.env("ASSISTANT_EXAMPLE", workspace.build("assistant")?).env("EDITOR_EXAMPLE", workspace.build("editor")?);
     node.env("DASHBOARD_EXAMPLE", workspace.build("dashboard")?)

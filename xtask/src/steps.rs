@@ -123,7 +123,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("tools-timed", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Tools),
         "the Rust tests outside the crates that need the real clock"),
     Step::new("load", Waits, |workspace| Group::Load.run(workspace, Scope::All),
-        "the Rust tests with crowds and floods").uses(&[BROKERS, POSTGRES]),
+        "the Rust tests that take many seconds: crowds, floods and repetitions").uses(&[BROKERS, POSTGRES]),
     Step::new("doctest", Computes, doc_tests,
         "the examples in the documentation"),
     Step::new("fmt", Computes, |workspace| cargo(workspace, "fmt --all -- --check --color never"),

@@ -26,8 +26,8 @@ const REST: &[Stage] = &[
     &[
         &["clippy", "doc", "doctest", "package", "features", "mistakes", "scripts", "documents", "projects"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
-        &["tools", "load", "simulations", "book"],
-        &["erlang", "client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
+        &["tools", "load", "erlang", "simulations", "book"],
+        &["client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default

@@ -54,7 +54,7 @@ pub(crate) enum Group {
     Ordinary,
     /// Tests that need the real clock, and can fail if other work delays them.
     RealTime,
-    /// Tests with crowds or floods, each of which takes many seconds.
+    /// Tests that take many seconds: crowds, floods, and repetitions of other tests.
     Load,
     /// Tests that compute thousands of seeded schedules.
     Simulations,
@@ -68,7 +68,15 @@ const NAMES: &[(Group, &str)] = &[
     (Group::Simulations, "simulation::"),
     (Group::Simulations, "however_the_network_cuts_it"),
     (Group::Erlang, "erlang::"),
-    (Group::Load, "a_crowd_"),
+    (Group::Load, "a_crowd_returns_"),
+    (Group::Load, "a_crowd_of_joins"),
+    (Group::Load, "a_crowd_on_a_slow_link"),
+    (Group::Load, "a_day_on_an_unreliable_network"),
+    (Group::Load, "cannot_remember_more_of_its_kicks"),
+    (Group::Load, "waits_for_too_many_changes"),
+    (Group::Load, "the_same_over_both_transports"),
+    (Group::Load, "ranges_of_corks_"),
+    (Group::Load, "as_bsd::"),
     (Group::Load, "a_hundred_thousand_"),
     (Group::Load, "a_thousand_channels_finish"),
     (Group::Load, "a_thousand_channels_in_axum"),

@@ -170,8 +170,11 @@ impl Workspace {
         self.try_run(&mut self.nightly_cargo(&["--version"])).is_ok_and(|(found, _)| found)
     }
 
-    /// Whether the compiler is [`PINNED_RUST`].
+    /// Whether the compiler is [`PINNED_RUST`]. Fails if the workflow pins another one, because it would skip steps.
     pub(crate) fn has_pinned_rust(&self) -> Result<bool, Failure> {
+        if let Some(other) = std::env::var("PINNED_RUST").ok().filter(|version| version != PINNED_RUST) {
+            return Err(Failure(format!("expected {PINNED_RUST} in the variable PINNED_RUST, found {other}")));
+        }
         let version = self.output(self.command("rustc").arg("--version"))?;
         Ok(version.starts_with(format!("rustc {PINNED_RUST}.").as_bytes()))
     }

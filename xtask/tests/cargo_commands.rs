@@ -1,6 +1,7 @@
 //! Checks that the ordinary commands of cargo do what the README says.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::sources::{METADATA, built_crates, read, rust_files};
 
@@ -29,31 +30,29 @@ fn the_tests_of_a_crate_turn_on_all_its_features() {
 }
 
 /// Checks that every test runs. A file in `tests` must be a module of another test program, such as `tests/all.rs`, or
-/// a program itself. A binary with `test = false` must have no tests.
+/// a program itself. A target with `test = false` must have no tests.
 #[test]
 fn no_test_is_left_out() {
     for package in &METADATA.packages {
         let (tests, programs): (Vec<_>, Vec<_>) = package.targets.iter().partition(|target| target.is_test());
-        let named = |name: &str| {
-            let is_module = |source: String| source.lines().any(|line| line == format!("mod {name};"));
-            tests.iter().any(|test| {
-                test.name == name || test.src_path.file_stem() == Some(name) || is_module(read(&test.src_path))
-            })
-        };
-        let folder = package.manifest_path.parent().unwrap().join("tests");
-        for entry in folder.read_dir_utf8().into_iter().flatten() {
-            let path = entry.unwrap().into_path();
-            if path.extension() == Some("rs") || path.join("main.rs").exists() {
-                assert!(named(path.file_stem().unwrap()), "{path} is no module of all.rs, and no test of its own");
-            }
+        let folder = package.manifest_path.with_file_name("tests");
+        let files = if folder.exists() { rust_files(folder.as_ref()) } else { Vec::new() };
+        let sources: String = files.iter().map(read).collect();
+        for file in files.iter().filter(|file| tests.iter().all(|test| test.src_path != **file)) {
+            let module = if file.ends_with("mod.rs") { file.parent().unwrap() } else { file };
+            let is_declared = sources.contains(&format!("mod {};", module.file_stem().unwrap().display()));
+            assert!(is_declared || !has_tests(file), "{} is neither a module nor a test program", file.display());
         }
-        for program in programs.iter().filter(|target| target.is_bin() && !target.test) {
+        for program in programs.iter().filter(|target| (target.is_bin() || target.is_lib()) && !target.test) {
             let folder = program.src_path.parent().unwrap();
-            let shares_folder = folder.ends_with("bin") || folder.join("lib.rs").exists();
+            let shares_folder = folder.ends_with("bin") || (program.is_bin() && folder.join("lib.rs").exists());
             for file in rust_files(if shares_folder { program.src_path.as_ref() } else { folder.as_ref() }) {
-                let has_tests = ["#[test]", "#[tokio::test"].iter().any(|mark| read(&file).contains(mark));
-                assert!(!has_tests, "{} has tests, but its program has `test = false`", file.display());
+                assert!(!has_tests(&file), "{} has tests, but its target has `test = false`", file.display());
             }
         }
     }
+}
+
+fn has_tests(file: &Path) -> bool {
+    ["#[test]", "#[tokio::test"].iter().any(|attribute| read(file).contains(attribute))
 }
