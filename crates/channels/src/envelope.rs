@@ -39,7 +39,11 @@ pub struct TooLarge {
 }
 
 impl TooLarge {
-    pub(crate) fn check(what: &'static str, bytes: usize, max: usize) -> Result<(), Self> {
+    /// Compares a size with its limit, both in bytes. `what` begins the error's text, as in "an entry".
+    ///
+    /// # Errors
+    /// `bytes` is greater than `max`.
+    pub fn check(what: &'static str, bytes: usize, max: usize) -> Result<(), Self> {
         if bytes > max { Err(Self { what, bytes, max }) } else { Ok(()) }
     }
 }

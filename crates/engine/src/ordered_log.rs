@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{
+    AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog,
+};
 
 use crate::subscriptions::Subscriptions;
 
@@ -27,6 +29,21 @@ impl SharedLog for OrderedLog {
             self.subscriptions.wait_for_unawaited().await;
             self.log.append_new(id, entry).await
         })
+    }
+
+    fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
+        Box::pin(async move {
+            self.subscriptions.wait_for_unawaited().await;
+            self.log.append_many(entries).await
+        })
+    }
+
+    fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        self.log.trim(first)
+    }
+
+    fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
+        self.log.capacity()
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {

@@ -57,7 +57,7 @@ pub trait Adapter: Send + Sync + 'static {
     fn shutdown(&self);
 
     /// The largest envelope that the broker carries, in bytes. Default: 1 MiB. A larger broadcast is an error, and no
-    /// client gets it.
+    /// client gets it. The answer may change when the adapter learns the limits of its broker.
     fn max_envelope_bytes(&self) -> usize {
         DEFAULT_MAX_ENVELOPE_BYTES
     }
@@ -275,6 +275,9 @@ pub enum AdapterError {
     /// An error of the broker.
     #[error(transparent)]
     Engine(Box<dyn std::error::Error + Send + Sync>),
+    /// The broker has no space for an entry of the shared log. Contains the broker's own error.
+    #[error("the broker is full: {0}")]
+    BrokerFull(Box<dyn std::error::Error + Send + Sync>),
 }
 
 wingbeat_base::debug_as_sentence!(AdapterError);

@@ -43,4 +43,4 @@ pub(crate) use subsystem::Subsystem;
 pub(crate) use survey::Surveys;
 
 pub use crate::envelope::{Envelope, EnvelopeError, TooLarge};
-pub use crate::history::{LogBounds, LogEntry, LogLimits};
+pub use crate::history::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};

@@ -4,13 +4,13 @@
 use bytes::Bytes;
 
 use super::adapter::{AdapterError, BoxFuture};
-use crate::history::{LogBounds, LogEntry, LogLimits};
+use crate::history::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 
 /// A log in a broker: every node reads what any node appends, in the same order. It carries the messages of topics with
 /// [history](crate::Endpoint::with_history).
 ///
-/// Workers do not call these methods, so they may wait. An error means that the broker is unreachable: the caller tries
-/// again later.
+/// Workers do not call these methods, so they may wait. After an error the caller tries again later, except after
+/// [`AdapterError::TooLarge`].
 pub trait SharedLog: Send + Sync + 'static {
     /// Appends an entry, unless one with the same `id` was appended within the last two minutes. Returns `Ok` in both
     /// cases. If a node waits for each answer before it appends again, its entries must keep their order.
@@ -30,6 +30,44 @@ pub trait SharedLog: Send + Sync + 'static {
     /// As [`append`](Self::append).
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
         Box::pin(async move { self.append(id, entry).await.map(|()| false) })
+    }
+
+    /// Appends the first of `entries`, and as many of the next ones as can share its round trip and its commit. Returns
+    /// what [`append_new`](Self::append_new) would return for each of these. The default appends only the first.
+    ///
+    /// The caller passes the remaining entries again. The broker may already have any of them, so after a failure the
+    /// entries of one call may change their order.
+    ///
+    /// # Errors
+    /// The broker did not confirm the first entry. The error is [`AdapterError::TooLarge`] if the broker can never
+    /// store that entry, and [`AdapterError::BrokerFull`] if it has no space now.
+    fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
+        Box::pin(async move {
+            let Some(NewEntry { id, entry, .. }) = entries.into_iter().next() else { return Ok(Vec::new()) };
+            Ok(vec![self.append_new(id, entry).await?])
+        })
+    }
+
+    /// Drops the entries before the offset `first`, which no node needs any more. Their ids stay known. This should
+    /// also work while the broker is full. The default drops nothing, so the log then grows up to its limits.
+    ///
+    /// Does nothing if the log has no entry at `first`. The log therefore never becomes empty, and a late call spares
+    /// a shorter log that has replaced this one.
+    ///
+    /// # Errors
+    /// The broker is unreachable. It may have dropped some of the entries.
+    fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        let _ = first;
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// How much the broker can store. Nodes choose the [limits](Self::set_limits) of the log to fit, and ask again from
+    /// time to time. The default knows no limit.
+    ///
+    /// # Errors
+    /// The broker is unreachable.
+    fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
+        Box::pin(std::future::ready(Ok(LogCapacity::default())))
     }
 
     /// The range of entries that the broker has now.

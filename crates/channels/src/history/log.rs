@@ -22,6 +22,40 @@ pub struct LogEntry {
     pub entry: Bytes,
 }
 
+/// An entry that a node wants to [append](crate::pubsub::SharedLog::append_many). An adapter may ignore its flags.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NewEntry {
+    /// The number by which the broker recognises a repeated append.
+    pub id: u64,
+    /// The bytes to append.
+    pub entry: Bytes,
+    /// Whether only this node uses the id, and only until the entry is confirmed. If the first attempt succeeds, the
+    /// broker need not remember such an id.
+    pub has_private_id: bool,
+    /// Whether the entry belongs to a checkpoint after which the node [trims](crate::pubsub::SharedLog::trim) more than
+    /// it has added. A full broker should accept such an entry if it can.
+    pub frees_space: bool,
+}
+
+impl NewEntry {
+    /// Creates an entry whose flags are `false`.
+    #[must_use]
+    pub const fn new(id: u64, entry: Bytes) -> Self {
+        Self { id, entry, has_private_id: false, frees_space: false }
+    }
+}
+
+/// How much a broker can store. `None` means that there is no limit, or that the adapter does not know it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogCapacity {
+    /// The space that the log shares with the broker's other data, in bytes. By default, nodes use up to half of it.
+    pub broker_bytes: Option<usize>,
+    /// The size at which the broker drops the oldest entries even if nodes set higher [limits](LogLimits), in bytes.
+    pub log_bytes: Option<usize>,
+}
+
 /// How much of a log a broker has to keep. The limits do not include the broker's own overhead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

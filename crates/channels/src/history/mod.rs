@@ -61,7 +61,7 @@ pub use entry::log_entry;
 pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 #[cfg(feature = "testing")]
 pub use fuzzing::read_notes;
-pub use log::{LogBounds, LogEntry, LogLimits};
+pub use log::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
 pub use options::History;
 pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};

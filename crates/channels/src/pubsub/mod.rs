@@ -31,7 +31,7 @@ pub(crate) use self::histories::{Histories, NoSharedLog};
 pub(crate) use self::sending::sendable;
 pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
-    Inbound, InboundError, Leases, LogBounds, LogEntry, LogLimits, SharedLog, TooLarge,
+    Inbound, InboundError, Leases, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
 };
 use crate::cluster::{Cluster, Extension, Subsystem, Surveys};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};

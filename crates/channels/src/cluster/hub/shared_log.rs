@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::cluster::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
+use crate::cluster::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, NewEntry, SharedLog};
 
 /// How long the log remembers the id of an entry, to ignore a retry with the same id, as [`SharedLog::append`]
 /// requires.
@@ -37,8 +37,8 @@ struct HubLogState {
 }
 
 impl HubLogState {
-    /// Appends an entry, unless its id is known.
-    fn append(&mut self, id: u64, entry: Bytes, now: Instant) {
+    /// Appends an entry, unless its id is known. Returns whether it has appended the entry.
+    fn append(&mut self, id: u64, entry: Bytes, now: Instant) -> bool {
         while let Some((since, oldest)) = self.known.front().copied()
             && now.duration_since(since) > KNOWN_FOR
         {
@@ -46,19 +46,28 @@ impl HubLogState {
             self.ids.remove(&oldest);
         }
         if !self.ids.insert(id) {
-            return;
+            return false;
         }
         self.known.push_back((now, id));
         self.last += 1;
         self.bytes += entry.len();
         self.entries.push_back(entry);
+        true
     }
 
     /// Drops the oldest entries beyond `max_bytes`. The newest always stays.
-    fn trim(&mut self, max_bytes: usize) {
+    fn shrink_to(&mut self, max_bytes: usize) {
         while self.bytes > max_bytes && self.entries.len() > 1 {
-            self.bytes -= self.entries.pop_front().map_or(0, |entry| entry.len());
+            self.drop_oldest();
         }
+    }
+
+    fn drop_oldest(&mut self) {
+        self.bytes -= self.entries.pop_front().map_or(0, |entry| entry.len());
+    }
+
+    fn first(&self) -> u64 {
+        self.last + 1 - self.entries.len() as u64
     }
 }
 
@@ -78,7 +87,7 @@ impl HubEntries {
 
     fn after(&self, after: u64) -> Vec<LogEntry> {
         let kept = self.kept.lock();
-        let first = kept.last + 1 - kept.entries.len() as u64;
+        let first = kept.first();
         let read = (after + 1).saturating_sub(first) as usize;
         (first + read as u64..)
             .zip(kept.entries.range(read.min(kept.entries.len())..))
@@ -95,13 +104,28 @@ impl HubLog {
 
 impl SharedLog for HubLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(async move { self.append_many(vec![NewEntry::new(id, entry)]).await.map(drop) })
+    }
+
+    fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         Box::pin(async move {
             self.check()?;
             let mut kept = self.entries.kept.lock();
-            kept.append(id, entry, Instant::now());
-            kept.trim(self.max_bytes.load(Ordering::Relaxed));
+            let are_new = entries.into_iter().map(|new| kept.append(new.id, new.entry, Instant::now())).collect();
+            kept.shrink_to(self.max_bytes.load(Ordering::Relaxed));
             drop(kept);
             self.entries.wake();
+            Ok(are_new)
+        })
+    }
+
+    fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(async move {
+            self.check()?;
+            let mut kept = self.entries.kept.lock();
+            while kept.first() < first && first <= kept.last {
+                kept.drop_oldest();
+            }
             Ok(())
         })
     }
@@ -110,7 +134,7 @@ impl SharedLog for HubLog {
         Box::pin(async move {
             self.check()?;
             let kept = self.entries.kept.lock();
-            Ok(LogBounds { first: kept.last + 1 - kept.entries.len() as u64, last: kept.last })
+            Ok(LogBounds { first: kept.first(), last: kept.last })
         })
     }
 
