@@ -54,6 +54,8 @@ pub struct LogCapacity {
     pub broker_bytes: Option<usize>,
     /// The size at which the broker drops the oldest entries even if nodes set higher [limits](LogLimits), in bytes.
     pub log_bytes: Option<usize>,
+    /// The size of the largest entry that the broker stores, in bytes.
+    pub entry_bytes: Option<usize>,
 }
 
 /// How much of a log a broker has to keep. The limits do not include the broker's own overhead.
