@@ -4,6 +4,7 @@
 mod batches;
 mod presence;
 mod retries;
+mod shared_log;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

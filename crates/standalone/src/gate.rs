@@ -93,13 +93,11 @@ async fn check_revocation(
         let text = "a token would outlast its revocation: let tokens expire sooner, or raise --revoke-for";
         WARNING.call_once(|| tracing::warn!(sub, ?revoke_for, "{text}"));
     }
-    endpoint.check_revocation(sub, issued_at).await.inspect_err(|refusal| match refusal.retry_after() {
-        None => tracing::info!(sub, "refused a JWT: the token is revoked"),
-        Some(_) => tracing::info!(
+    endpoint.check_revocation(sub, issued_at).await.inspect_err(|refusal| { if refusal.retry_after().is_some() { tracing::info!(
             sub,
             "refused a JWT: this node has not yet read the revocations from the broker; if the broker cannot keep a \
-             shared log, use --revoke-for off"
-        ),
+                 shared log, use --revoke-for off"
+        ); }
     })
 }
 

@@ -29,11 +29,12 @@ pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
 use presence::PageRequest;
 use request::{ApiMessage, InvalidField};
+use wingbeat_phoenix::events;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
 
-use crate::cluster::BatchMessage;
+use crate::cluster::{AppendError, BatchMessage};
 use crate::handle::EndpointHandle;
-use crate::handle::revocations::{self, Revocation};
+use crate::history::{self, Revocation};
 use crate::limits::{Rate, RateLimits, rate};
 use crate::pubsub::{BatchAttempt, BatchError};
 use crate::telemetry::{self, PeerIp};
@@ -200,7 +201,10 @@ impl Api {
             None => send(BatchAttempt::default())?,
         };
         let Some(confirmed) = confirmed else { return Ok(()) };
-        confirmed.await.ok().and_then(Result::ok).ok_or(BatchError::Unconfirmed)?;
+        confirmed.await.unwrap_or(Err(AppendError::Unconfirmed)).map_err(|error| match error {
+            AppendError::Unconfirmed => BatchError::Unconfirmed,
+            AppendError::TooLarge(error) => error.into(),
+        })?;
         if let Some(call) = keyed {
             self.recent.lock().handle_confirmed(call);
         }
@@ -210,18 +214,27 @@ impl Api {
     /// Revokes the tokens of `id`, and disconnects its clients. Returns only when the broker has the revocation, and
     /// late enough that a token which the caller signs afterwards is valid.
     async fn revoke(&self, id: &str) -> Result<(), ApiFailure> {
-        if !self.handle.has_space_for_revocation() {
-            let mib = revocations::MAX_BYTES >> 20;
-            return Err(ApiFailure::unavailable(format!(
-                "the revocations have reached their limit of {mib} MiB; to log out all users, replace the key of their tokens"
-            )));
-        }
-        let revocation = Revocation::now();
-        self.send(revocation.messages(id), None).await?;
+        let feed = self.handle.pubsub().histories().expect("the route comes with the history of revocations").feed();
+        let now = history::now();
+        feed.check_revocation_space(id, now).map_err(|error| ApiFailure::unavailable(error.to_string()))?;
+        let revocation = Revocation::at(now.wall);
+        let nothing = serde_json::value::to_raw_value(&serde_json::Map::new()).expect("an empty object");
+        // The logout follows the revocation in the shared log, so a node closes every connection that it accepted
+        // before it received the revocation.
+        let messages = vec![
+            BatchMessage {
+                topic: Revocation::topic(id),
+                event: Revocation::EVENT.into(),
+                payload: revocation.payload(),
+            },
+            BatchMessage { topic: id.into(), event: events::DISCONNECT.into(), payload: nothing },
+        ];
+        self.send(messages, None).await?;
+        feed.handle_confirmed_revocation(id, revocation, history::now());
         // The messages of the revocation include a logout, but a node that falls behind the shared log skips that one.
         // So also send a logout outside the shared log: a node that misses this kind fetches it from the other nodes.
         self.handle.disconnect(id)?;
-        tokio::time::sleep(revocation.time_until_next_second()).await;
+        tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
         Ok(())
     }
 

@@ -57,7 +57,7 @@ impl ApiOptions {
     /// Adds the route `/revoke`, which disconnects an id, and revokes its earlier tokens for the time `lasting`. Your
     /// `connect` must call [`check_revocation`](crate::EndpointHandle::check_revocation). Default: no such route.
     ///
-    /// The server keeps the revocations in a [history](crate::Endpoint::with_history). So a broker must have a shared
+    /// Revocations travel between nodes as a [history](crate::Endpoint::with_history). So a broker must have a shared
     /// log, and a server without a broker forgets the revocations when it stops. A node without an API key keeps them,
     /// too. When they take 24 MiB, the route answers 503.
     #[must_use]

@@ -1,5 +1,5 @@
-//! Connects a node to the shared log: a thread makes the calls that the [`Outbox`] and the [`SharedLogReader`] ask for,
-//! and gives them the results.
+//! Connects a node to the shared log: a thread makes the calls that the [`Outbox`], the [`SharedLogReader`] and the
+//! [`LogUpkeep`] ask for, and gives them the results.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep_until, timeout, timeout_at};
-use wingbeat_base::{LogThrottle, random_bytes};
+use wingbeat_base::{LogThrottle, random_bytes, warn_throttled};
+use wingbeat_phoenix::Topic;
 
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
 use super::nodes::Nodes;
@@ -16,7 +17,10 @@ use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
-use crate::history::{Feed, KEPT_FOR, LogLimits, LogMessage, Loss, Outbox, ReadStep, SendStep, SharedLogReader, now};
+use crate::envelope::TooLarge;
+use crate::history::{
+    Feed, LogMessage, LogUpkeep, Loss, NewEntry, Outbox, ReadStep, SendStep, SharedLogReader, UpkeepStep, now,
+};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the broker's next confirmation. The time is short, because the program is about to end,
@@ -26,20 +30,27 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 /// The time between two warnings that the node has given up appending messages, or has fallen behind the shared log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// The limits of the log for messages that the broker appends itself, such as broadcasts from SQL. They need space
-/// until all nodes have read them, even if no history keeps them.
-const BROKER_LIMITS: LogLimits = LogLimits::new(KEPT_FOR, 64 << 20);
+/// How long the broker may take to name the log's bounds. A shutdown waits for this answer.
+const BOUNDS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long the broker may take to name its capacity, or to trim the log.
+const UPKEEP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Tells the sender of a message whether the broker has appended it to the shared log.
-type ConfirmSender = oneshot::Sender<Result<(), Unconfirmed>>;
+type ConfirmSender = oneshot::Sender<Result<(), AppendError>>;
 
 /// Receives whether the broker has appended a message to the shared log. Closes without a result if the adapter is
 /// closed.
-pub(crate) type ConfirmReceiver = oneshot::Receiver<Result<(), Unconfirmed>>;
+pub(crate) type ConfirmReceiver = oneshot::Receiver<Result<(), AppendError>>;
 
-/// The broker has not confirmed a message in time.
+/// Why the node has stopped trying to append a message.
 #[derive(Debug)]
-pub(crate) struct Unconfirmed;
+pub(crate) enum AppendError {
+    /// The broker has not confirmed the message in time.
+    Unconfirmed,
+    /// The broker can never store the message.
+    TooLarge(TooLarge),
+}
 
 /// Delivers the messages that the driver has read from the shared log to this node's tasks and workers.
 pub(crate) trait Destination: Send + 'static {
@@ -51,14 +62,15 @@ pub(crate) trait Destination: Send + 'static {
 
     /// The node has [fallen behind](Loss::Behind) the log.
     fn handle_fallen_behind(&self);
+
+    /// Closes the sockets with this id, on this node only.
+    fn log_out(&self, id: Topic);
 }
 
 /// Appends to the shared log and reads it.
 pub(crate) struct SharedLogDriver {
     log: Arc<dyn SharedLog>,
     feed: Arc<Feed>,
-    /// The limits that the log needs for messages that the broker appends itself.
-    of_broker: LogLimits,
     adapter: Weak<dyn Adapter>,
     nodes: Arc<Nodes>,
     telemetry: Arc<Telemetry>,
@@ -70,6 +82,11 @@ pub(crate) struct SharedLogDriver {
     filled: Arc<Notify>,
     /// Notified after each attempt to append, whenever messages are given up, and when the adapter is closed.
     settled: Notify,
+    upkeep: Mutex<LogUpkeep>,
+    /// Wakes the task that maintains the log.
+    upkeep_due: Notify,
+    /// Whether the reader [is in step](SharedLogReader::is_in_step) with the broker.
+    is_in_step: AtomicBool,
     /// Whether the reader has read the old entries of the log.
     has_read: AtomicBool,
     /// Whether the node has read the old entries of the log, and no longer waits for a checkpoint.
@@ -78,18 +95,21 @@ pub(crate) struct SharedLogDriver {
 }
 
 impl SharedLogDriver {
-    /// Opens the shared log, if the adapter has one.
-    pub(crate) fn open(feed: Arc<Feed>, cluster: &Cluster, telemetry: Arc<Telemetry>) -> Option<Self> {
+    /// Opens the shared log, if the adapter has one. It must keep entries for `min_age`, whatever the histories.
+    pub(crate) fn open(
+        feed: Arc<Feed>,
+        cluster: &Cluster,
+        min_age: Duration,
+        telemetry: Arc<Telemetry>,
+    ) -> Option<Self> {
         let (adapter, nodes, filled) = (cluster.adapter(), cluster.nodes().clone(), Arc::<Notify>::default());
-        let of_broker = if adapter.has_messages_in_log() { BROKER_LIMITS } else { LogLimits::new(Duration::ZERO, 0) };
-        let log = adapter.log(feed.log_limits(Instant::now()).at_least(of_broker))?;
+        let log = adapter.log(feed.log_limits(now()))?;
         log.set_limits(None);
         nodes.set_log(feed.clone(), filled.clone());
-        let max_age = feed.patterns().max_age().max(of_broker.max_age);
+        let max_age = feed.patterns().max_age().max(min_age);
         Some(Self {
             log,
             feed,
-            of_broker,
             adapter: Arc::downgrade(adapter),
             nodes,
             telemetry,
@@ -98,6 +118,9 @@ impl SharedLogDriver {
             outbox: Mutex::new(Some(Outbox::new(max_age, Instant::now()))),
             filled,
             settled: Notify::new(),
+            upkeep: Mutex::new(LogUpkeep::new(Instant::now())),
+            upkeep_due: Notify::new(),
+            is_in_step: AtomicBool::new(false),
             has_read: AtomicBool::new(false),
             is_live: watch::Sender::new(false),
             has_been_live: AtomicBool::new(false),
@@ -114,6 +137,7 @@ impl SharedLogDriver {
                     biased;
                     _ = self.send() => {}
                     () = self.read(&destination) => {}
+                    () = self.maintain() => {}
                 }
             });
             self.outbox.lock().take();
@@ -203,17 +227,22 @@ impl SharedLogDriver {
         }
     }
 
-    /// Waits until the log has this node's checkpoint and its reports of broadcasts that have bypassed the log, or
-    /// until the broker stops confirming entries. A node writes these before it ends, because there may be no other
-    /// node that would write them.
+    /// Waits until the log has this node's checkpoint, its reports of broadcasts that have bypassed the log, and all
+    /// that the broker has dropped too early, or until the broker stops confirming entries. A node writes these before
+    /// it ends, because there may be no other node that would write them.
     pub(crate) async fn finish_notes(&self) {
         self.feed.handle_ending();
+        if self.is_in_step.load(Ordering::Relaxed) {
+            self.upkeep.lock().handle_ending(Instant::now());
+            self.upkeep_due.notify_one();
+        }
         let begun = Instant::now();
         loop {
             let settled = self.settled.notified();
             let is_open =
                 self.outbox.lock().is_some() && self.confirmed_at.lock().max(begun).elapsed() < FLUSH_PATIENCE;
-            if !is_open || !self.feed.is_writing(Instant::now()) {
+            let is_checking = self.upkeep.lock().owes_last_check();
+            if !is_open || !(is_checking || self.feed.is_writing(now())) {
                 return;
             }
             settled.await;
@@ -231,8 +260,8 @@ impl SharedLogDriver {
         loop {
             // Set limits only after reading the old entries. Before that, the node does not know the limits of the
             // other nodes, and must not make the log drop anything.
-            if self.has_read.load(Ordering::Relaxed) {
-                let needed = Some(self.feed.log_limits(Instant::now()).at_least(self.of_broker));
+            if self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity() {
+                let needed = Some(self.feed.log_limits(now()));
                 if std::mem::replace(&mut limits, needed) != needed {
                     self.log.set_limits(needed);
                 }
@@ -240,32 +269,87 @@ impl SharedLogDriver {
             let look_at = if self.may_settle() { Some(self.queue_note()?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
-            match self.with_outbox(|outbox, now| outbox.poll_step(now, random))? {
+            let max_entry_bytes = self.max_entry_bytes();
+            let holds_broadcasts = look_at.is_some() && self.feed.holds_broadcasts(Instant::now());
+            let step = self.with_outbox(|outbox, now| {
+                outbox.set_max_entry_bytes(max_entry_bytes);
+                outbox.hold_broadcasts(holds_broadcasts);
+                outbox.poll_step(now, random)
+            });
+            match step? {
                 SendStep::Wait(until) => {
                     let until = look_at.map_or(until, |at| at.min(until));
                     drop(timeout_at(until.into(), self.filled.notified()).await);
                 }
                 SendStep::GiveUp(confirms) => self.give_up(confirms, &warnings),
-                SendStep::Append { id, entry, timeout: limit } => {
-                    let no_answer = |_| Err(AdapterError::Engine(format!("no answer within {limit:?}").into()));
-                    match timeout(limit, self.log.append_new(id, entry)).await.unwrap_or_else(no_answer) {
-                        Ok(is_new) => {
-                            if !is_new {
-                                self.with_outbox(|outbox, _| outbox.handle_duplicate())?;
-                            }
-                            self.note_success(SharedLogCall::Append);
-                            *self.confirmed_at.lock() = Instant::now();
-                            // Ignore closed channels: most senders do not wait for the result.
-                            let confirms = self.with_outbox(Outbox::handle_confirmed)?;
-                            confirms.into_iter().for_each(|confirm| drop(confirm.send(Ok(()))));
-                        }
-                        Err(AdapterError::Closed) => return None,
-                        Err(error) => {
-                            self.note_failure(SharedLogCall::Append, &error);
-                            self.with_outbox(Outbox::handle_failure)?;
-                        }
-                    }
+                SendStep::Append { entries, timeout } => self.append(entries, timeout).await?,
+            }
+        }
+    }
+
+    /// Makes one attempt to append `entries`. Returns `None` when the adapter is closed.
+    async fn append(&self, entries: Vec<NewEntry>, limit: Duration) -> Option<()> {
+        // A full broker may accept notes, which does not end its refusal of broadcasts.
+        let is_note = entries.iter().any(|entry| entry.frees_space);
+        let result = within(limit, self.log.append_many(entries)).await.and_then(|are_new| match are_new.is_empty() {
+            true => Err(AdapterError::Engine("expected append_many to confirm an entry, it confirmed none".into())),
+            false => Ok(are_new),
+        });
+        match result {
+            Ok(are_new) => {
+                if !is_note {
+                    self.note_success(SharedLogCall::Append);
                 }
+                *self.confirmed_at.lock() = Instant::now();
+                // Ignore closed channels: most senders do not wait for the result.
+                let confirms = self.with_outbox(|outbox, now| outbox.handle_confirmed(&are_new, now))?;
+                confirms.into_iter().for_each(|confirm| drop(confirm.send(Ok(()))));
+            }
+            Err(AdapterError::Closed) => return None,
+            Err(AdapterError::TooLarge(error)) => {
+                warn_throttled!(%error, "dropping an entry that is too large for the broker's shared log");
+                let confirms = self.with_outbox(Outbox::handle_unstorable)?;
+                self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
+                confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(AppendError::TooLarge(error.clone())))));
+            }
+            Err(error) => {
+                if let AdapterError::BrokerFull(_) = error {
+                    self.upkeep.lock().handle_full(&self.feed, Instant::now());
+                }
+                self.note_failure(SharedLogCall::Append, &error);
+                self.with_outbox(Outbox::handle_failure)?;
+            }
+        }
+        Some(())
+    }
+
+    /// Keeps the log within its share of the broker. Never returns.
+    async fn maintain(&self) {
+        let feed = &*self.feed;
+        loop {
+            let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), now());
+            // The last step, or the time alone, may have made a note due, or may allow a shutdown to continue.
+            self.filled.notify_one();
+            self.settled.notify_waiters();
+            let result = match step {
+                UpkeepStep::Wait(until) => {
+                    drop(timeout_at(until.into(), self.upkeep_due.notified()).await);
+                    continue;
+                }
+                UpkeepStep::Capacity => within(UPKEEP_TIMEOUT, self.log.capacity())
+                    .await
+                    .map(|capacity| self.upkeep.lock().handle_capacity(capacity, feed, Instant::now())),
+                UpkeepStep::Bounds => within(BOUNDS_TIMEOUT, self.log.bounds())
+                    .await
+                    .map(|bounds| self.upkeep.lock().handle_bounds(bounds, feed, now())),
+                UpkeepStep::Trim { first } => {
+                    within(UPKEEP_TIMEOUT, self.log.trim(first)).await.map(|()| feed.handle_trimmed(first))
+                }
+            };
+            if let Err(error) = result {
+                // The other tasks warn of an outage, and the broker's own limits still bound the log.
+                tracing::debug!(%error, ?step, "a call to the shared log failed; trying again later");
+                self.upkeep.lock().handle_failure();
             }
         }
     }
@@ -290,8 +374,11 @@ impl SharedLogDriver {
         self.has_read.load(Ordering::Relaxed) && self.nodes.have_answered()
     }
 
-    fn max_entry_bytes(&self) -> usize {
-        self.adapter.upgrade().map_or(DEFAULT_MAX_ENVELOPE_BYTES, |adapter| adapter.max_envelope_bytes())
+    /// The size of the largest entry that the broker and the log's share allow.
+    pub(crate) fn max_entry_bytes(&self) -> usize {
+        let of_broker =
+            self.adapter.upgrade().map_or(DEFAULT_MAX_ENVELOPE_BYTES, |adapter| adapter.max_envelope_bytes());
+        of_broker.min(self.feed.max_entry_bytes())
     }
 
     fn note_liveness(&self) {
@@ -302,7 +389,7 @@ impl SharedLogDriver {
 
     fn give_up(&self, confirms: Vec<ConfirmSender>, warnings: &LogThrottle) {
         self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
-        confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(Unconfirmed))));
+        confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(AppendError::Unconfirmed))));
         if warnings.admit().is_some() {
             let total = self.telemetry.stats().broadcasts_given_up;
             tracing::warn!(
@@ -374,6 +461,7 @@ impl SharedLogDriver {
                 ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
                     self.note_success(SharedLogCall::Read);
                     reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
+                    feed.take_logouts().into_iter().for_each(|id| destination.log_out(id));
                 }),
             };
             match result {
@@ -384,16 +472,29 @@ impl SharedLogDriver {
                     reader.handle_failure(Instant::now());
                 }
             }
-            self.has_read.store(reader.is_live(), Ordering::Relaxed);
-            if self.may_settle() && !feed.is_settled() {
-                // Check in this task, too, whether the wait for checkpoints is over. The task that appends may be
-                // waiting for a broker that refuses its entries.
-                feed.handle_time(Instant::now());
-            }
-            self.note_liveness();
-            self.filled.notify_one();
+            self.note_progress(&reader);
         }
     }
+
+    /// Tells the other tasks how far the reader has come.
+    fn note_progress(&self, reader: &SharedLogReader) {
+        self.has_read.store(reader.is_live(), Ordering::Relaxed);
+        if self.is_in_step.swap(reader.is_in_step(), Ordering::Relaxed) != reader.is_in_step() {
+            self.upkeep_due.notify_one();
+        }
+        if self.may_settle() && !self.feed.is_settled() {
+            // Check in this task, too, whether the wait for checkpoints is over. The task that appends may be waiting
+            // for a broker that refuses its entries.
+            self.feed.handle_time(Instant::now());
+        }
+        self.note_liveness();
+        self.filled.notify_one();
+    }
+}
+
+async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdapterError>>) -> Result<T, AdapterError> {
+    let no_answer = |_| Err(AdapterError::Engine(format!("no answer within {limit:?}").into()));
+    timeout(limit, call).await.unwrap_or_else(no_answer)
 }
 
 fn random() -> u64 {

@@ -32,7 +32,7 @@ pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_
 pub use background::Background;
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 pub(crate) use bundle::BatchMessage;
-pub(crate) use driver::{ConfirmReceiver, Destination, SharedLogDriver, Unconfirmed};
+pub(crate) use driver::{AppendError, ConfirmReceiver, Destination, SharedLogDriver};
 pub use extension::Extension;
 pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::str::FromStr;
 
 use super::names::check_name;
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, MIN_SHARED_LOG_BYTES};
 use crate::limits::{Rate, RateError, RateLimits};
 
 impl Config {
@@ -16,6 +16,7 @@ impl Config {
     /// | `PORT` | the port to listen on at `127.0.0.1`; `WINGBEAT_LISTEN` overrides it |
     /// | `WINGBEAT_THREADS` | the number of workers |
     /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::memory_bytes) that the process may use, such as `512MiB` |
+    /// | `WINGBEAT_SHARED_LOG_SIZE` | the [space](Self::with_shared_log_bytes) for histories in the broker, such as `25MiB` |
     /// | `WINGBEAT_SECRET` | the secret that signs tokens |
     /// | `WINGBEAT_MAX_CONNECTIONS`, `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` | a number |
     /// | `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE` | a [`Rate`] such as `20/s:100`, or `off` |
@@ -53,8 +54,11 @@ impl Config {
         if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
             config.transport.threads = threads.get();
         }
-        if let Some(MemorySize(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
+        if let Some(MemorySize::<{ 16 << 20 }>(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
             config.transport.memory_bytes = bytes;
+        }
+        if let Some(MemorySize::<MIN_SHARED_LOG_BYTES>(bytes)) = read(&variable, "WINGBEAT_SHARED_LOG_SIZE")? {
+            config = config.with_shared_log_bytes(bytes);
         }
         if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS")? {
             config.transport.max_connections = most.get();
@@ -92,9 +96,9 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
 }
 
 /// A size in bytes, or with a binary unit as Kubernetes writes it.
-struct MemorySize(usize);
+struct MemorySize<const MIN_BYTES: usize>(usize);
 
-impl FromStr for MemorySize {
+impl<const MIN_BYTES: usize> FromStr for MemorySize<MIN_BYTES> {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -105,9 +109,9 @@ impl FromStr for MemorySize {
             "Gi" | "GiB" => 1 << 30,
             _ => return Err(()),
         };
-        // A size below 16 MiB is refused, because it is most likely a number that lacks its unit.
+        // A small size is refused, because it is most likely a number that lacks its unit.
         let bytes = number.parse().ok().and_then(|number| factor.checked_mul(number));
-        bytes.filter(|bytes| *bytes >= 16 << 20).map(Self).ok_or(())
+        bytes.filter(|bytes| *bytes >= MIN_BYTES).map(Self).ok_or(())
     }
 }
 
@@ -172,6 +176,14 @@ mod tests {
         for value in ["512", "512M", "1.5GiB", "GiB", "-1", "0GiB", "99999999999999GiB"] {
             assert!(read(value).unwrap_err().to_string().contains("expected a size of at least 16MiB"), "{value}");
         }
+    }
+
+    #[test]
+    fn the_shared_log_has_at_least_4_mib() {
+        let read =
+            |value: &str| Config::from_variables(|name| (name == "WINGBEAT_SHARED_LOG_SIZE").then(|| value.into()));
+        assert_eq!(read("4MiB").unwrap().shared_log_bytes, Some(4 << 20));
+        assert!(read("25").unwrap_err().to_string().contains("expected a size of at least 4MiB"));
     }
 
     #[test]

@@ -35,6 +35,7 @@ fn expected(name: &str) -> &'static str {
         "PORT" => "a port such as 4000",
         "WINGBEAT_LISTEN" => "an address such as 127.0.0.1:4000",
         "WINGBEAT_MEMORY" => "a size of at least 16MiB, such as 512MiB, 2GiB or a number of bytes",
+        "WINGBEAT_SHARED_LOG_SIZE" => "a size of at least 4MiB, such as 25MiB, 2GiB or a number of bytes",
         "WINGBEAT_RATE_LIMITS" => "on, off or dry_run",
         name if name.ends_with("_RATE") => "a rate such as 20/s, 20/s:100 or 30/min, or off",
         _ => "a number above 0",

@@ -36,7 +36,11 @@ pub struct Config {
     pub secret_key_base: Option<String>,
     /// Whether the endpoint warns if it has no secret.
     pub(crate) needs_secret: bool,
+    pub(crate) shared_log_bytes: Option<usize>,
 }
+
+/// The smallest size that can be set for the shared log. A quarter of it holds the largest broadcast.
+const MIN_SHARED_LOG_BYTES: usize = 4 << 20;
 
 /// The default limit of connections from one address.
 const DEFAULT_MAX_CONNECTIONS_PER_ADDRESS: usize = 10_000;
@@ -46,7 +50,13 @@ impl Default for Config {
         let transport = transport::Config::default()
             .with_max_connections_per_address(Some(DEFAULT_MAX_CONNECTIONS_PER_ADDRESS))
             .with_private_addresses_exempt(true);
-        Self { transport, rate_limits: RateLimits::default(), secret_key_base: None, needs_secret: true }
+        Self {
+            transport,
+            rate_limits: RateLimits::default(),
+            secret_key_base: None,
+            needs_secret: true,
+            shared_log_bytes: None,
+        }
     }
 }
 
@@ -108,6 +118,21 @@ impl Config {
     #[must_use]
     pub fn with_rate_limits(self, rate_limits: RateLimits) -> Self {
         Self { rate_limits, ..self }
+    }
+
+    /// Sets how many bytes the shared log may take in the broker; less than 4 MiB counts as 4 MiB. Give all nodes the
+    /// same size.
+    ///
+    /// Default: four times the memory limits of all [histories](crate::History), but at most half of the broker's
+    /// limit, if the adapter knows that. The histories drop their oldest messages to fit into a quarter of the size.
+    ///
+    /// ```
+    /// # use wingbeat_channels::*;
+    /// let config = Config::new().with_shared_log_bytes(25 << 20);
+    /// ```
+    #[must_use]
+    pub fn with_shared_log_bytes(self, bytes: usize) -> Self {
+        Self { shared_log_bytes: Some(bytes.max(MIN_SHARED_LOG_BYTES)), ..self }
     }
 
     /// Sets the secret that signs tokens.

@@ -4,10 +4,11 @@ use super::error::ConfigError;
 use crate::api::KEY_VARIABLE;
 
 /// The variables that `Config::from_env` reads, except `PORT`.
-pub(super) const NAMES: [&str; 12] = [
+pub(super) const NAMES: [&str; 13] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
     "WINGBEAT_MEMORY",
+    "WINGBEAT_SHARED_LOG_SIZE",
     "WINGBEAT_SECRET",
     "WINGBEAT_MAX_CONNECTIONS",
     "WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS",

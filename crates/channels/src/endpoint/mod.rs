@@ -22,9 +22,8 @@ use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};
 use crate::config::Config;
 use crate::error::Error;
-use crate::handle::revocations::Revocation;
 use crate::handle::{EndpointHandle, EndpointState};
-use crate::history::History;
+use crate::history::{History, Revocation};
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
 use crate::mount::SocketMount;
 use crate::presence::PresenceService;
@@ -55,6 +54,7 @@ pub struct Endpoint<A = ()> {
     /// Where each type of socket is mounted.
     sockets: SocketPaths,
     histories: Vec<(TopicPattern, History)>,
+    shared_log_bytes: Option<usize>,
     /// The routes whose channels intercept broadcasts.
     intercepting: Vec<TopicPattern>,
     /// The rooms of the endpoint, if it has any. The crate `wingbeat-rooms` adds them as an extension.
@@ -111,6 +111,7 @@ impl Endpoint {
             observers: Vec::new(),
             sockets: Vec::new(),
             histories,
+            shared_log_bytes: config.shared_log_bytes,
             intercepting,
             extension: None,
             has_secret,
@@ -138,8 +139,18 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let handle = self.shared.handle.clone();
         let rate_limits = self.shared.rate_limits.clone();
         let shared = Arc::new(EndpointState { state, handle, rate_limits });
-        let Self { server, faults, observers, sockets, histories, intercepting, extension, has_secret, .. } = self;
-        Endpoint { server, shared, faults, observers, sockets, histories, intercepting, extension, has_secret }
+        Endpoint {
+            server: self.server,
+            shared,
+            faults: self.faults,
+            observers: self.observers,
+            sockets: self.sockets,
+            histories: self.histories,
+            shared_log_bytes: self.shared_log_bytes,
+            intercepting: self.intercepting,
+            extension: self.extension,
+            has_secret: self.has_secret,
+        }
     }
 
     /// Mounts a socket at `path` with the default options: clients connect to `path` + `/websocket`. The path may have
@@ -465,7 +476,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         }
         let (pubsub, histories) = (self.shared.handle.pubsub(), std::mem::take(&mut self.histories));
         let has_histories = !histories.is_empty();
-        pubsub.keep_histories(histories).map_err(|NoSharedLog| Error::HistoryOfOneNode)?;
+        pubsub.keep_histories(histories, self.shared_log_bytes).map_err(|NoSharedLog| Error::HistoryOfOneNode)?;
         if has_histories {
             pubsub.serializers().add_positions()?;
         }

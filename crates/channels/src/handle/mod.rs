@@ -4,7 +4,7 @@
 mod behind;
 mod leaving;
 mod listing;
-pub(crate) mod revocations;
+mod revocations;
 mod tasks;
 
 use std::sync::{Arc, OnceLock};

@@ -24,7 +24,7 @@ use crate::envelope::Envelope;
 /// The version of the format. Entries of other versions cannot be read.
 const VERSION: u8 = 1;
 
-const HEAD_BYTES: usize = 5;
+pub(super) const HEAD_BYTES: usize = 5;
 
 /// A broadcast as the log stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]

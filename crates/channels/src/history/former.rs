@@ -52,13 +52,13 @@ mod tests {
     use super::super::queue::{FeedItem, Serial};
     use super::super::reader::{ReadStep, SharedLogReader};
     use super::super::state::Patterns;
-    use crate::history::{LogBounds, LogEntry};
+    use crate::history::{LogBounds, LogEntry, LogShare};
 
     fn node() -> (SharedLogReader, Feed) {
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);
         (
             SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, Instant::now()), Instant::now()),
-            Feed::new(patterns, FeedSource::Shared { min_window: 0 }, Arc::default(), Instant::now()),
+            Feed::new(patterns, FeedSource::Shared(LogShare::without_minimum()), Arc::default(), Instant::now()),
         )
     }
 
@@ -117,20 +117,20 @@ mod tests {
         let (start, hour) = (Instant::now(), Duration::from_secs(3_600));
         let mut outbox = Outbox::<()>::new(hour, start);
         outbox.request_notice(9);
-        assert!(matches!(outbox.poll_step(start, || 7), SendStep::Append { id: 9, .. }));
+        assert!(matches!(outbox.poll_step(start, || 7), SendStep::Append { .. }));
         outbox.handle_failure(start);
-        let SendStep::Append { id: 9, entry, .. } = outbox.poll_step(start + hour, || 7) else {
+        let SendStep::Append { entries: sent, .. } = outbox.poll_step(start + hour, || 7) else {
             panic!("expected the notice again");
         };
-        assert_eq!(outbox.unconfirmed(), 1);
-        outbox.handle_confirmed(start + hour);
+        assert_eq!((sent[0].id, outbox.unconfirmed()), (9, 1));
+        outbox.handle_confirmed(&[true], start + hour);
         assert!(matches!(outbox.poll_step(start + hour, || 7), SendStep::Wait(_)));
 
         let (behind, mut entries) = (&mut node(), log(1, &[1]));
         behind.1.start(1);
         read(behind, &entries);
         behind.1.discard(0);
-        entries.push(LogEntry { offset: 2, entry });
+        entries.push(LogEntry { offset: 2, entry: sent[0].entry.clone() });
         read(behind, &entries);
         assert!(matches!(behind.1.take_items(0, Serial::MAX).pop_back(), Some((_, FeedItem::Gap(_)))));
         assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");

@@ -16,7 +16,8 @@
 //! message is lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
 //! The broker drops old entries of the log, whatever their topic. The module `carrier` appends checkpoints of the
-//! histories, so that a node that starts later gets the same messages as the running nodes have.
+//! histories, so that a node that starts later gets the same messages as the running nodes have. [`LogUpkeep`] then
+//! trims the log. The log also carries the [`revocations`] of tokens, which a node keeps apart from its histories.
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
@@ -44,6 +45,7 @@ mod reader;
 mod replay;
 mod replayed;
 mod request;
+mod revocations;
 mod runs;
 #[cfg(test)]
 mod simulation;
@@ -52,9 +54,10 @@ mod strays;
 mod summary;
 mod unkept;
 mod unread;
+mod upkeep;
 
 pub(crate) use self::unkept::KEPT_FOR;
-pub(crate) use carrier::MIN_WINDOW;
+pub(crate) use carrier::LogShare;
 pub(crate) use clock::now;
 pub(crate) use entry::LogMessage;
 pub use entry::log_entry;
@@ -69,5 +72,7 @@ pub(crate) use queue::Serial;
 pub(crate) use reader::{Loss, ReadStep, SharedLogReader};
 pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
+pub(crate) use revocations::Revocation;
 pub(crate) use state::{HistoryId, Patterns};
 pub(crate) use summary::HistorySummary;
+pub(crate) use upkeep::{LogUpkeep, UpkeepStep};

@@ -19,9 +19,9 @@ pub struct History {
     pub(super) max_age: Duration,
     pub(super) max_bytes: usize,
     pub(super) without_events: &'static [&'static str],
-    /// Whether the node sends a logout through the shared log after each message of this history. The history of
-    /// revoked tokens does so. No history keeps these logouts, and no node may miss one.
-    pub(crate) has_logouts: bool,
+    /// Whether the messages are [revocations](super::revocations), which the node keeps in a map instead. A logout
+    /// follows each new one in the shared log. No history keeps these logouts, and no node may miss one.
+    pub(crate) has_revocations: bool,
 }
 
 impl History {
@@ -33,7 +33,7 @@ impl History {
             max_age: Duration::from_secs(300),
             max_bytes: 64 << 20,
             without_events: &[],
-            has_logouts: false,
+            has_revocations: false,
         }
     }
 

@@ -1,11 +1,12 @@
 //! The messages that a node has to append to the shared log, and the rules for when it retries or gives up.
 //!
-//! The node appends one entry at a time, with the messages that have waited meanwhile. So the messages of each sender
-//! keep their order, and entries grow with the load. An entry keeps its id until the broker confirms it: the broker
-//! ignores an id that it knows, so a retry appends nothing twice.
+//! The node makes one call to the broker at a time, with the messages that have waited meanwhile. So the messages of
+//! each sender keep their order, and calls grow with the load. Messages share an entry, unless their sender has chosen
+//! its id. An entry keeps its id until the broker confirms it: the broker ignores an id that it knows, so a retry
+//! appends nothing twice.
 //!
-//! The node's messages for other nodes ([notes](super::note)) have entries of their own, which alternate with the
-//! entries of broadcasts. So a checkpoint neither holds up the broadcasts, nor waits behind them.
+//! The node's messages for other nodes ([notes](super::note)) have calls of their own, which alternate with those for
+//! broadcasts, also if they fail. So a checkpoint neither holds up the broadcasts, nor waits behind them.
 //!
 //! A node with nothing to send appends an entry without messages now and then. A log is identified only by the random
 //! marks of its entries, so it must not become empty when old entries expire.
@@ -14,12 +15,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::entry::{EntryContent, LogMessage};
 use super::feed::FullQueue;
-use super::log::max_quiet;
+use super::log::{NewEntry, max_quiet};
 use super::marks::to_mark;
 use super::unread::UnreadEntries;
 
@@ -27,11 +27,15 @@ use super::unread::UnreadEntries;
 const MAX_MESSAGES: usize = 10_000;
 const MAX_BYTES: usize = 8 << 20;
 
-/// How many entries may wait whose id the sender has chosen. Each takes its own round trip to the broker, and all later
+/// How many entries may wait whose id the sender has chosen. Some adapters need a round trip for each, and all later
 /// messages wait for it.
 const MAX_WITH_ID: usize = 256;
 
-/// The largest entry with more than one message, unless they were added [together](Outbox::push_together).
+/// A call takes no further messages once it has this many entries.
+pub(super) const MAX_CALL_ENTRIES: usize = 256;
+
+/// The largest entry with more than one message, unless they were added [together](Outbox::push_together). A call of
+/// this size takes no further entry.
 const MAX_ENTRY_BYTES: usize = 256 << 10;
 
 /// The most time between the first and the last message of an entry. The span is limited, because the messages of an
@@ -57,12 +61,15 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 pub(crate) struct Outbox<C> {
     waiting: VecDeque<OutboxMessage<C>>,
     bytes: usize,
-    entry: Option<PendingEntry<C>>,
+    /// The number of groups in `waiting` that have an id.
+    with_id: usize,
+    broadcasts: PendingCall<C>,
+    notes: PendingCall<C>,
     /// The id of a [notice of lost entries](LogMessage::notice) that the broker has not confirmed yet. The node retries
     /// it without a time limit.
     notice: Option<u64>,
-    note: Option<LogMessage>,
-    /// Whether the last entry held a message for other nodes, so that broadcasts go next.
+    note: Option<Vec<LogMessage>>,
+    /// Whether the last call held a message for other nodes, so that broadcasts go next.
     has_sent_note: bool,
     /// The mark (the identifier) of this node's last entry. The first mark is random, and each later one is greater by
     /// 1, so that readers can store the marks as a [range](super::runs).
@@ -70,18 +77,19 @@ pub(crate) struct Outbox<C> {
     /// The entries that this node has appended and not read back yet. Shared with the
     /// [`SharedLogReader`](super::SharedLogReader).
     pub(super) unread: Arc<Mutex<UnreadEntries>>,
-    retry_at: Instant,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
     max_quiet: Duration,
+    max_entry_bytes: usize,
+    holds_broadcasts: bool,
 }
 
 /// The next step of the task that appends to the log.
 #[derive(Debug)]
 pub(crate) enum SendStep<C> {
-    /// Append this entry. Then call [`Outbox::handle_confirmed`], or [`Outbox::handle_failure`] after an error or
-    /// after `timeout`.
-    Append { id: u64, entry: Bytes, timeout: Duration },
+    /// Append these entries. Then call [`Outbox::handle_confirmed`] or [`Outbox::handle_unstorable`], or
+    /// [`Outbox::handle_failure`] after another error or after `timeout`.
+    Append { entries: Vec<NewEntry>, timeout: Duration },
     /// Tell the senders of these messages that the node has given up.
     GiveUp(Vec<C>),
     /// Wait until this time, or until something is added.
@@ -100,14 +108,20 @@ struct OutboxMessage<C> {
     id: Option<u64>,
 }
 
-/// The entry that is being appended.
+/// The entries that are being appended together.
+#[derive(Debug)]
+struct PendingCall<C> {
+    entries: VecDeque<PendingEntry<C>>,
+    /// When to try again, if the last attempt has failed.
+    retry_at: Option<Instant>,
+}
+
 #[derive(Debug)]
 struct PendingEntry<C> {
-    id: u64,
-    /// Whether the sender has chosen the id, and this is the first attempt. If the broker ignores the entry as a
-    /// duplicate at this attempt, another entry has the same id, and this entry will never be in the log.
-    may_be_known: bool,
-    bytes: Bytes,
+    entry: NewEntry,
+    mark: u32,
+    /// Whether the sender has chosen the id, so that another entry, of any node, may have it.
+    has_senders_id: bool,
     /// When the last message of the entry was added to the outbox.
     since: Instant,
     confirms: Vec<C>,
@@ -120,15 +134,18 @@ impl<C> Outbox<C> {
         Self {
             waiting: VecDeque::new(),
             bytes: 0,
-            entry: None,
+            with_id: 0,
+            broadcasts: PendingCall { entries: VecDeque::new(), retry_at: None },
+            notes: PendingCall { entries: VecDeque::new(), retry_at: None },
             notice: None,
             note: None,
             has_sent_note: false,
             mark: None,
             unread: Arc::default(),
-            retry_at: now,
             entry_due_at: now + max_quiet,
             max_quiet,
+            max_entry_bytes: MAX_ENTRY_BYTES,
+            holds_broadcasts: false,
         }
     }
 
@@ -151,12 +168,12 @@ impl<C> Outbox<C> {
         id: Option<u64>,
         now: Instant,
     ) -> Result<(), FullQueue> {
-        let mut with_id = self.waiting.iter().filter(|waiting| waiting.id.is_some() && waiting.group_bytes.is_some());
-        if id.is_some() && with_id.nth(MAX_WITH_ID - 1).is_some() {
+        if id.is_some() && self.with_id == MAX_WITH_ID {
             return Err(FullQueue);
         }
         let bytes = messages.iter().map(|(message, _)| message.len()).sum();
         self.reserve(messages.len(), bytes)?;
+        self.with_id += usize::from(id.is_some() && !messages.is_empty());
         let mut group_bytes = Some(bytes);
         for (message, confirm) in messages {
             self.waiting.push_back(OutboxMessage { message, since: now, confirm, group_bytes: group_bytes.take(), id });
@@ -188,130 +205,203 @@ impl<C> Outbox<C> {
         self.note.is_none()
     }
 
-    /// Adds a message for other nodes, unless one waits already.
-    pub(crate) fn push_note(&mut self, note: LogMessage) {
+    /// Adds the messages of an entry for other nodes, unless such an entry waits already.
+    pub(crate) fn push_note(&mut self, note: Vec<LogMessage>) {
         self.note.get_or_insert(note);
     }
 
+    /// Sets the size of the largest entry that the broker stores.
+    pub(crate) fn set_max_entry_bytes(&mut self, bytes: usize) {
+        self.max_entry_bytes = bytes.min(MAX_ENTRY_BYTES);
+    }
+
+    /// Sets whether broadcasts must wait. Notes still go out.
+    pub(crate) fn hold_broadcasts(&mut self, holds: bool) {
+        self.holds_broadcasts = holds;
+    }
+
     /// What the task that appends to the log must do next. `random` returns the id of a new entry.
-    pub(crate) fn poll_step(&mut self, now: Instant, random: impl FnOnce() -> u64) -> SendStep<C> {
+    pub(crate) fn poll_step(&mut self, now: Instant, mut random: impl FnMut() -> u64) -> SendStep<C> {
         let expired = self.take_expired(now);
         if !expired.is_empty() {
             return SendStep::GiveUp(expired);
         }
-        if now < self.retry_at {
-            return SendStep::Wait(self.retry_at);
+        let has_note = self.note.is_some() || !self.notes.entries.is_empty();
+        let note_at = has_note.then(|| self.notes.retry_at.unwrap_or(now));
+        let broadcasts_at = self.broadcasts_due_at(now);
+        if note_at.is_some_and(|at| at <= now) && (now < broadcasts_at || !self.has_sent_note) {
+            self.has_sent_note = true;
+            self.fill_notes(now, random);
+        } else if broadcasts_at <= now {
+            self.has_sent_note = false;
+            self.fill_broadcasts(now, &mut random);
+        } else {
+            return SendStep::Wait(note_at.map_or(broadcasts_at, |at| at.min(broadcasts_at)));
         }
-        if self.entry.is_none() {
-            self.entry = self.next_entry(now, random);
-        }
-        match &self.entry {
-            Some(PendingEntry { id, bytes, .. }) => {
-                let timeout = ANSWER_TIMEOUT + Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
-                SendStep::Append { id: *id, entry: bytes.clone(), timeout }
-            }
-            None => SendStep::Wait(self.entry_due_at),
-        }
+        let entries = Vec::from_iter(self.last_call().entries.iter().map(|pending| pending.entry.clone()));
+        let bytes: usize = entries.iter().map(|it| it.entry.len()).sum();
+        SendStep::Append { entries, timeout: ANSWER_TIMEOUT + Duration::from_secs((bytes / BYTES_PER_SECOND) as u64) }
     }
 
-    /// Call this before [`handle_confirmed`](Self::handle_confirmed) if the broker may have ignored the entry as a
-    /// duplicate. If the id may belong to another entry, the node does not expect to read this entry back.
-    pub(crate) fn handle_duplicate(&mut self) {
-        if self.entry.as_ref().is_some_and(|entry| entry.may_be_known) {
-            self.unread.lock().forget_unconfirmed();
-        }
-    }
-
-    /// The broker has confirmed the entry. Returns the handles that report the success to the senders of its messages.
-    pub(crate) fn handle_confirmed(&mut self, now: Instant) -> Vec<C> {
+    /// The broker has confirmed the first entries of the call. `are_new` has `false` for each that it may have ignored
+    /// as a duplicate. Returns the handles that report the success to the senders of their messages.
+    pub(crate) fn handle_confirmed(&mut self, are_new: &[bool], now: Instant) -> Vec<C> {
+        self.last_call().retry_at = None;
         self.entry_due_at = now + self.max_quiet;
-        self.unread.lock().handle_confirmed(now);
-        self.notice.take_if(|id| self.entry.as_ref().is_some_and(|entry| entry.id == *id));
-        self.entry.take().map(|entry| entry.confirms).unwrap_or_default()
+        let mut confirms = Vec::new();
+        for is_new in are_new {
+            let Some(pending) = self.last_call().entries.pop_front() else { break };
+            // The entry that the broker knows may have another mark, so the node cannot expect to read this one.
+            match pending.has_senders_id && !is_new {
+                true => self.unread.lock().forget_unconfirmed(pending.mark),
+                false => self.unread.lock().handle_confirmed(pending.mark, now),
+            }
+            self.notice.take_if(|id| pending.entry.id == *id);
+            confirms.extend(pending.confirms);
+        }
+        confirms
     }
 
-    /// The broker did not confirm the entry.
+    /// The broker can never store the first entry of the call. Returns the handles of its senders.
+    pub(crate) fn handle_unstorable(&mut self, now: Instant) -> Vec<C> {
+        let Some(pending) = self.last_call().entries.pop_front() else { return Vec::new() };
+        self.unread.lock().forget_unconfirmed(pending.mark);
+        // The node makes its own entries again, and must not do so in a tight loop.
+        if pending.confirms.is_empty() {
+            self.last_call().retry_at = Some(now + RETRY_DELAY);
+        }
+        pending.confirms
+    }
+
+    /// The broker has confirmed no entry of the call.
     pub(crate) fn handle_failure(&mut self, now: Instant) {
-        self.entry.iter_mut().for_each(|entry| entry.may_be_known = false);
-        self.retry_at = now + RETRY_DELAY;
-        // Keep appending entries even if all messages are given up, to notice when the broker works again.
-        self.entry_due_at = now;
+        // A note can be large, so it backs off.
+        let note = self.notes.entries.front().filter(|_| self.has_sent_note);
+        let waited = note.map_or(Duration::ZERO, |note| now.saturating_duration_since(note.since));
+        self.last_call().retry_at = Some(now + (waited / 4).clamp(RETRY_DELAY, ANSWER_TIMEOUT));
+        // Keep appending entries even if no message waits, to notice whether the broker accepts broadcasts.
+        self.broadcasts.retry_at.get_or_insert(now);
     }
 
     /// The number of messages that are neither confirmed nor given up.
     pub(crate) fn unconfirmed(&self) -> usize {
-        let sending = self.entry.as_ref().map_or(0, |entry| entry.confirms.len());
+        let sending: usize = self.broadcasts.entries.iter().map(|entry| entry.confirms.len()).sum();
         self.waiting.len() + sending + usize::from(self.notice.is_some())
+    }
+
+    fn last_call(&mut self) -> &mut PendingCall<C> {
+        if self.has_sent_note { &mut self.notes } else { &mut self.broadcasts }
+    }
+
+    fn broadcasts_due_at(&self, now: Instant) -> Instant {
+        match self.broadcasts.retry_at {
+            Some(at) => at,
+            None if self.notice.is_some() || !self.broadcasts.entries.is_empty() => now,
+            None if self.holds_broadcasts => now + RETRY_DELAY,
+            None if self.waiting.is_empty() => self.entry_due_at,
+            None => now,
+        }
     }
 
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
         let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
-        let entry = self.entry.take_if(|entry| is_expired(entry.since));
-        if entry.is_some() {
-            self.unread.lock().forget_unconfirmed();
-        }
-        let mut expired = entry.map(|entry| entry.confirms).unwrap_or_default();
-        while self.waiting.front().is_some_and(|next| is_expired(next.since))
-            && let Some(OutboxMessage { message, confirm, .. }) = self.waiting.pop_front()
+        let mut expired = Vec::new();
+        self.notes.entries.retain(|note| !is_expired(note.since));
+        while self.broadcasts.entries.front().is_some_and(|next| is_expired(next.since))
+            && let Some(pending) = self.broadcasts.entries.pop_front()
         {
-            self.bytes -= message.len();
-            expired.push(confirm);
+            self.unread.lock().forget_unconfirmed(pending.mark);
+            expired.extend(pending.confirms);
+        }
+        while self.waiting.front().is_some_and(|next| is_expired(next.since)) {
+            expired.extend(self.pop_waiting().map(|next| next.confirm));
         }
         expired
     }
 
-    fn next_entry(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<PendingEntry<C>> {
-        let (id, message) = if let Some(id) = self.notice {
-            (Some(id), LogMessage::notice())
-        } else if let Some(note) = self.note.take_if(|_| self.waiting.is_empty() || !self.has_sent_note) {
-            self.has_sent_note = true;
-            (None, note)
+    fn pop_waiting(&mut self) -> Option<OutboxMessage<C>> {
+        let next = self.waiting.pop_front()?;
+        self.bytes -= next.message.len();
+        self.with_id -= usize::from(next.id.is_some() && next.group_bytes.is_some());
+        Some(next)
+    }
+
+    fn fill_notes(&mut self, now: Instant, random: impl FnOnce() -> u64) {
+        if let Some(messages) = self.note.take_if(|_| self.notes.entries.is_empty()) {
+            let mut note = self.new_entry(None, messages, now, random());
+            // In a full broker, nodes need their notes to get ready, to keep revocations, and to compact the log.
+            note.entry.frees_space = true;
+            self.notes.entries.push_back(note);
+        }
+    }
+
+    fn fill_broadcasts(&mut self, now: Instant, random: &mut impl FnMut() -> u64) {
+        if let Some(last) = self.broadcasts.entries.back() {
+            // After a failure, "duplicate" may refer to this node's own attempt, whose loss no other node would notice.
+            // A log loses its end, so an empty entry that follows shows such a loss.
+            if last.has_senders_id && self.broadcasts.retry_at.is_some() {
+                let witness = self.new_entry(None, Vec::new(), last.since, random());
+                self.unread.lock().add(witness.mark);
+                self.broadcasts.entries.push_back(witness);
+            }
+        } else if self.notice.is_some() || self.waiting.is_empty() {
+            let messages = Vec::from_iter(self.notice.map(|_| LogMessage::notice()));
+            let entry = self.new_entry(self.notice, messages, now, random());
+            self.broadcasts.entries.push_back(entry);
         } else {
-            self.has_sent_note = false;
-            return (!self.waiting.is_empty() || now >= self.entry_due_at).then(|| self.take_entry(random(), now));
-        };
-        let random = random();
-        let bytes = EntryContent { mark: self.next_mark(random), messages: vec![message] }.encode();
-        Some(PendingEntry { id: id.unwrap_or(random), may_be_known: false, bytes, since: now, confirms: Vec::new() })
+            let mut bytes = 0;
+            while bytes < self.max_entry_bytes
+                && self.broadcasts.entries.len() < MAX_CALL_ENTRIES
+                && let Some(pending) = self.take_entry(&mut *random)
+            {
+                bytes += pending.entry.entry.len();
+                self.unread.lock().add(pending.mark);
+                self.broadcasts.entries.push_back(pending);
+            }
+        }
     }
 
-    /// The mark that identifies the next entry in positions. The entry's id cannot serve as its mark, because the same
-    /// id can be appended again after the log has lost entries.
-    fn next_mark(&mut self, random: u64) -> u32 {
-        *self.mark.insert(to_mark(self.mark.map_or(random, |mark| u64::from(mark) + 1)))
-    }
-
-    fn take_entry(&mut self, random: u64, now: Instant) -> PendingEntry<C> {
-        let (first, id) = self.waiting.front().map_or((now, None), |first| (first.since, first.id));
-        let (mut messages, mut confirms, mut bytes, mut last) = (Vec::new(), Vec::new(), 0, first);
+    fn take_entry(&mut self, random: impl FnOnce() -> u64) -> Option<PendingEntry<C>> {
+        let &OutboxMessage { since: first, id, .. } = self.waiting.front()?;
+        let mut messages = Vec::new();
+        let mut confirms = Vec::new();
+        let mut bytes = 0;
+        let mut last = first;
         while let Some(next) = self.waiting.front()
             && (messages.is_empty()
-                || next.group_bytes.is_none_or(|more| id.or(next.id).is_none() && bytes + more <= MAX_ENTRY_BYTES))
+                || next.group_bytes.is_none_or(|more| id.or(next.id).is_none() && bytes + more <= self.max_entry_bytes))
             && next.since <= first + MAX_ENTRY_SPAN
-            && let Some(OutboxMessage { message, confirm, since, .. }) = self.waiting.pop_front()
+            && let Some(OutboxMessage { message, confirm, since, .. }) = self.pop_waiting()
         {
-            (bytes, last) = (bytes + message.len(), since);
+            bytes += message.len();
+            last = since;
             messages.push(message);
             confirms.push(confirm);
         }
-        self.bytes -= bytes;
-        let entry = EntryContent { mark: self.next_mark(random), messages };
-        if !entry.messages.is_empty() {
-            self.unread.lock().add(entry.mark);
-        }
-        PendingEntry {
-            id: id.unwrap_or(random),
-            may_be_known: id.is_some(),
-            bytes: entry.encode(),
-            since: last,
-            confirms,
-        }
+        Some(PendingEntry { has_senders_id: id.is_some(), confirms, ..self.new_entry(id, messages, last, random()) })
+    }
+
+    /// Makes an entry, with the next mark. The entry's id cannot serve as its mark, because the same id can be appended
+    /// again after the log has lost entries.
+    fn new_entry(
+        &mut self,
+        id: Option<u64>,
+        messages: Vec<LogMessage>,
+        since: Instant,
+        random: u64,
+    ) -> PendingEntry<C> {
+        let mark = *self.mark.insert(to_mark(self.mark.map_or(random, |mark| u64::from(mark) + 1)));
+        let mut entry = NewEntry::new(id.unwrap_or(random), EntryContent { mark, messages }.encode());
+        entry.has_private_id = id.is_none();
+        PendingEntry { entry, mark, has_senders_id: false, since, confirms: Vec::new() }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::SystemTime;
+
+    use bytes::Bytes;
 
     use super::*;
 
@@ -348,50 +438,68 @@ mod tests {
         }
         let entries = [(); 3].map(|()| {
             assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
-            outbox.handle_confirmed(now).len()
+            outbox.handle_confirmed(&[true], now).len()
         });
         assert_eq!((entries, outbox.bytes), ([4, 9, 3], 0));
     }
 
-    #[test]
-    fn messages_with_an_id_have_an_entry_of_their_own() {
-        let now = Instant::now();
+    /// The id and the mark of each entry in the next call.
+    fn next_call(outbox: &mut Outbox<()>, now: Instant) -> Vec<(u64, u32)> {
+        let SendStep::Append { entries, .. } = outbox.poll_step(now, || 1) else { return Vec::new() };
+        entries.iter().map(|it| (it.id, EntryContent::read_mark(&it.entry))).collect()
+    }
+
+    /// An outbox in which two messages wait for each of `ids`.
+    fn with_groups(ids: &[Option<u64>], now: Instant) -> Outbox<()> {
         let mut outbox = Outbox::new(60 * SECOND, now);
-        for id in [None, Some(7), Some(7), None, None] {
-            outbox.push_together(group(2, 1), id, now).expect("there is space");
-        }
-        let entries = [(); 4].map(|()| {
-            let SendStep::Append { id, entry, .. } = outbox.poll_step(now, || 1) else { panic!("expected an entry") };
-            (id, EntryContent::read_mark(&entry), outbox.handle_confirmed(now).len())
-        });
-        assert_eq!(entries, [(1, 1, 2), (7, 2, 2), (7, 3, 2), (1, 4, 4)]);
+        ids.iter().for_each(|id| outbox.push_together(group(2, 1), *id, now).expect("there is space"));
+        outbox
+    }
+
+    #[test]
+    fn messages_with_an_id_have_an_entry_of_their_own_and_share_the_call() {
+        let now = Instant::now();
+        let outbox = &mut with_groups(&[None, Some(7), Some(8), None, None], now);
+        assert_eq!(next_call(outbox, now), [(1, 1), (7, 2), (8, 3), (1, 4)]);
+        assert_eq!(outbox.handle_confirmed(&[true; 2], now).len(), 4);
+        assert_eq!(next_call(outbox, now), [(8, 3), (1, 4)]);
+        assert_eq!(outbox.handle_confirmed(&[true; 2], now).len(), 6);
     }
 
     #[test]
     fn only_a_duplicate_of_a_given_id_is_not_expected_in_the_log() {
-        for (id, is_duplicate, expected) in [(Some(7), true, None), (Some(7), false, Some(1)), (None, true, Some(1))] {
+        for (id, is_new, expected) in [(Some(7), false, None), (Some(7), true, Some(1)), (None, false, Some(1))] {
             let now = Instant::now();
-            let mut outbox = Outbox::new(60 * SECOND, now);
-            outbox.push_together(group(1, 1), id, now).expect("there is space");
-            outbox.poll_step(now, || 1);
-            if is_duplicate {
-                outbox.handle_duplicate();
-            }
-            outbox.handle_confirmed(now);
+            let outbox = &mut with_groups(&[id], now);
+            next_call(outbox, now);
+            outbox.handle_confirmed(&[is_new], now);
             assert_eq!(outbox.unread.lock().confirmed_before(now + SECOND), expected);
         }
     }
 
     #[test]
-    fn the_duplicate_of_an_own_attempt_is_expected_in_the_log() {
+    fn after_a_failure_an_empty_entry_is_expected_instead_of_the_duplicate() {
         let now = Instant::now();
-        let mut outbox = Outbox::new(60 * SECOND, now);
-        outbox.push_together(group(1, 1), Some(7), now).expect("there is space");
-        outbox.poll_step(now, || 1);
+        let outbox = &mut with_groups(&[Some(7)], now);
+        next_call(outbox, now);
         outbox.handle_failure(now);
-        outbox.handle_duplicate();
-        outbox.handle_confirmed(now);
-        assert_eq!(outbox.unread.lock().confirmed_before(now + SECOND), Some(1));
+        assert_eq!(next_call(outbox, now + SECOND), [(7, 1), (1, 2)]);
+        outbox.handle_confirmed(&[false, true], now);
+        assert_eq!(outbox.unread.lock().confirmed_before(now + SECOND), Some(2));
+    }
+
+    #[test]
+    fn neither_a_failing_note_nor_an_unstorable_entry_blocks_other_entries() {
+        let now = Instant::now();
+        let outbox = &mut with_groups(&[Some(7), None], now);
+        outbox.push_note(vec![LogMessage::notice()]);
+        assert_eq!(next_call(outbox, now), [(1, 1)]);
+        outbox.handle_failure(now);
+        assert_eq!(next_call(outbox, now), [(7, 2), (1, 3)]);
+        assert_eq!(outbox.handle_unstorable(now).len(), 2);
+        assert_eq!(next_call(outbox, now), [(1, 3)]);
+        outbox.handle_confirmed(&[true], now);
+        assert_eq!(outbox.unread.lock().confirmed_before(now + SECOND), Some(3));
     }
 
     #[test]
@@ -400,9 +508,9 @@ mod tests {
         let mut outbox = Outbox::new(60 * SECOND, now);
         (0..2).for_each(|_| outbox.push_together(group(2, MAX_ENTRY_BYTES), None, now).expect("there is space"));
         let confirmed = [(); 6].map(|()| {
-            outbox.push_note(group(1, 1).remove(0).0);
+            outbox.push_note(vec![LogMessage::notice()]);
             assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
-            outbox.handle_confirmed(now).len()
+            outbox.handle_confirmed(&[true], now).len()
         });
         assert_eq!(confirmed, [0, 2, 0, 2, 0, 0]);
     }
@@ -431,9 +539,9 @@ mod tests {
         let mut outbox = Outbox::<()>::new(60 * SECOND, start);
         for (due, mark) in [(start + 20 * SECOND, 7), (start + 40 * SECOND, 8)] {
             assert!(matches!(outbox.poll_step(due - SECOND, || 7), SendStep::Wait(until) if until == due));
-            let SendStep::Append { entry, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
-            assert_eq!(EntryContent::decode(&entry), Ok(EntryContent { mark, messages: Vec::new() }));
-            outbox.handle_confirmed(due);
+            let SendStep::Append { entries, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
+            assert_eq!(EntryContent::decode(&entries[0].entry), Ok(EntryContent { mark, messages: Vec::new() }));
+            outbox.handle_confirmed(&[true], due);
         }
     }
 }

@@ -105,7 +105,7 @@ pub(crate) enum ReadStep {
 pub(crate) enum Loss {
     #[error(
         "the shared log has lost messages: clients are told of a gap. If nobody has emptied the broker, check \
-         that it keeps its data on disk and evicts nothing. Revocations of tokens may be lost, too"
+         that it keeps its data on disk and evicts nothing"
     )]
     OtherLog,
     #[error(
@@ -149,6 +149,11 @@ impl SharedLogReader {
     /// Whether the node has read the old entries, and delivers new ones.
     pub(crate) fn is_live(&self) -> bool {
         self.is_live
+    }
+
+    /// Whether the node is live, and has no reason to doubt that the broker has the log that it has read.
+    pub(crate) fn is_in_step(&self) -> bool {
+        self.is_live && self.phase != ReaderPhase::Interrupted && self.cursor.is_some_and(|cursor| cursor.is_ready())
     }
 
     /// What the task that reads the log must do next.
@@ -301,6 +306,7 @@ impl SharedLogReader {
 mod tests {
     use std::time::SystemTime;
 
+    use super::super::carrier::LogShare;
     use super::super::entry::EntryContent;
     use super::super::feed::FeedSource;
     use super::super::note::Note;
@@ -317,8 +323,12 @@ mod tests {
 
     fn losses(answers: &[LogAnswer], has_unkept: bool) -> String {
         let now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
-        let feed =
-            Feed::new(Patterns::new(Vec::new()), FeedSource::Shared { min_window: 0 }, Arc::default(), now.instant);
+        let feed = Feed::new(
+            Patterns::new(Vec::new()),
+            FeedSource::Shared(LogShare::without_minimum()),
+            Arc::default(),
+            now.instant,
+        );
         let feed = feed.with_unkept_since(has_unkept.then_some(now.wall));
         let mut reader = SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, now.instant), now.instant);
         let entry =
@@ -344,7 +354,7 @@ mod tests {
             (5, None, second, "[]"),
             (5, None, 2 * KEPT_FOR, "[Behind]"),
         ] {
-            let source = FeedSource::Shared { min_window: 0 };
+            let source = FeedSource::Shared(LogShare::without_minimum());
             let feed = Feed::new(Patterns::new(Vec::new()), source, Arc::default(), start.instant);
             let feed = feed.with_unkept_since(Some(start.wall));
             let mut reader = SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, start.instant), start.instant);

@@ -53,7 +53,7 @@ impl MarkRuns {
     }
 
     /// All ranges of entries, the newest first.
-    pub(super) fn newest(&self) -> impl Iterator<Item = MarkRun> {
+    pub(super) fn newest(&self) -> impl ExactSizeIterator<Item = MarkRun> {
         self.0.iter().rev().copied()
     }
 

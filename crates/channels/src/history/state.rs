@@ -7,13 +7,16 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
-use super::carrier::{CheckpointKeeper, ReadContext};
+use super::carrier::{CheckpointKeeper, LiveContent, LogShare, ReadContext};
 use super::marks::{Marks, PositionCheck};
 use super::memory::{HistoryMemory, KeptRecord, Losses};
+use super::moment::Moment;
 use super::note::Note;
 use super::options::History;
 use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
+use super::revocations::{Revocation, RevocationSource, Revocations};
+use super::runs::MarkRuns;
 use super::summary::HistorySummary;
 use crate::delivery::{Broadcast, BroadcastContext, LogPlace, Position};
 
@@ -50,6 +53,11 @@ impl Patterns {
         self.histories.iter().map(|(_, history)| history.max_age).max().unwrap_or_default()
     }
 
+    /// The history that stands for the revocations, if the node has them.
+    pub(super) fn revocations(&self) -> Option<HistoryId> {
+        self.histories.iter().position(|(_, history)| history.has_revocations).map(HistoryId)
+    }
+
     /// The pattern of a history, as text.
     pub(super) fn text(&self, HistoryId(index): HistoryId) -> &str {
         &self.summaries[index].pattern
@@ -77,6 +85,9 @@ pub(crate) struct LogState {
     last: LogPlace,
     replayed: ReplayCache,
     pub(super) carrier: CheckpointKeeper,
+    pub(super) revocations: Revocations,
+    /// The index of the history whose messages go to `revocations`. Its memory stays empty.
+    of_revocations: Option<usize>,
 }
 
 impl LogState {
@@ -84,19 +95,36 @@ impl LogState {
     pub(crate) fn new(
         patterns: &Patterns,
         marks: Marks,
-        min_window: u64,
+        share: LogShare,
         context: Arc<BroadcastContext>,
         epoch: Instant,
     ) -> Self {
         let last = LogPlace::end_of(marks.last());
-        let memories = patterns.histories.iter().map(|(_, limits)| HistoryMemory::new(*limits, last, epoch)).collect();
-        let carrier = CheckpointKeeper::new(&patterns.summaries, last.offset, min_window);
-        Self { marks, memories, last, replayed: ReplayCache::new(context), carrier }
+        let memory = |(_, limits): &(TopicPattern, History)| {
+            let limits = if limits.has_revocations { limits.with_max_messages(0).with_max_bytes(0) } else { *limits };
+            HistoryMemory::new(limits, last, epoch)
+        };
+        let of_revocations = patterns.revocations().map(|HistoryId(index)| index);
+        let lasting = of_revocations.map_or(Duration::ZERO, |index| patterns.summaries[index].max_age());
+        Self {
+            marks,
+            memories: patterns.histories.iter().map(memory).collect(),
+            last,
+            replayed: ReplayCache::new(context),
+            carrier: CheckpointKeeper::new(&patterns.summaries, last.offset, share, epoch),
+            revocations: Revocations::new(lasting),
+            of_revocations,
+        }
     }
 
-    /// Drops the state, and returns only the marks (the random identifiers) of the entries that the node has read.
-    pub(super) fn into_marks(self) -> Marks {
-        self.marks
+    /// Replaces the state by `empty`, except for the revocations and the broker's capacity. Returns the marks (the
+    /// random identifiers) of the entries that the node had read.
+    pub(super) fn restart(&mut self, empty: Self) -> Marks {
+        let former = std::mem::replace(self, empty);
+        self.carrier.share = former.carrier.share;
+        self.revocations = former.revocations;
+        self.revocations.handle_restart();
+        former.marks
     }
 
     /// The position of the newest message that the node has read.
@@ -118,11 +146,18 @@ impl LogState {
         broadcast: &Broadcast,
         age: Duration,
         place: LogPlace,
-        now: Instant,
+        now: Moment,
     ) {
         self.last = place;
-        if let Some(HistoryId(index)) = history {
-            self.memories[index].add(broadcast, age, now);
+        match history {
+            Some(HistoryId(index)) if Some(index) == self.of_revocations => {
+                let id = &broadcast.topic()[Revocation::TOPIC_PREFIX.len()..];
+                let sent_at = broadcast.stamp().map_or(now.wall, |stamp| stamp.sent_at);
+                let revocation = Revocation::read(broadcast.payload(), sent_at);
+                self.revocations.merge(id, revocation, RevocationSource::Message(place.offset), now);
+            }
+            Some(HistoryId(index)) => self.memories[index].add(broadcast, age, now.instant),
+            None => {}
         }
         self.replayed.handle_message();
     }
@@ -131,11 +166,12 @@ impl LogState {
     /// decode it.
     pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: ReadContext) {
         self.last = reading.place;
-        let Self { marks, memories, carrier, .. } = self;
+        let Self { marks, memories, carrier, revocations, of_revocations, .. } = self;
+        let revocations = of_revocations.map(|_| revocations);
         match note.zip(marks.runs()) {
             Some((Note::Histories(holdings), _)) => carrier.handle_histories(&holdings, reading),
             Some((Note::Claim { id, seen, of }, _)) => carrier.handle_claim(id, seen, of, memories, reading),
-            Some((Note::Part(part), runs)) => carrier.handle_part(&part, memories, runs, reading),
+            Some((Note::Part(part), runs)) => carrier.handle_part(&part, memories, revocations, runs, reading),
             Some((Note::Strays { broadcasts, patterns: of_strays, .. }, _)) => {
                 for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
                     if of_strays.iter().any(|pattern| history.overlaps(pattern)) {
@@ -153,25 +189,73 @@ impl LogState {
 
     /// The next part of this node's checkpoint, see [`CheckpointKeeper::poll_part`].
     pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<Note> {
-        self.carrier.poll_part(&self.memories, self.marks.runs()?, max_bytes, now)
+        let revocations = self.of_revocations.map(|index| (index, &self.revocations));
+        self.carrier.poll_part(&self.memories, revocations, self.marks.runs()?, max_bytes, now)
+    }
+
+    /// Drops what has expired, and describes the rest of each history.
+    pub(super) fn contents(&mut self, now: Moment) -> Vec<LiveContent> {
+        self.revocations.expire(now);
+        let no_runs = MarkRuns::default();
+        let runs = self.marks.runs().map_or(&no_runs, |runs| runs);
+        let describe = |(index, memory): (usize, &mut HistoryMemory)| {
+            memory.expire(now.instant);
+            let has_revocations = Some(index) == self.of_revocations;
+            let (bytes, oldest, runs) = match has_revocations {
+                true => (self.revocations.bytes(), self.revocations.oldest_offset(), &no_runs),
+                false => (memory.bytes(), memory.oldest_offset(), runs),
+            };
+            let bytes = bytes as u64 + self.carrier.overhead_bytes(index, runs);
+            LiveContent { bytes, expired_bytes: memory.expired_bytes() as u64, oldest, has_revocations }
+        };
+        self.memories.iter_mut().enumerate().map(describe).collect()
+    }
+
+    /// Drops the oldest messages of the largest history until all checkpoints fit into the log's share of the broker.
+    /// Returns whether that was necessary.
+    pub(super) fn shorten(&mut self) -> bool {
+        let window = self.carrier.small_window().unwrap_or(usize::MAX);
+        let max_bytes = window - self.revocations.bytes().min(self.carrier.max_revocation_bytes());
+        let count = self.memories.len();
+        self.memories.iter_mut().for_each(|memory| memory.limit_losses(max_bytes / count));
+        let mut has_shortened = false;
+        while self.memories.iter().map(HistoryMemory::bytes).sum::<usize>() > max_bytes
+            && self.memories.iter_mut().max_by_key(|memory| memory.bytes()).is_some_and(HistoryMemory::shorten)
+        {
+            has_shortened = true;
+        }
+        has_shortened
+    }
+
+    /// The broker has dropped the entries before the offset `first`. After the last check before a shutdown, the node
+    /// repairs the log without delay.
+    pub(super) fn handle_first(&mut self, first: u64, is_last_check: bool, now: Moment) {
+        let contents = self.contents(now);
+        self.carrier.handle_first(first, &contents);
+        if is_last_check {
+            self.carrier.skip_delays();
+            self.revocations.request_check();
+        }
+        self.check_revocations(now.instant);
+    }
+
+    /// Finds the revocations that the log lacks. Call this only after the node has read the old entries.
+    pub(super) fn check_revocations(&mut self, now: Instant) {
+        if let Some(index) = self.of_revocations {
+            self.carrier.check_revocations(index, &mut self.revocations, now);
+        }
     }
 
     /// Call this instead of [`add`](Self::add) if messages up to `place` cannot be read. They may belong to any topic,
-    /// so every client that was away has a gap.
+    /// so every client that was away has a gap. The revocations stay.
     pub(crate) fn skip(&mut self, place: LogPlace) {
         self.last = place;
         self.memories.iter_mut().for_each(|memory| memory.clear(place));
     }
 
-    /// The approximate size of all kept messages, in bytes.
+    /// The approximate size of all kept messages and revocations, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.memories.iter().map(HistoryMemory::bytes).sum()
-    }
-
-    /// The approximate size of the messages that one history still keeps, in bytes.
-    pub(crate) fn bytes_of(&mut self, HistoryId(index): HistoryId, now: Instant) -> usize {
-        self.memories[index].expire(now);
-        self.memories[index].bytes()
+        self.memories.iter().map(HistoryMemory::bytes).sum::<usize>() + self.revocations.bytes()
     }
 
     /// Whether `delivered`, the position of a worker's newest message, belongs to this log. If not, the node has

@@ -7,15 +7,20 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use super::outbox::MAX_CALL_ENTRIES;
+
 /// The most entries that are tracked while the node can append but not read. The loss of further entries goes
 /// unnoticed.
 const MAX_ENTRIES: usize = 65_536;
+
+/// How far an entry can be from its expected place. After a failure, the entries of one call may change their order.
+const MAX_DISORDER: usize = MAX_CALL_ENTRIES + 1;
 
 /// The entries that this node has appended to the shared log and not read back yet; see the [module](self). The
 /// [`Outbox`](super::Outbox) adds entries, and the [`SharedLogReader`](super::SharedLogReader) removes them.
 #[derive(Debug, Default)]
 pub(super) struct UnreadEntries {
-    /// The entries, in the order of the log. Only the last one can be unconfirmed.
+    /// The entries, in the order of the log. The unconfirmed ones come last.
     entries: VecDeque<UnreadEntry>,
 }
 
@@ -34,26 +39,30 @@ impl UnreadEntries {
         }
     }
 
-    pub(super) fn handle_confirmed(&mut self, now: Instant) {
-        if let Some(last) = self.entries.back_mut() {
-            last.confirmed_at.get_or_insert(now);
+    pub(super) fn handle_confirmed(&mut self, mark: u32, now: Instant) {
+        if let Some(index) = self.find_unconfirmed(mark) {
+            self.entries[index].confirmed_at = Some(now);
         }
     }
 
-    /// Stops tracking the entry that is being appended. That entry may never reach the log, which does not count as a
+    /// Stops tracking an entry that is being appended. That entry may never reach the log, which does not count as a
     /// loss.
-    pub(super) fn forget_unconfirmed(&mut self) {
-        if self.entries.back().is_some_and(|last| last.confirmed_at.is_none()) {
-            self.entries.pop_back();
+    pub(super) fn forget_unconfirmed(&mut self, mark: u32) {
+        if let Some(index) = self.find_unconfirmed(mark) {
+            self.entries.remove(index);
         }
     }
 
-    /// Call this with the mark (the identifier) of each entry that the node reads. Stops tracking the oldest unread
-    /// entry if it has that mark.
+    /// Call this with the mark (the identifier) of each entry that the node reads.
     pub(super) fn handle_read(&mut self, mark: u32) {
-        if self.entries.front().is_some_and(|first| first.mark == mark) {
-            self.entries.pop_front();
+        if let Some(index) = self.entries.iter().take(MAX_DISORDER).position(|entry| entry.mark == mark) {
+            self.entries.remove(index);
         }
+    }
+
+    fn find_unconfirmed(&self, mark: u32) -> Option<usize> {
+        let confirmed = self.entries.partition_point(|entry| entry.confirmed_at.is_some());
+        (confirmed..self.entries.len()).find(|index| self.entries[*index].mark == mark)
     }
 
     /// The mark (the identifier) of the oldest unread entry, if the broker confirmed that entry before `time`.

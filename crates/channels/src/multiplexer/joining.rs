@@ -17,8 +17,8 @@ use super::slots::{JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, CallbackEnd, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
-use crate::handle::revocations;
 use crate::history::HistoryRequest;
+use crate::history::Revocation;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{JoinChannel, JoinFunction};
@@ -190,7 +190,7 @@ impl OpenSocket<'_> {
     /// Returns the topic as the client names it, and the function with which the matching route joins it.
     fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, JoinFunction), JoinHalt> {
         let routes = &self.client.mounted.routes;
-        let name = message.topic.as_str().filter(|name| !name.starts_with(revocations::TOPIC_PREFIX));
+        let name = message.topic.as_str().filter(|name| !name.starts_with(Revocation::TOPIC_PREFIX));
         name.and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
             if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
                 let (topic, served) = (message.topic.as_json().map(shorten), routes.patterns());

@@ -121,7 +121,7 @@ impl PubSub {
         let to_message =
             |message: &BatchMessage| Ok(LogMessage { author: None, sent_at, envelope: message.envelope(cluster)? });
         let entry = messages.iter().map(to_message).collect::<Result<Vec<_>, TooLarge>>()?;
-        TooLarge::check("a batch", entry.iter().map(LogMessage::len).sum(), adapter.max_envelope_bytes())?;
+        TooLarge::check("a batch", entry.iter().map(LogMessage::len).sum(), driver.max_entry_bytes())?;
         // Fail at once if the broker is unavailable. A queued batch would wait for 45 s, and its outcome would then be
         // unknown.
         if !adapter.is_connected() {

@@ -4,17 +4,24 @@
 //! see [`SharedLogDriver`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{Topic, TopicPattern, events};
+use wingbeat_phoenix::{Payload, Topic, TopicPattern, events};
 use wingbeat_transport::SendError;
 
 use crate::cluster::{Cluster, Destination, SharedLogDriver};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogMessage, MIN_WINDOW, Patterns, now};
+use crate::history::{
+    Feed, FeedSource, History, KEPT_FOR, KeptBroadcast, LogLimits, LogMessage, LogShare, Patterns, now,
+};
 use crate::worker::{LocalDelivery, Removal};
+
+/// The space in the log for messages that the broker appends itself, such as broadcasts from SQL. They need it until
+/// all nodes have read them, even if no history keeps them.
+const BROKER_BYTES: usize = 64 << 20;
 
 /// The recent messages of all topics with history.
 pub(crate) struct Histories {
@@ -28,23 +35,29 @@ pub(crate) struct Histories {
 pub(crate) struct NoSharedLog;
 
 impl Histories {
-    /// Keeps the broadcasts of these topics: in the shared log of `cluster`, or on this node alone.
+    /// Keeps the broadcasts of these topics: in the shared log of `cluster`, or on this node alone. `log_bytes` is the
+    /// size that the operator has set for that log.
     pub(crate) fn new(
         histories: Vec<(TopicPattern, History)>,
         cluster: Option<&Cluster>,
+        log_bytes: Option<usize>,
         local: Arc<LocalDelivery>,
     ) -> Result<Self, NoSharedLog> {
-        let has_logouts = histories.iter().any(|(_, history)| history.has_logouts);
-        let has_unkept = cluster.is_some_and(|cluster| has_logouts || cluster.adapter().has_messages_in_log());
+        let has_logouts = histories.iter().any(|(_, history)| history.has_revocations);
+        let broker_appends = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
+        let has_unkept = broker_appends || (has_logouts && cluster.is_some());
+        let min_age = if has_unkept { KEPT_FOR } else { Duration::ZERO };
+        let of_unkept = LogLimits::new(min_age, if broker_appends { BROKER_BYTES } else { 0 });
         let source = match cluster {
-            Some(_) => FeedSource::Shared { min_window: MIN_WINDOW },
+            Some(_) => FeedSource::Shared(LogShare::new(log_bytes, of_unkept)),
             // The mark, which identifies the log in each position, is random. Positions from before a restart are
             // therefore invalid.
             None => FeedSource::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
         let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
         let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
-        let open = |cluster: &Cluster| SharedLogDriver::open(feed.clone(), cluster, local.context.telemetry.clone());
+        let open =
+            |cluster: &Cluster| SharedLogDriver::open(feed.clone(), cluster, min_age, local.context.telemetry.clone());
         let driver = cluster.map(|cluster| open(cluster).map(Arc::new).ok_or(NoSharedLog)).transpose()?;
         Ok(Self { feed, local, driver })
     }
@@ -83,11 +96,6 @@ impl Histories {
         self.local.deliver_history(&self.feed)
     }
 
-    /// The memory of the whole history that `topic` belongs to, in bytes.
-    pub(crate) fn bytes_of(&self, topic: &str) -> usize {
-        self.feed.bytes_of(topic, Instant::now().into_std())
-    }
-
     /// All kept messages of `topic`, oldest first.
     pub(crate) fn recent(&self, topic: &Topic) -> Vec<Broadcast> {
         self.feed.recent(topic, Instant::now().into_std())
@@ -110,6 +118,11 @@ impl Destination for Arc<Histories> {
 
     fn handle_fallen_behind(&self) {
         self.local.removals.note_missed();
+    }
+
+    fn log_out(&self, id: Topic) {
+        // After an error, either the worker has ended, or the node closes all its clients.
+        let _ = self.local.deliver(&self.local.broadcast(id, events::DISCONNECT, Payload::empty(), None));
     }
 }
 

@@ -85,11 +85,15 @@ impl PubSub {
     }
 
     /// Sets up a history for each of these topic patterns. Called once, before the adapter starts.
-    pub(crate) fn keep_histories(&self, histories: Vec<(TopicPattern, History)>) -> Result<(), NoSharedLog> {
+    pub(crate) fn keep_histories(
+        &self,
+        histories: Vec<(TopicPattern, History)>,
+        log_bytes: Option<usize>,
+    ) -> Result<(), NoSharedLog> {
         if histories.is_empty() && !self.cluster().is_some_and(|cluster| cluster.adapter().has_messages_in_log()) {
             return Ok(());
         }
-        let histories = Histories::new(histories, self.cluster().map(Arc::as_ref), self.local.clone())?;
+        let histories = Histories::new(histories, self.cluster().map(Arc::as_ref), log_bytes, self.local.clone())?;
         assert!(self.histories.set(Arc::new(histories)).is_ok(), "an endpoint starts once");
         Ok(())
     }

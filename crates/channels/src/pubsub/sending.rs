@@ -13,7 +13,9 @@ use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, eve
 
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
-use crate::cluster::{AdapterError, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, Unconfirmed};
+use crate::cluster::{
+    AdapterError, AppendError, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, TooLarge,
+};
 use crate::delivery::SubscriberId;
 use crate::history::{HistoryId, KeptBroadcast};
 use crate::worker::Removal;
@@ -44,7 +46,10 @@ impl PubSub {
         payload: impl IntoPayload,
     ) -> Result<(), BroadcastError> {
         let Some(confirmed) = self.begin_broadcast(topic, event, payload, None)? else { return Ok(()) };
-        confirmed.await.map_err(|_| AdapterError::Closed)?.map_err(|Unconfirmed| BroadcastError::Unconfirmed)
+        confirmed.await.map_err(|_| AdapterError::Closed)?.map_err(|error| match error {
+            AppendError::Unconfirmed => BroadcastError::Unconfirmed,
+            AppendError::TooLarge(error) => error.into(),
+        })
     }
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
@@ -153,7 +158,9 @@ impl PubSub {
             histories.append(message, except)?;
             return Ok(None);
         };
-        let confirmed = driver.push(histories.prepare(cluster.envelope(topic, event, payload.borrow())?, except))?;
+        let envelope = cluster.envelope(topic, event, payload.borrow())?;
+        TooLarge::check("a broadcast", envelope.len(), histories.feed().max_entry_bytes())?;
+        let confirmed = driver.push(histories.prepare(envelope, except))?;
         cluster.send_copies(topic, event, payload.borrow());
         Ok(Some(confirmed))
     }

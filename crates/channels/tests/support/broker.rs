@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::watch;
-use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound, LogBounds, LogEntry, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{
+    Adapter, AdapterError, BoxFuture, Inbound, LogBounds, LogEntry, LogLimits, SharedLog, TooLarge,
+};
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_millis(50);
@@ -23,6 +25,7 @@ pub struct State {
     pub has_messages_in_log: bool,
     pub is_away: bool,
     pub is_full: bool,
+    pub max_entry_bytes: Option<usize>,
     /// Whether a flush waits, although the adapter seems connected.
     pub hangs: bool,
     /// The connection is lost during this flush, counted from 1.
@@ -111,6 +114,7 @@ impl SharedLog for Broker {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(async move {
             self.check()?;
+            TooLarge::check("an entry", entry.len(), self.0.borrow().max_entry_bytes.unwrap_or(usize::MAX))?;
             if self.0.borrow().is_full {
                 return Err(AdapterError::Engine("out of memory".into()));
             }

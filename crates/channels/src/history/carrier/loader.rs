@@ -9,6 +9,7 @@ use super::format::CheckpointItem;
 use crate::delivery::LogPlace;
 use crate::history::memory::{HistoryMemory, KeptRecord};
 use crate::history::moment::Moment;
+use crate::history::revocations::{Revocation, RevocationSource, Revocations};
 use crate::history::runs::{MarkRun, MarkRuns};
 use crate::history::summary::HistorySummary;
 
@@ -99,6 +100,37 @@ impl CheckpointLoader {
             CheckpointItem::Run(_) | CheckpointItem::Unknown => {}
         }
         Ok(())
+    }
+}
+
+/// Reads the revocations in a checkpoint. Each one counts at once, even if the checkpoint is never completed.
+#[derive(Debug, Default)]
+pub(super) struct RevocationLoader {
+    /// The start of an item that continues in the next part.
+    input: BytesMut,
+    topic: String,
+}
+
+impl RevocationLoader {
+    /// Reads the next part of the checkpoint that was claimed at the offset `claimed`.
+    pub(super) fn handle_part(&mut self, part: &[u8], claimed: u64, revocations: &mut Revocations, now: Moment) {
+        self.input.extend_from_slice(part);
+        while let Some(item) = CheckpointItem::split_off(&mut self.input) {
+            match CheckpointItem::decode(&item) {
+                Some(CheckpointItem::Topic { name, .. }) => name.clone_into(&mut self.topic),
+                Some(CheckpointItem::Message(stored)) => {
+                    if let Some(id) = self.topic.strip_prefix(Revocation::TOPIC_PREFIX)
+                        && let Some(record) = KeptRecord::decode(stored)
+                        && let Some(payload) = record.payload()
+                    {
+                        let revocation = Revocation::read(&payload, record.sent_at());
+                        revocations.merge(id, revocation, RevocationSource::Checkpoint(claimed), now);
+                    }
+                }
+                Some(_) => {}
+                None => self.topic.clear(),
+            }
+        }
     }
 }
 

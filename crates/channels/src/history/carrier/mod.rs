@@ -14,15 +14,18 @@
 //! that, and on NATS a message could not enter the log and its list in one step. Checkpoints need only what every log
 //! offers.
 //!
-//! A checkpoint is due after a certain amount of new messages (one [window](LogNeeds::window)), or when a new node
-//! announces that it lacks messages that this node has. Only one checkpoint is written at a time. A node that finds a
+//! The module [`compaction`] decides when a checkpoint is due. Only one is written at a time. A node that finds a
 //! checkpoint due appends a *claim*. The claim wins only if the log has no other winning claim, and no part of a
 //! checkpoint, after the last entry that the claiming node had read. All nodes read the same log, so they agree on the
 //! winner without a lock or a leader. If the winner stops, another node claims after [`STALL`].
 
+mod attempts;
+mod compaction;
+mod extent;
 mod format;
 mod loader;
 mod needs;
+mod share;
 mod writer;
 
 use std::cmp::Reverse;
@@ -30,20 +33,21 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::warn_throttled;
 
-use self::loader::CheckpointLoader;
+use self::attempts::CheckpointAttempts;
+pub(super) use self::compaction::LiveContent;
+use self::extent::LogExtent;
+use self::loader::{CheckpointLoader, RevocationLoader};
 use self::needs::LogNeeds;
+pub(crate) use self::share::LogShare;
 use self::writer::CheckpointWriter;
-use super::log::{LogLimits, max_quiet};
+use super::log::max_quiet;
 use super::memory::HistoryMemory;
 use super::moment::Moment;
 use super::note::{CheckpointPart, HeldHistory, Note};
+use super::revocations::{Revocation, Revocations};
 use super::runs::MarkRuns;
 use super::summary::HistorySummary;
 use crate::delivery::LogPlace;
-
-/// The fewest bytes of messages between two regular checkpoints of a history, outside tests. A single log entry can
-/// have 1 MiB.
-pub(crate) const MIN_WINDOW: u64 = 2 << 20;
 
 /// What a broker stores for an entry beside its bytes. NATS counts this towards the limit of the log.
 pub(super) const ENTRY_OVERHEAD: usize = 192;
@@ -64,18 +68,32 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: u64 = 8 << 20;
 const MAX_SPREAD: Duration = Duration::from_secs(8);
 
+/// The most claims that a node remembers while it cannot tell which has won.
+const MAX_DOUBTFUL: usize = 64;
+
 /// Decides when this node writes a checkpoint, and loads the checkpoints of other nodes; see the [module](self).
 #[derive(Debug)]
 pub(super) struct CheckpointKeeper {
     /// The checkpoint state of each history, in the order of `LogState::memories`.
     histories: Box<[CheckpointedHistory]>,
     needs: LogNeeds,
+    pub(super) share: LogShare,
+    extent: LogExtent,
+    /// The size limit that the node has last chosen for the log.
+    max_bytes: Option<usize>,
+    /// The offset before which the node has last trimmed the log.
+    trimmed: u64,
+    /// Until when the broker counts as full.
+    full_until: Option<Instant>,
+    /// The claims that seem to have lost. Their rivals may have lost against a claim or a part from before the log's
+    /// oldest entry, so the first part that the node reads decides. `None` after that part.
+    doubtful: Option<Vec<CheckpointClaim>>,
     /// The bytes of all log entries that the node has read since the first [`Note`] (a message between nodes), without
     /// the checkpoints.
     written: u64,
-    /// Whether the log has a [`Note`] (a message between nodes). If not, only an older release has written the log.
+    /// The offset of the first [`Note`] (a message between nodes). An older release may have written all before it.
     /// That release keeps the log short, so a checkpoint would push out messages that its nodes need after a rollback.
-    has_read_note: bool,
+    first_note: Option<u64>,
     /// The checkpoint that is being written.
     current: Option<Checkpoint>,
     /// The offset of the newest log entry that holds a part of a checkpoint, or with which a node has won the right to
@@ -107,6 +125,9 @@ struct CheckpointedHistory {
     wanted_after: u64,
     /// When to announce the history in the log again; `None` means at once.
     named_until: Option<Instant>,
+    /// Whether the node has messages that are neither in the log nor in a checkpoint that the log still has.
+    is_lost: bool,
+    attempts: CheckpointAttempts,
 }
 
 /// The quality of a checkpoint. Higher limits of the history are better, up to this node's own limits. With equal
@@ -114,12 +135,18 @@ struct CheckpointedHistory {
 type Rank = ([u64; 3], Reverse<u64>);
 
 #[derive(Debug)]
-struct Checkpoint {
+struct CheckpointClaim {
     id: u64,
     of: HeldHistory,
-    /// Where the checkpoint began: the offset of the log entry with which a node has won the right to write it, and the
-    /// value of `CheckpointKeeper::written` there.
-    claimed_at: (u64, u64),
+    /// The offset of the claim in the log, and the value of `CheckpointKeeper::written` there.
+    at: (u64, u64),
+}
+
+#[derive(Debug)]
+struct Checkpoint {
+    claim: CheckpointClaim,
+    /// Set if the checkpoint may contain revocations.
+    revocations: Option<RevocationLoader>,
     /// When this node read the log entry with which a node has won the right to write this checkpoint.
     began_at: Instant,
     /// The number of parts that the node has read.
@@ -141,19 +168,27 @@ pub(super) struct ReadContext {
 
 impl CheckpointKeeper {
     /// Creates the state for a node that reads the log from the entry after the offset `start`.
-    pub(super) fn new(histories: &[HistorySummary], start: u64, min_window: u64) -> Self {
+    pub(super) fn new(histories: &[HistorySummary], start: u64, share: LogShare, now: Instant) -> Self {
         let carried = |history: &HistorySummary| CheckpointedHistory {
             own: HeldHistory { history: history.clone(), lacks: start },
             loaded: None,
             covered_at: (0, 0),
             wanted_after: 0,
             named_until: None,
+            is_lost: false,
+            attempts: CheckpointAttempts::default(),
         };
         Self {
             histories: histories.iter().map(carried).collect(),
-            needs: LogNeeds::new(histories, min_window),
+            needs: LogNeeds::new(histories, share.min_window),
+            share,
+            extent: LogExtent::new(start, share.min_window / 64, now),
+            max_bytes: None,
+            trimmed: 0,
+            full_until: None,
+            doubtful: (start > 0).then(Vec::new),
             written: 0,
-            has_read_note: false,
+            first_note: None,
             current: None,
             last_part: 0,
             busy_until: None,
@@ -163,22 +198,41 @@ impl CheckpointKeeper {
         }
     }
 
-    /// How much the log must keep for all nodes.
-    pub(super) fn limits(&mut self, now: Instant) -> LogLimits {
-        self.needs.expire(now);
-        self.needs.limits()
+    /// Call this for each entry of the log, with its size and its age.
+    pub(super) fn handle_entry(&mut self, bytes: usize, age: Duration, now: Instant) {
+        self.extent.push((bytes + ENTRY_OVERHEAD) as u64, age, now);
+    }
+
+    /// The offset at which the newest whole checkpoint of any history of this node was claimed, or 0.
+    pub(super) fn newest_checkpoint(&self) -> u64 {
+        self.histories.iter().map(|history| history.covered_at.0).max().unwrap_or(0)
+    }
+
+    /// What a checkpoint of the history with this index takes beside its content, in bytes.
+    pub(super) fn overhead_bytes(&self, index: usize, runs: &MarkRuns) -> u64 {
+        writer::overhead_bytes(runs, self.histories[index].own.history.max_bytes.min(self.window()))
+    }
+
+    /// Finds the revocations that the log lacks. `index` is that of their history.
+    pub(super) fn check_revocations(&self, index: usize, revocations: &mut Revocations, now: Instant) {
+        revocations.check_log(self.extent.first(), self.histories[index].covered_at.0, now);
+    }
+
+    /// Allows each history one more checkpoint at once, even if the last ones have failed.
+    pub(super) fn skip_delays(&mut self) {
+        self.histories.iter_mut().for_each(|history| history.attempts.skip_delay());
     }
 
     /// Counts bytes that the node has read from the log and that belong to no checkpoint. Enough of them make the next
     /// checkpoint due.
     pub(super) fn count(&mut self, bytes: usize) {
-        if self.has_read_note {
+        if self.first_note.is_some() {
             self.written += bytes as u64;
         }
     }
 
     /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
-    /// needs no checkpoint of it: all messages that the log has dropped are even older, and have expired.
+    /// waits for no checkpoint of it: all messages that the log has dropped are even older, and have expired.
     pub(super) fn handle_age(&mut self, age: Duration) {
         for CheckpointedHistory { own, .. } in self.histories.iter_mut().filter(|it| age > it.own.history.max_age()) {
             own.lacks = 0;
@@ -221,15 +275,18 @@ impl CheckpointKeeper {
     }
 
     /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if the rate limit allows it at `now`.
-    /// If `now` is `None`, there is no rate limit.
+    /// If `now` is `None`, there is no rate limit. `revocations` comes with the index of their history.
     pub(super) fn poll_part(
         &mut self,
         memories: &[HistoryMemory],
+        revocations: Option<(usize, &Revocations)>,
         runs: &MarkRuns,
         max_bytes: usize,
         now: Option<Instant>,
     ) -> Option<Note> {
-        let Checkpoint { of, claimed_at: (_, written), began_at, writer, .. } = self.current.as_mut()?;
+        let now = now.filter(|now| !self.is_overdue(*now));
+        let Checkpoint { claim: CheckpointClaim { of, at: (_, written), .. }, began_at, writer, .. } =
+            self.current.as_mut()?;
         let (index, writer) = writer.as_mut()?;
         let rate = BYTES_PER_SECOND.max(of.history.max_bytes / MAX_SPREAD.as_secs());
         let by_time = now.map_or(u64::MAX, |now| (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64);
@@ -238,29 +295,15 @@ impl CheckpointKeeper {
         if writer.taken_bytes() > by_time.max(2 * (self.written - *written)) {
             return None;
         }
-        writer.take_part(&memories[*index], runs, max_bytes).map(Note::Part)
-    }
-
-    /// If a checkpoint is due, returns the message with which this node asks to write it. The node has read the log up
-    /// to the offset `seen`.
-    pub(super) fn poll_claim(&mut self, seen: u64, now: Instant, random: impl FnOnce() -> u64) -> Option<Note> {
-        if self.is_busy(now) {
-            return None;
-        }
-        // Drop a checkpoint whose writer has stopped, because its loaders hold memory.
-        self.current = None;
-        let is_due = |CheckpointedHistory { covered_at: (offset, written), wanted_after, .. }: &CheckpointedHistory| {
-            self.written - written >= self.needs.window() || *wanted_after >= (*offset).max(1)
+        let part = match revocations.filter(|(of_revocations, _)| of_revocations == index) {
+            Some((_, revocations)) => writer.take_revocations(revocations, max_bytes),
+            None => writer.take_part(&memories[*index], runs, max_bytes),
         };
-        let due = self.histories.iter().enumerate().filter(|(_, history)| is_due(history));
-        let (index, history) = due.min_by_key(|(_, history)| history.covered_at)?;
-        let id = random();
-        self.claim = Some((id, index, now + STALL));
-        Some(Note::Claim { id, seen, of: history.own.clone() })
+        part.map(Note::Part)
     }
 
     pub(super) fn handle_histories(&mut self, holdings: &[HeldHistory], ReadContext { place, age, now }: ReadContext) {
-        self.has_read_note = true;
+        self.first_note.get_or_insert(place.offset);
         for HeldHistory { history: other, lacks } in holdings {
             self.needs.add(other, age, now.instant);
             for history in &mut self.histories {
@@ -285,36 +328,53 @@ impl CheckpointKeeper {
         memories: &[HistoryMemory],
         reading: ReadContext,
     ) {
-        self.has_read_note = true;
+        self.first_note.get_or_insert(reading.place.offset);
         self.needs.add(&of.history, reading.age, reading.now.instant);
         let own = self.claim.take_if(|(own, ..)| *own == id);
-        if !(self.last_part..reading.place.offset).contains(&seen) {
-            return;
+        let claim = CheckpointClaim { id, of, at: (reading.place.offset, self.written) };
+        if (self.last_part..reading.place.offset).contains(&seen) {
+            self.handle_progress(reading);
+            self.begin(claim, own.map(|(_, index, _)| index), memories, reading);
+        } else if let Some(doubtful) = self.doubtful.as_mut().filter(|doubtful| doubtful.len() < MAX_DOUBTFUL) {
+            doubtful.push(claim);
         }
-        self.handle_progress(reading);
-        let writer = own.map(|(_, index, _)| (index, CheckpointWriter::new(id, reading.place, of.history.max_bytes)));
+    }
+
+    /// Begins the checkpoint of a claim that has won. If this node writes it, `own` is the index of the history.
+    fn begin(&mut self, claim: CheckpointClaim, own: Option<usize>, memories: &[HistoryMemory], reading: ReadContext) {
+        let of = &claim.of;
+        let now = reading.now.instant;
+        for history in self.histories.iter_mut().filter(|history| history.is_covered_by(of)) {
+            history.attempts.handle_claim(history.is_lost, reading.age, now);
+        }
+        let max_bytes = of.history.max_bytes.min(self.window());
+        let writer = own.map(|index| (index, CheckpointWriter::new(claim.id, reading.place, max_bytes)));
+        // Load a checkpoint even if its messages have expired: it validates positions from before the log's start.
         let gains = |index: &usize| {
             let (CheckpointedHistory { own, loaded, .. }, start) =
                 (&self.histories[*index], memories[*index].start().offset);
-            let is_better = (own.lacks > 0 || loaded.is_some()) && Some(rank(&of, &own.history)) > *loaded;
+            let is_better = Some(rank(of, &own.history)) > *loaded;
             is_better && of.history.includes(&own.history) && of.lacks < start
         };
         let loaders = (0..memories.len()).filter(|index| writer.is_none() && gains(index));
         let loaders = loaders.map(|index| (index, CheckpointLoader::new(&memories[index]))).collect();
-        let claimed_at = (reading.place.offset, self.written);
-        self.current =
-            Some(Checkpoint { id, of, claimed_at, began_at: reading.now.instant, parts: 0, loaders, writer });
+        let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
+        self.current = Some(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
     }
 
     pub(super) fn handle_part(
         &mut self,
         part: &CheckpointPart,
         memories: &mut [HistoryMemory],
+        revocations: Option<&mut Revocations>,
         runs: &mut MarkRuns,
         reading: ReadContext,
     ) {
         self.handle_progress(reading);
-        let Some(mut checkpoint) = self.current.take_if(|current| current.id == part.id) else {
+        if let Some(claim) = self.doubtful.take().into_iter().flatten().find(|claim| claim.id == part.id) {
+            self.begin(claim, None, memories, reading);
+        }
+        let Some(mut checkpoint) = self.current.take_if(|current| current.claim.id == part.id) else {
             // The checkpoint of this part began before the first entry that this node has read, or a later checkpoint
             // has replaced it.
             self.busy_until.take_if(|_| part.is_last && self.current.is_none());
@@ -325,6 +385,9 @@ impl CheckpointKeeper {
             return;
         }
         checkpoint.parts += 1;
+        if let Some((loader, revocations)) = checkpoint.revocations.as_mut().zip(revocations) {
+            loader.handle_part(&part.bytes, checkpoint.claim.at.0, revocations, reading.now);
+        }
         checkpoint.loaders.retain_mut(|(index, loader)| {
             let loaded = loader.handle_part(&part.bytes, &self.histories[*index].own.history, reading.now);
             loaded.inspect_err(|_| warn_malformed()).is_ok()
@@ -341,7 +404,7 @@ impl CheckpointKeeper {
     }
 
     fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
-        let Checkpoint { of, claimed_at, loaders, .. } = checkpoint;
+        let Checkpoint { claim: CheckpointClaim { of, at, .. }, loaders, .. } = checkpoint;
         self.busy_until = None;
         for (index, loader) in loaders {
             let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
@@ -358,15 +421,21 @@ impl CheckpointKeeper {
                 Err(_) => warn_malformed(),
             }
         }
-        for CheckpointedHistory { own, covered_at, .. } in &mut self.histories {
-            if has_all_of(&of.history, &own.history) && of.lacks <= own.lacks {
-                *covered_at = claimed_at;
-            }
+        self.needs.handle_checkpoint(&of.history, at.0);
+        for history in self.histories.iter_mut().filter(|history| history.is_covered_by(&of)) {
+            history.covered_at = at;
+            history.is_lost = false;
+            history.attempts.handle_complete(now);
         }
     }
 }
 
 impl CheckpointedHistory {
+    /// Whether a checkpoint of `other` has all messages that this node has of the history.
+    fn is_covered_by(&self, other: &HeldHistory) -> bool {
+        has_all_of(&other.history, &self.own.history) && other.lacks <= self.own.lacks
+    }
+
     fn is_lacking(&self) -> bool {
         self.own.lacks > 0 && self.loaded.is_none_or(|(limits, _)| limits != self.own.history.limits())
     }

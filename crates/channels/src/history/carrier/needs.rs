@@ -7,13 +7,10 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use super::has_all_of;
+use super::share::WINDOWS_IN_LOG;
 use crate::history::log::{LogLimits, max_quiet};
 use crate::history::summary::HistorySummary;
-
-/// The size of the log, as a multiple of the [bytes between two checkpoints](LogNeeds::window). The log needs that much
-/// space for each of: the last checkpoints, the messages since then, the next checkpoints, and the messages that are
-/// appended while these are written.
-const WINDOWS_IN_LOG: u64 = 4;
 
 /// The time between two heartbeats of a client, whose replies give it a new position. The log keeps its entries this
 /// much longer, because a client's position can be that old already when its connection ends.
@@ -29,60 +26,89 @@ const MAX_HISTORIES: usize = 1_024;
 /// Computes how much the shared log must keep, from the histories that all nodes have announced.
 #[derive(Debug)]
 pub(super) struct LogNeeds {
-    /// Each history that the log must have space for, and until when; `None` means for ever.
-    histories: Vec<(HistorySummary, Option<Instant>)>,
+    histories: Vec<AnnouncedHistory>,
     min_window: u64,
     window: u64,
     max_age: Duration,
 }
 
+/// A history that the log must have space for.
+#[derive(Debug)]
+struct AnnouncedHistory {
+    history: HistorySummary,
+    is_own: bool,
+    /// Until when the history counts; `None` means for ever.
+    until: Option<Instant>,
+    /// The offset at which its newest whole checkpoint was claimed, or 0.
+    covered: u64,
+}
+
 impl LogNeeds {
     pub(super) fn new(own: &[HistorySummary], min_window: u64) -> Self {
-        let histories = own.iter().map(|history| (history.clone(), None)).collect();
+        let histories = own
+            .iter()
+            .map(|history| AnnouncedHistory { history: history.clone(), is_own: true, until: None, covered: 0 })
+            .collect();
         let mut needs = Self { histories, min_window, window: 0, max_age: Duration::ZERO };
         needs.add_up();
         needs
     }
 
-    /// The bytes of messages after which a history gets its next checkpoint. The checkpoints of all histories together
-    /// are no larger, so they at most double what is written to the log.
+    /// The [window](super::share) that holds the checkpoints of all histories, however full these are.
     pub(super) fn window(&self) -> u64 {
         self.window
     }
 
     pub(super) fn limits(&self) -> LogLimits {
-        // Keep entries longer than the histories keep messages. A client's position names an entry that is older than
-        // the messages that the client has missed.
-        let max_age = self.max_age.saturating_add(max_quiet(self.max_age) + HEARTBEAT);
-        LogLimits::new(max_age, self.window.saturating_mul(WINDOWS_IN_LOG).try_into().unwrap_or(usize::MAX))
+        LogLimits::new(
+            with_margin(self.max_age),
+            self.window.saturating_mul(WINDOWS_IN_LOG).try_into().unwrap_or(usize::MAX),
+        )
+    }
+
+    /// For each history that only other nodes have: the offset of its newest checkpoint, and for how long it needs the
+    /// entries after that.
+    pub(super) fn of_other_nodes(&self) -> impl Iterator<Item = (u64, Duration)> {
+        self.histories.iter().filter(|it| !it.is_own).map(|it| (it.covered, with_margin(it.history.max_age())))
+    }
+
+    /// The checkpoint of `history` that was claimed at `offset` is complete.
+    pub(super) fn handle_checkpoint(&mut self, history: &HistorySummary, offset: u64) {
+        self.histories.iter_mut().filter(|it| has_all_of(history, &it.history)).for_each(|it| it.covered = offset);
     }
 
     /// Records that a node has announced `history` in the log. `age` is the age of that announcement.
     pub(super) fn add(&mut self, history: &HistorySummary, age: Duration, now: Instant) {
         let until = now.checked_add(history.max_age().saturating_add(GRACE).saturating_sub(age));
-        if let Some((_, known)) = self.histories.iter_mut().find(|(known, _)| known == history) {
-            *known = known.zip(until).map(|(known, until)| known.max(until));
+        if let Some(known) = self.histories.iter_mut().find(|known| known.history == *history) {
+            known.until = known.until.zip(until).map(|(known, until)| known.max(until));
         } else if self.histories.len() < MAX_HISTORIES {
-            self.histories.push((history.clone(), until));
+            self.histories.push(AnnouncedHistory { history: history.clone(), is_own: false, until, covered: 0 });
             self.add_up();
         }
     }
 
     pub(super) fn expire(&mut self, now: Instant) {
-        if self.histories.extract_if(.., |(_, until)| until.is_some_and(|until| until <= now)).count() > 0 {
+        if self.histories.extract_if(.., |it| it.until.is_some_and(|until| until <= now)).count() > 0 {
             self.add_up();
         }
     }
 
     fn add_up(&mut self) {
         let mut by_pattern = HashMap::<&str, u64>::new();
-        for (history, _) in &self.histories {
+        for AnnouncedHistory { history, .. } in &self.histories {
             let bytes = by_pattern.entry(&history.pattern).or_default();
             *bytes = history.max_bytes.max(*bytes);
         }
         self.window = by_pattern.into_values().fold(0, u64::saturating_add).max(self.min_window);
-        self.max_age = self.histories.iter().map(|(history, _)| history.max_age()).max().unwrap_or_default();
+        self.max_age = self.histories.iter().map(|it| it.history.max_age()).max().unwrap_or_default();
     }
+}
+
+/// For how long the log keeps the entries of a history with this age limit. A client's position names an entry that is
+/// older than the messages that the client has missed.
+fn with_margin(max_age: Duration) -> Duration {
+    max_age.saturating_add(max_quiet(max_age) + HEARTBEAT)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use super::format::{CheckpointItem, RUN_BYTES};
 use crate::delivery::LogPlace;
 use crate::history::memory::HistoryMemory;
 use crate::history::note::CheckpointPart;
+use crate::history::revocations::{Revocation, Revocations};
 use crate::history::runs::MarkRuns;
 
 /// The [`MarkRuns`] in a checkpoint, which validate old positions, may take the history's memory limit divided by this
@@ -19,6 +20,18 @@ const RUNS_SHARE: u64 = 16;
 /// A checkpoint may always contain this many [`MarkRuns`] (ranges of log entries from one node), however small its
 /// history is.
 const MIN_RUNS: usize = 256;
+
+/// The size of the claim and the end of a checkpoint, with their entries, in bytes.
+const FRAME_BYTES: usize = 1 << 10;
+
+/// What a checkpoint takes beside the content of a history with the memory limit `max_bytes`.
+pub(super) fn overhead_bytes(runs: &MarkRuns, max_bytes: u64) -> u64 {
+    (FRAME_BYTES + runs.newest().len().min(max_runs(max_bytes)) * RUN_BYTES) as u64
+}
+
+fn max_runs(max_bytes: u64) -> usize {
+    MIN_RUNS.max(usize::try_from(max_bytes / RUNS_SHARE).unwrap_or(usize::MAX) / RUN_BYTES)
+}
 
 /// Encodes the checkpoint of one history, a part at a time; see the [module](self).
 #[derive(Debug)]
@@ -30,6 +43,8 @@ pub(super) struct CheckpointWriter {
     /// Where to continue: the index of the next topic in the `HistoryMemory`, and the place in the log of that topic's
     /// last written message. `None` once the whole checkpoint is encoded.
     next: Option<(usize, LogPlace)>,
+    /// In a checkpoint of revocations, the last id that was written.
+    last_id: Option<String>,
     output: BytesMut,
     parts: u32,
     taken_bytes: u64,
@@ -38,9 +53,17 @@ pub(super) struct CheckpointWriter {
 impl CheckpointWriter {
     /// Begins the checkpoint `id`, with the messages up to `upto`. `max_bytes` is the memory limit of the history.
     pub(super) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
-        let max_runs = usize::try_from(max_bytes / RUNS_SHARE).unwrap_or(usize::MAX) / RUN_BYTES;
         let next = Some((0, LogPlace::default()));
-        Self { id, upto, max_runs: max_runs.max(MIN_RUNS), next, output: BytesMut::new(), parts: 0, taken_bytes: 0 }
+        Self {
+            id,
+            upto,
+            max_runs: max_runs(max_bytes),
+            next,
+            last_id: None,
+            output: BytesMut::new(),
+            parts: 0,
+            taken_bytes: 0,
+        }
     }
 
     /// The size of the parts that [`take_part`](Self::take_part) has returned so far, in bytes.
@@ -61,6 +84,28 @@ impl CheckpointWriter {
                 self.write_end(memory, runs);
             }
         }
+        self.split_part(max_bytes)
+    }
+
+    /// As [`take_part`](Self::take_part), for the history of revocations. Such a checkpoint also has those that came
+    /// after its claim, because the map has forgotten what they replaced.
+    pub(super) fn take_revocations(&mut self, revocations: &Revocations, max_bytes: usize) -> Option<CheckpointPart> {
+        let nothing = LogPlace::default();
+        let mut rest = revocations.after(self.last_id.as_deref());
+        while self.next.is_some() && self.output.len() < max_bytes {
+            if let Some((id, revocation)) = rest.next() {
+                CheckpointItem::Topic { name: &Revocation::topic(id), dropped: nothing }.encode(&mut self.output);
+                CheckpointItem::Message(revocation.to_record().stored()).encode(&mut self.output);
+                id.clone_into(self.last_id.get_or_insert_default());
+            } else {
+                CheckpointItem::End { dropped: nothing, bypassed: nothing }.encode(&mut self.output);
+                self.next = None;
+            }
+        }
+        self.split_part(max_bytes)
+    }
+
+    fn split_part(&mut self, max_bytes: usize) -> Option<CheckpointPart> {
         let bytes = self.output.split_to(max_bytes.min(self.output.len())).freeze();
         let (number, is_last) = (self.parts, self.next.is_none() && self.output.is_empty());
         self.parts += 1;

@@ -6,9 +6,11 @@
 
 mod noting;
 mod reading;
+mod revoking;
+mod sizing;
 
 use std::collections::VecDeque;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,6 +20,7 @@ use wingbeat_phoenix::{Payload, Topic};
 
 pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
+use super::carrier::LogShare;
 use super::entry::LogMessage;
 use super::marks::Marks;
 use super::moment::Moment;
@@ -49,6 +52,10 @@ pub(crate) struct Feed {
     is_settled: AtomicBool,
     /// Set once the node shuts down. The node then writes the rest of its checkpoint without a rate limit.
     is_ending: AtomicBool,
+    /// Set once the node has warned that the shared log is too small for the histories.
+    has_shortened: AtomicBool,
+    /// The largest entry that the log's share allows. It is a copy, so that senders need not lock `state`.
+    max_entry_bytes: AtomicUsize,
 }
 
 /// Where the entries of a feed come from.
@@ -56,19 +63,18 @@ pub(crate) struct Feed {
 pub(crate) enum FeedSource {
     /// The entries come from this node alone. `mark` is a random number that identifies this log in positions.
     Own { mark: u32 },
-    /// The entries come from the shared log, through a [`SharedLogReader`](super::SharedLogReader). At least
-    /// `min_window` bytes of messages lie between two regular checkpoints of a history.
-    Shared { min_window: u64 },
+    /// The entries come from the shared log, through a [`SharedLogReader`](super::SharedLogReader).
+    Shared(LogShare),
 }
 
 impl FeedSource {
     /// An empty state. In a shared log, the next entry is the one after the offset `after`.
     fn new_state(self, patterns: &Patterns, after: u64, context: &Arc<BroadcastContext>, epoch: Instant) -> LogState {
-        let (marks, min_window) = match self {
-            Self::Own { mark } => (Marks::Same { mark, last: 0 }, 0),
-            Self::Shared { min_window } => (Marks::shared(after), min_window),
+        let (marks, share) = match self {
+            Self::Own { mark } => (Marks::Same { mark, last: 0 }, LogShare::without_minimum()),
+            Self::Shared(share) => (Marks::shared(after), share),
         };
-        LogState::new(patterns, marks, min_window, context.clone(), epoch)
+        LogState::new(patterns, marks, share, context.clone(), epoch)
     }
 }
 
@@ -104,6 +110,8 @@ impl Feed {
             strays: Mutex::default(),
             live_since: OnceLock::new(),
             is_ending: false.into(),
+            has_shortened: false.into(),
+            max_entry_bytes: usize::MAX.into(),
             is_settled: matches!(source, FeedSource::Own { .. }).into(),
         }
     }
@@ -138,11 +146,6 @@ impl Feed {
     /// Which topics have a history.
     pub(crate) fn patterns(&self) -> &Patterns {
         &self.patterns
-    }
-
-    /// The memory of the whole history that `topic` belongs to, in bytes.
-    pub(crate) fn bytes_of(&self, topic: &str, now: Instant) -> usize {
-        self.patterns.find(topic).map_or(0, |history| self.state().bytes_of(history, now))
     }
 
     /// All kept messages of `topic`, oldest first.
@@ -191,7 +194,9 @@ impl Feed {
         let position = state.begin_entry(0);
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
-        state.add(Some(history), &broadcast, Duration::ZERO, position.place, now.instant);
+        state.add(Some(history), &broadcast, Duration::ZERO, position.place, now);
+        // A single node is never late for a revocation: the API sends the logout next.
+        state.revocations.take_logouts();
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&FeedItem::Message(broadcast));

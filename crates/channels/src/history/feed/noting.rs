@@ -9,7 +9,6 @@ use wingbeat_phoenix::Topic;
 
 use super::Feed;
 use crate::history::entry::LogMessage;
-use crate::history::log::LogLimits;
 use crate::history::moment::Moment;
 use crate::history::note::{Note, PART_OVERHEAD};
 use crate::history::state::HistoryId;
@@ -17,18 +16,15 @@ use crate::history::state::HistoryId;
 /// The largest entry with a part of a checkpoint, in bytes. Messages of this node wait for one such entry at a time.
 const MAX_PART_BYTES: usize = 512 << 10;
 
+/// The largest entry with revocations that are written back, in bytes. Several nodes may write the same ones at once.
+const MAX_WRITE_BACK_BYTES: usize = 64 << 10;
+
 /// How often a node checks whether it must append a message for other nodes. `BUSY_INTERVAL` applies while a checkpoint
 /// or a report of bypassed broadcasts is pending, and `IDLE_INTERVAL` otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Feed {
-    /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
-    /// log.
-    pub(crate) fn log_limits(&self, now: Instant) -> LogLimits {
-        self.state().carrier.limits(now)
-    }
-
     /// Whether the node can answer clients: it has the checkpoints that it needs, or waits for them no longer.
     pub(crate) fn is_settled(&self) -> bool {
         self.is_settled.load(Ordering::Acquire)
@@ -42,33 +38,43 @@ impl Feed {
         if !self.is_settled() && !state.carrier.awaits_checkpoint(since, now) {
             self.is_settled.store(true, Ordering::Release);
         }
-        let is_idle = self.is_settled() && !state.carrier.is_busy(now) && self.strays.lock().is_empty();
+        let is_idle = self.is_settled()
+            && !state.carrier.is_busy(now)
+            && !state.carrier.is_overdue(now)
+            && self.strays.lock().is_empty();
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
 
-    /// The next message for other nodes to append, if one is due. Entries of the log may have up to `max_entry_bytes`.
+    /// The messages of the next entry for other nodes, if one is due: a note, or revocations that the log has lost.
+    /// Entries of the log may have up to `max_entry_bytes`.
     pub(crate) fn poll_note(
         &self,
         max_entry_bytes: usize,
         now: Moment,
         mut random: impl FnMut() -> u64,
-    ) -> Option<LogMessage> {
+    ) -> Option<Vec<LogMessage>> {
         let mut state = self.state();
-        let (seen, part_bytes) = (state.last().place.offset, max_entry_bytes.min(MAX_PART_BYTES));
+        let contents = state.contents(now);
+        state.check_revocations(now.instant);
+        let lost = state.revocations.take_due(max_entry_bytes.min(MAX_WRITE_BACK_BYTES), now, &mut random);
+        if !lost.is_empty() {
+            return Some(lost);
+        }
+        let part_bytes = max_entry_bytes.min(MAX_PART_BYTES);
         let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
             .or_else(|| state.carrier.poll_histories(now.instant))
             .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
             // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
             // messages, and would delay the checkpoint that it waits for.
-            .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(seen, now.instant, &mut random))?)?;
+            .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(&contents, now.instant, &mut random))?)?;
         drop(state);
         encode(&note, max_entry_bytes, now, random())
     }
 
     /// The announcement of this node's histories, as the first entry of an empty log; `None` if the node has no
     /// histories.
-    pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<LogMessage> {
+    pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
         let note = self.state().carrier.histories_note()?;
         encode(&note, max_entry_bytes, now, random)
     }
@@ -78,10 +84,13 @@ impl Feed {
         self.is_ending.store(true, Ordering::Relaxed);
     }
 
-    /// Whether this node has begun a checkpoint that is not complete yet, or still has to report broadcasts that
-    /// bypassed the log.
-    pub(crate) fn is_writing(&self, now: Instant) -> bool {
-        self.state().carrier.is_writing(now) || !self.strays.lock().is_empty()
+    /// Whether this node has begun a checkpoint that is not complete yet, or still has to write what the log has lost,
+    /// or to report broadcasts that bypassed the log.
+    pub(crate) fn is_writing(&self, now: Moment) -> bool {
+        let mut state = self.state();
+        let contents = state.contents(now);
+        let must_repair = state.carrier.must_repair(&contents, now.instant) || state.revocations.is_writing();
+        state.carrier.is_writing(now.instant) || (must_repair && self.is_settled()) || !self.strays.lock().is_empty()
     }
 
     /// Records that a broadcast with this topic and event has bypassed the log, although `history` should keep it. Call
@@ -103,14 +112,13 @@ impl Feed {
     }
 }
 
-/// Encodes a message for other nodes. `None` if it is too large: the broker would refuse it, which would hold up the
-/// messages behind it.
-fn encode(note: &Note, max_entry_bytes: usize, now: Moment, random: u64) -> Option<LogMessage> {
+/// Encodes a note as the only message of an entry. `None` if it is too large for the broker.
+fn encode(note: &Note, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
     let message = note.encode(random, now.wall);
     let bytes = message.len();
     if bytes > max_entry_bytes {
         warn_throttled!(bytes, max_entry_bytes, "a note for other nodes is too large for the broker's shared log");
         return None;
     }
-    Some(message)
+    Some(vec![message])
 }

@@ -1,8 +1,8 @@
 //! Adds the entries of the shared log to the feed.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use wingbeat_phoenix::Topic;
+use wingbeat_phoenix::{Topic, events};
 
 use super::Feed;
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
@@ -30,11 +30,11 @@ impl Feed {
     pub(in crate::history) fn restart(&self, after: u64) -> Marks {
         let mut state = self.state();
         let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
-        let former = std::mem::replace(&mut *state, empty);
+        let former = state.restart(empty);
         self.note_bytes(&state);
         self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
         self.post(&FeedItem::Pause);
-        former.into_marks()
+        former
     }
 
     /// Call this when the node has read all old entries of the log. Tells the workers to deliver new messages from
@@ -62,6 +62,13 @@ impl Feed {
         };
         let mut state = self.state();
         let mut position = state.begin_entry(mark);
+        // The clocks of nodes differ, so compute the age from the sender's clock only for old entries. A new message
+        // has the age zero.
+        let age_of =
+            |sent_at| if is_live { Duration::ZERO } else { now.wall.duration_since(sent_at).unwrap_or_default() };
+        let readable = entry.as_ref().map_or(&[][..], |entry| &entry.messages);
+        let sent_at = readable.last().map_or(SystemTime::UNIX_EPOCH, |message| message.sent_at);
+        state.carrier.handle_entry(readable.iter().map(LogMessage::len).sum(), age_of(sent_at), now.instant);
         if is_first {
             post(FeedItem::Resume(position));
         }
@@ -86,14 +93,14 @@ impl Feed {
                 Err(error) => {
                     state.skip(position.place);
                     post(FeedItem::Gap(position));
-                    unreadable = (!message.is_notice()).then_some(Unreadable::Message(error)).or(unreadable);
+                    match message.is_notice() {
+                        true => state.revocations.handle_notice(now.instant),
+                        false => unreadable = Some(Unreadable::Message(error)),
+                    }
                     continue;
                 }
             };
-            // The clocks of nodes differ, so compute the age from the sender's clock only for old entries. A new
-            // message has the age zero.
-            let age =
-                if is_live { Duration::ZERO } else { now.wall.duration_since(message.sent_at).unwrap_or_default() };
+            let age = age_of(message.sent_at);
             state.carrier.handle_age(age);
             let reading = ReadContext { place: position.place, age, now };
             let bytes = message.len() + if position.place.index == 1 { ENTRY_OVERHEAD } else { 0 };
@@ -104,11 +111,14 @@ impl Feed {
             }
             state.carrier.count(bytes);
             if let Some(broadcast) = self.add_message(&mut state, &message, &envelope, position, reading, is_live) {
+                if broadcast.event() == events::DISCONNECT {
+                    state.revocations.handle_logout(broadcast.topic());
+                }
                 publish(&broadcast);
                 self.post(&FeedItem::Message(broadcast));
             }
         }
-        self.note_bytes(&state);
+        self.fit_share(&mut state);
         unreadable
     }
 
@@ -141,7 +151,7 @@ impl Feed {
         let history = self.patterns.find_keeping(&topic, event);
         let stamp = Stamp { position, author, sent_at };
         let broadcast = Broadcast::stamped(self.context.clone(), topic, event, payload, except, stamp);
-        state.add(history, &broadcast, age, place, now.instant);
+        state.add(history, &broadcast, age, place, now);
         let unkept = self.unkept.as_ref().filter(|_| history.is_none());
         match unkept.is_some_and(|unkept| unkept.lock().handle_message(sent_at)) {
             _ if is_live => Some(broadcast),

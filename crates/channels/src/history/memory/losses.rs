@@ -67,8 +67,19 @@ impl Losses {
         let known = self.newer.entry(key).or_default();
         *known = place.max(*known);
         if self.newer.len() >= self.max_newer {
-            let forgotten = std::mem::replace(&mut self.older, std::mem::take(&mut self.newer));
-            self.floor = forgotten.into_values().fold(self.floor, LogPlace::max);
+            self.forget_older();
         }
+    }
+
+    pub(super) fn set_max_bytes(&mut self, max_bytes: usize) {
+        self.max_newer = max_bytes / TOPIC_BYTES / 2;
+        while self.bytes() > max_bytes {
+            self.forget_older();
+        }
+    }
+
+    fn forget_older(&mut self) {
+        let forgotten = std::mem::replace(&mut self.older, std::mem::take(&mut self.newer));
+        self.floor = forgotten.into_values().fold(self.floor, LogPlace::max);
     }
 }

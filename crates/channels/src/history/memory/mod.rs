@@ -41,6 +41,8 @@ pub(crate) struct HistoryMemory {
     oldest: BinaryHeap<Reverse<OldestMessage>>,
     /// The memory of `topics`, in bytes.
     bytes: usize,
+    /// The value of `bytes` after the newest message.
+    filled_bytes: usize,
     /// The topics that have lost all their messages.
     dropped: Losses,
     /// The topics with broadcasts that have [bypassed the log](super::strays), so that the history lacks them. These
@@ -75,6 +77,7 @@ impl HistoryMemory {
             hasher: RandomState::new(),
             oldest: BinaryHeap::new(),
             bytes: 0,
+            filled_bytes: 0,
             dropped: Losses::new(start, limits.max_bytes / LOSSES_SHARE),
             bypassed: Losses::new(LogPlace::default(), limits.max_bytes / LOSSES_SHARE),
         }
@@ -97,6 +100,31 @@ impl HistoryMemory {
         self.push(broadcast.topic(), KeptRecord::new(broadcast, stamp, self.expiry(age, now)));
         self.shrink();
         self.expire(now);
+        self.filled_bytes = self.bytes;
+    }
+
+    /// How many bytes have expired since the newest message came; 0 once all messages have expired.
+    pub(super) fn expired_bytes(&self) -> usize {
+        if self.topics.is_empty() { 0 } else { self.filled_bytes.saturating_sub(self.bytes) }
+    }
+
+    /// The offset of the oldest message. It is exact after [`expire`](Self::expire), and otherwise may be too low.
+    pub(super) fn oldest_offset(&self) -> Option<u64> {
+        self.oldest.peek().map(|Reverse(oldest)| oldest.offset)
+    }
+
+    /// Limits the lists of topics that have lost messages as if the history had at most `max_bytes`.
+    pub(super) fn limit_losses(&mut self, max_bytes: usize) {
+        let max_bytes = self.limits.max_bytes.min(max_bytes) / LOSSES_SHARE;
+        self.dropped.set_max_bytes(max_bytes);
+        self.bypassed.set_max_bytes(max_bytes);
+    }
+
+    /// Takes one step towards dropping the oldest message. Call this in a loop. Returns `false` if there is none.
+    pub(super) fn shorten(&mut self) -> bool {
+        let has_message = self.drop_oldest_if(|_| true);
+        self.filled_bytes = self.bytes;
+        has_message
     }
 
     /// Drops the messages of `topic` up to `place`. Its messages up to there that were never added count as dropped,

@@ -37,15 +37,24 @@ const HAS_AUTHOR: u8 = 2;
 pub(crate) struct KeptRecord(Box<[u8]>);
 
 impl KeptRecord {
-    pub(super) fn new(broadcast: &Broadcast, Stamp { position, author, sent_at }: Stamp, expiry: Duration) -> Self {
-        let (kind, payload) = match broadcast.payload().borrow() {
+    pub(super) fn new(broadcast: &Broadcast, stamp: Stamp, expiry: Duration) -> Self {
+        let sender = stamp.author.and(broadcast.except()).map(SubscriberId::author_of);
+        let mut record = Self::from_parts(broadcast.event(), broadcast.payload().borrow(), sender, stamp);
+        record.set_expiry(expiry);
+        record
+    }
+
+    /// A record that has no expiry yet.
+    pub(crate) fn from_parts(event: &str, payload: PayloadRef<'_>, sender: Option<Author>, stamp: Stamp) -> Self {
+        let Stamp { position, author, sent_at } = stamp;
+        let (kind, payload) = match payload {
             PayloadRef::Json(json) => (0, json.get().as_bytes()),
             PayloadRef::Binary(bytes) => (IS_BINARY, bytes),
         };
         let (head_bytes, flags) = if author.is_some() { (AFTER_SENDER, kind | HAS_AUTHOR) } else { (AUTHOR, kind) };
-        let event = broadcast.event().as_bytes();
+        let event = event.as_bytes();
         let mut bytes = Vec::with_capacity(head_bytes + event.len() + payload.len());
-        bytes.put_u64(nanos(expiry));
+        bytes.put_u64(0);
         bytes.put_u64(position.place.offset);
         bytes.put_u32(position.place.index);
         bytes.put_u32(position.mark);
@@ -54,7 +63,7 @@ impl KeptRecord {
         bytes.put_u32(event.len() as u32);
         if let Some(author) = author {
             bytes.put_u64(author.to_bits());
-            bytes.put_u64(broadcast.except().map_or(0, |member| SubscriberId::author_of(member).to_bits()));
+            bytes.put_u64(sender.map_or(0, Author::to_bits));
         }
         bytes.put_slice(event);
         bytes.put_slice(payload);
@@ -124,7 +133,7 @@ impl KeptRecord {
         str::from_utf8(&self.0[self.event_start()..self.payload_start()]).ok()
     }
 
-    fn payload(&self) -> Option<Payload> {
+    pub(crate) fn payload(&self) -> Option<Payload> {
         let bytes = &self.0[self.payload_start()..];
         match self.has(IS_BINARY) {
             true => Some(Payload::Binary(Bytes::copy_from_slice(bytes))),

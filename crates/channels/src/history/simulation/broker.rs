@@ -23,6 +23,9 @@ pub(super) struct HistoryBroker {
     cuts: u32,
     /// How often the log was emptied while the connections stayed.
     flushes: u32,
+    pub(super) capacity: LogCapacity,
+    /// The size of the log at which the broker is full.
+    pub(super) free_bytes: Option<usize>,
 }
 
 /// The broker's counts of cut connections and emptied logs at a node's last read. A read fails if they have changed.
@@ -33,7 +36,26 @@ pub(super) struct ReadSession {
 }
 
 impl HistoryBroker {
-    /// Appends an entry, and drops the oldest ones beyond `limits`. Returns whether the node gets the confirmation.
+    /// Appends the first of `entries` and some further ones. Returns which were new, unless the answer is lost.
+    pub(super) fn append_many(
+        &mut self,
+        entries: &[NewEntry],
+        limits: Option<LogLimits>,
+        world: &mut HistoryWorld,
+    ) -> Option<Vec<bool>> {
+        if self.is_away {
+            return None;
+        }
+        let taken = &entries[..=world.random.index(entries.len())];
+        let are_new = taken.iter().map(|it| self.append(it.id, &it.entry, limits, world)).collect();
+        (!world.has_faults || world.random.chance(80)).then_some(are_new)
+    }
+
+    pub(super) fn is_full_for(&self, entry: &NewEntry) -> bool {
+        !entry.frees_space && self.free_bytes.is_some_and(|bytes| self.bytes() > bytes)
+    }
+
+    /// Appends an entry, and drops the oldest ones beyond `limits`. Returns whether the entry is new.
     pub(super) fn append(
         &mut self,
         id: u64,
@@ -41,10 +63,8 @@ impl HistoryBroker {
         limits: Option<LogLimits>,
         world: &mut HistoryWorld,
     ) -> bool {
-        if self.is_away {
-            return false;
-        }
-        if self.ids.insert(id) || world.has(HistoryFault::ForgetsIds) {
+        let is_new = self.ids.insert(id) || world.has(HistoryFault::ForgetsIds);
+        if is_new {
             self.entries.push(bytes.clone());
             let EntryContent { mark, messages } = EntryContent::decode(bytes).expect("a node wrote it");
             let number = |message: &LogMessage| {
@@ -54,17 +74,29 @@ impl HistoryBroker {
                     u64::from(matches!(note, Some(Note::Part(CheckpointPart { is_last: true, .. }))));
                 world.reach.checkpoint_bytes +=
                     if matches!(note, Some(Note::Part(_))) { bytes.len() as u64 } else { 0 };
-                note.is_none().then(|| envelope.event().parse::<u64>().expect("a number"))
+                envelope.event().parse::<u64>().ok()
             };
             let numbers = Vec::from_iter(messages.iter().filter(|message| !message.is_notice()).filter_map(number));
             world.truth.add(mark, self.entries.len() as u64, (1..).zip(numbers).collect());
-            limits.into_iter().for_each(|limits| self.trim(limits.max_bytes));
+            limits.into_iter().for_each(|limits| self.keep_bytes(limits.max_bytes));
         }
-        !world.has_faults || world.random.chance(80)
+        is_new
+    }
+
+    /// Drops the entries before the offset `first`, if the log has that entry.
+    pub(super) fn trim(&mut self, first: u64) {
+        if !self.is_away && first <= self.entries.len() as u64 {
+            self.dropped = self.dropped.max(first - 1);
+        }
+    }
+
+    /// The size of the entries that the log has now.
+    pub(super) fn bytes(&self) -> usize {
+        self.entries[self.dropped as usize..].iter().map(|entry| entry.len() + ENTRY_OVERHEAD).sum()
     }
 
     /// Drops the oldest entries beyond `max_bytes`. The newest always stays.
-    pub(super) fn trim(&mut self, max_bytes: usize) {
+    pub(super) fn keep_bytes(&mut self, max_bytes: usize) {
         let mut bytes = 0;
         let kept = self.entries[self.dropped as usize..].iter().rev().take_while(|entry| {
             bytes += entry.len() + ENTRY_OVERHEAD;

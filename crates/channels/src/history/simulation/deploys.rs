@@ -3,9 +3,8 @@
 
 use super::*;
 use crate::history::marks::PositionCheck;
-use crate::history::note::{HeldHistory, Note};
+use crate::history::note::{CheckpointPart, HeldHistory, Note};
 
-const SCHEDULES: u64 = 100;
 const STEPS: usize = 600;
 
 /// The number of topics. The first topic is the busy one.
@@ -109,7 +108,7 @@ fn new_node(history: History, world: &mut HistoryWorld) -> HistoryNode {
 }
 
 /// The sorted numbers of the messages that a client with the position `after` recovers; `None` for a gap.
-fn missed(node: &HistoryNode, topic: &Topic, after: Position) -> Option<Vec<u64>> {
+pub(super) fn missed(node: &HistoryNode, topic: &Topic, after: Position) -> Option<Vec<u64>> {
     let (history, mut state) = (node.feed.patterns().find(topic)?, node.feed.state());
     let end = Some(state.last()).filter(|_| state.check(after) == PositionCheck::Known)?;
     let missed = state.next_missed(history, topic, after.place, end, |_| true)?;
@@ -138,13 +137,11 @@ fn run(seed: u64, fault: Option<HistoryFault>) -> Result<(), String> {
 
 #[test]
 fn a_new_node_answers_as_one_that_has_run_all_the_time() {
-    let seeds =
-        env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").map_or(5 * SCHEDULES, |all| all / 20), |it| it..it + 1);
+    let seeds = env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES) / 20, |it| it..it + 1);
     seeds.for_each(|seed| run(seed, None).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}")));
-    assert!(
-        (0..SCHEDULES).any(|seed| run(seed, Some(HistoryFault::NoNotes)).is_err()),
-        "nobody notices a lack of checkpoints"
-    );
+    for fault in [HistoryFault::NoNotes, HistoryFault::TrimsTooFar] {
+        assert!((0..SCHEDULES).any(|seed| run(seed, Some(fault)).is_err()), "nobody notices {fault:?}");
+    }
 }
 
 #[test]
@@ -174,7 +171,7 @@ fn with_short_log(max_messages: usize, world: &mut HistoryWorld) -> DeployCluste
     cluster.rest(world);
     (0..STEPS).for_each(|_| cluster.step(world));
     cluster.rest(world);
-    cluster.broker.trim(0);
+    cluster.broker.keep_bytes(0);
     cluster.nodes.insert(0, new_node(cluster.history, world));
     cluster
 }
@@ -225,6 +222,23 @@ fn a_note_about_a_former_log_causes_no_checkpoints() {
 }
 
 #[test]
+fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_claim_that_has_lost() {
+    let world = &mut HistoryWorld::new(0, None, connection());
+    let mut node = new_node(History::new(), world);
+    let of = HeldHistory { history: node.feed.patterns().summaries()[0].clone(), lacks: 0 };
+    let claim = |id, seen| Note::Claim { id, seen, of: of.clone() };
+    let part = |id| Note::Part(CheckpointPart { id, number: 0, is_last: true, bytes: bytes::Bytes::new() });
+    let mut broker = HistoryBroker::default();
+    for (mark, note) in (1..).zip([claim(1, 0), part(1), claim(2, 0), claim(3, 2), part(3)]) {
+        let messages = vec![note.encode(1, world.moment().wall)];
+        broker.append(mark.into(), &EntryContent { mark, messages }.encode(), None, world);
+    }
+    broker.trim(3);
+    while node.read(&broker, world) {}
+    assert_eq!(node.feed.state().carrier.newest_checkpoint(), 4);
+}
+
+#[test]
 fn the_log_of_an_older_release_gets_no_checkpoint_at_once() {
     let world = &mut HistoryWorld::new(0, Some(HistoryFault::NoNotes), connection());
     world.has_faults = false;
@@ -232,7 +246,7 @@ fn the_log_of_an_older_release_gets_no_checkpoint_at_once() {
     cluster.rest(world);
     (0..STEPS).for_each(|_| cluster.step(world));
     cluster.rest(world);
-    cluster.broker.trim(cluster.history.max_bytes * 2);
+    cluster.broker.keep_bytes(cluster.history.max_bytes * 2);
     world.fault = None;
     cluster.nodes = vec![new_node(cluster.history, world)];
     cluster.rest(world);

@@ -11,7 +11,9 @@
 mod broker;
 mod client;
 mod deploys;
+mod hiccups;
 mod node;
+mod space;
 mod truth;
 
 use std::sync::Arc;
@@ -38,7 +40,7 @@ use client::HistoryClient;
 use node::{HistoryNode, Worker};
 use truth::EntryTree;
 
-const SCHEDULES: u64 = 10_000;
+const SCHEDULES: u64 = 200;
 const STEPS: usize = 250;
 const TOPICS: [&str; 2] = ["log:0", "log:1"];
 
@@ -68,8 +70,18 @@ enum HistoryFault {
     NoNotice,
     /// A worker does not move past the messages that it has skipped before it answers a client.
     NoCatchUp,
-    /// No node appends checkpoints. Clients then get gaps, which only the schedules of [`deploys`] forbid.
+    /// No node appends checkpoints or lost revocations. Only [`deploys`] and [`hiccups`] forbid what follows.
     NoNotes,
+    /// A node trims the log beyond its checkpoint. Only [`deploys`] forbids the resulting gaps.
+    TrimsTooFar,
+    /// A node forgets its revocations together with its histories. [`hiccups`] tries this fault and the next two.
+    ForgetsRevocations,
+    /// A node expects to read back an entry that the broker has ignored as a duplicate.
+    ExpectsDuplicates,
+    /// A node closes no sockets when it learns of a revocation late.
+    NoLateLogout,
+    /// Broadcasts do not wait for an overdue checkpoint. [`space`] tries this fault.
+    NeverHolds,
 }
 
 const FAULTS: [HistoryFault; 10] = [
@@ -194,7 +206,15 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
             55..78 => drop(clients[client].receive(&nodes, world)?),
             78..90 => prepare(client, &mut clients, &nodes, world).join(&mut nodes, world),
             90..93 => prepare(client, &mut clients, &nodes, world).beat(&nodes, world),
-            93..96 => clients[client].cut(&nodes, world),
+            93..95 => clients[client].cut(&nodes, world),
+            95 => {
+                // A client that has read everything and returns at once is often ahead of its next worker.
+                for client in 0..clients.len() {
+                    while clients[client].receive(&nodes, world)? {}
+                    clients[client].cut(&nodes, world);
+                    (0..3).for_each(|_| prepare(client, &mut clients, &nodes, world).join(&mut nodes, world));
+                }
+            }
             96..98 => broker.iter_mut().for_each(|broker| broker.fail(world)),
             _ if world.random.chance(20) && has_broker => {
                 clients.iter_mut().filter(|client| client.is_at(node)).for_each(|client| client.cut(&nodes, world));

@@ -1,17 +1,32 @@
 //! A simulated node. It has the state machines of the server, and carries out their steps in place of threads, timers
 //! and sockets.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
+
+use wingbeat_phoenix::events;
 
 use super::*;
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
+use crate::history::revocations::Revocations;
 
-/// The largest entry with a message between nodes, in bytes. It is small, so that checkpoints have several parts.
-const MAX_NOTE_BYTES: usize = 1_500;
+/// The largest entry, in bytes. It is small, so that checkpoints have several parts.
+const MAX_ENTRY_BYTES: usize = 1_500;
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a revocation lasts. No schedule takes that long.
+const REVOKE_FOR: Duration = Duration::from_secs(86_400);
+
+/// What the broker's confirmation of a message refers to.
+#[derive(Debug)]
+enum SentMessage {
+    Number(u64),
+    Revocation(Topic, Revocation),
+    Logout,
+}
 
 #[derive(Default)]
 pub(super) struct Worker {
@@ -26,8 +41,12 @@ pub(super) struct HistoryNode {
     pub(super) feed: Feed,
     pub(super) interests: Arc<Interests>,
     pub(super) workers: Vec<Worker>,
-    /// The messages that wait for the shared log. A confirmation returns the number of each message.
-    outbox: Outbox<u64>,
+    outbox: Outbox<SentMessage>,
+    upkeep: LogUpkeep,
+    /// How many losses the reader has reported.
+    pub(super) losses: usize,
+    /// The ids that the node has logged out.
+    pub(super) logouts: RefCell<Vec<Topic>>,
     /// The messages that the broker has confirmed while this node was ready.
     pub(super) confirmed: Vec<u64>,
     reader: SharedLogReader,
@@ -49,22 +68,40 @@ fn of_newer_release(LogEntry { offset, entry }: LogEntry) -> LogEntry {
 
 impl HistoryNode {
     pub(super) fn new(history: History, has_broker: bool, world: &mut HistoryWorld) -> Self {
+        Self::with_histories(Vec::new(), history, has_broker, world)
+    }
+
+    /// A node of this release that has a broker and revocations.
+    pub(super) fn with_revocations(history: History, world: &mut HistoryWorld) -> Self {
+        Self { is_old: false, ..Self::with_histories(vec![Revocation::history(REVOKE_FOR)], history, true, world) }
+    }
+
+    fn with_histories(
+        mut others: Vec<(TopicPattern, History)>,
+        history: History,
+        has_broker: bool,
+        world: &mut HistoryWorld,
+    ) -> Self {
         let own_mark = (!has_broker).then(|| world.random.next_u64() as u32);
         own_mark.into_iter().for_each(|mark| world.truth.add(mark, 0, Vec::new()));
-        let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), history)]);
+        others.push((TopicPattern::parse("log:*").expect("a pattern"), history));
+        let patterns = Patterns::new(others);
         let context = BroadcastContext::default();
         let interests = context.interests.clone();
-        let source = own_mark.map_or(FeedSource::Shared { min_window: 0 }, |mark| FeedSource::Own { mark });
+        let source = own_mark.map_or(FeedSource::Shared(LogShare::without_minimum()), |mark| FeedSource::Own { mark });
         let feed = Feed::new(patterns, source, Arc::new(context), world.now);
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
-        let outbox = Outbox::new(history.max_age, world.now);
+        let outbox = Outbox::new(feed.patterns().max_age(), world.now);
         Self {
             feed,
             interests,
             workers,
             reader: SharedLogReader::new(&outbox, world.now),
             outbox,
+            upkeep: LogUpkeep::new(world.now),
+            losses: 0,
+            logouts: RefCell::default(),
             limits: None,
             confirmed: Vec::new(),
             session: ReadSession::default(),
@@ -80,9 +117,8 @@ impl HistoryNode {
         world.messages.push((topic, from.map(|(client, _)| client)));
         let (topic, event, except) = (world.topics[topic].clone(), number.to_string(), from.map(|(_, id)| id));
         if self.has_broker {
-            let envelope = Envelope::encode("", &topic, &event, Payload::empty().borrow(), usize::MAX);
-            let message = self.feed.prepare(envelope.expect("it is small"), except, world.moment());
-            return self.outbox.push(message, number, world.now).expect("there is space");
+            let message = self.message(&topic, &event, except, world);
+            return self.outbox.push(message, SentMessage::Number(number), world.now).expect("there is space");
         }
         let history = self.feed.patterns().find(&topic).expect("it has one");
         let message = KeptBroadcast { history, topic: &topic, event: &event, payload: Payload::empty() };
@@ -92,6 +128,42 @@ impl HistoryNode {
         });
         appended.expect("there is space");
         self.post_events();
+    }
+
+    /// Broadcasts `number` to the first topic, with an id that is the same on all nodes.
+    pub(super) fn call_with_key(&mut self, number: u64, world: &HistoryWorld) {
+        let messages =
+            vec![(self.message(&world.topics[0], &number.to_string(), None, world), SentMessage::Number(number))];
+        self.outbox.push_together(messages, Some(number), world.now).expect("there is space");
+    }
+
+    /// Revokes the tokens of `id`, and logs it out.
+    pub(super) fn revoke(&mut self, id: &str, world: &HistoryWorld) {
+        let revocation = Revocation::at(world.moment().wall);
+        let message = revocation.to_message(id, world.moment().wall).expect("the id is short");
+        let logout = self.message(id, events::DISCONNECT, None, world);
+        let messages = vec![(message, SentMessage::Revocation(id.into(), revocation)), (logout, SentMessage::Logout)];
+        self.outbox.push_together(messages, None, world.now).expect("there is space");
+    }
+
+    fn message(&self, topic: &str, event: &str, except: Option<SubscriberId>, world: &HistoryWorld) -> LogMessage {
+        let envelope = Envelope::encode("", topic, event, Payload::empty().borrow(), usize::MAX);
+        self.feed.prepare(envelope.expect("it is small"), except, world.moment())
+    }
+
+    pub(super) fn handle_ending(&mut self, world: &HistoryWorld) {
+        self.feed.handle_ending();
+        self.upkeep.handle_ending(world.now);
+    }
+
+    /// The link to the broker stalls, so the next append times out. The broker may get it nevertheless.
+    pub(super) fn time_out(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) {
+        if let SendStep::Append { entries, .. } = self.outbox.poll_step(world.now, || world.random.next_u64()) {
+            if world.random.chance(20) {
+                broker.append_many(&entries, self.limits, world);
+            }
+            self.outbox.handle_failure(world.now);
+        }
     }
 
     /// Posts an event to each worker that has queued items, which makes the worker deliver them.
@@ -104,9 +176,9 @@ impl HistoryNode {
         }
     }
 
-    /// Takes one step of the outbox and one of the reader. Returns `false` if both wait.
+    /// Takes one step each of the outbox, the reader and the upkeep. Returns `false` if all wait.
     pub(super) fn work(&mut self, broker: Option<&mut HistoryBroker>, world: &mut HistoryWorld) -> bool {
-        broker.is_some_and(|broker| self.send(broker, world) | self.read(broker, world))
+        broker.is_some_and(|broker| self.send(broker, world) | self.read(broker, world) | self.maintain(broker, world))
     }
 
     /// Whether the node accepts clients.
@@ -116,25 +188,59 @@ impl HistoryNode {
 
     fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
         if self.reader.is_live() {
-            self.limits = Some(self.feed.log_limits(world.now));
+            self.limits = self.upkeep.has_asked_capacity().then(|| self.feed.log_limits(world.moment()));
             self.feed.handle_time(world.now);
             if self.outbox.takes_note()
                 && !world.has(HistoryFault::NoNotes)
-                && let Some(note) = self.feed.poll_note(MAX_NOTE_BYTES, world.moment(), || world.random.next_u64())
+                && let Some(note) = self.feed.poll_note(MAX_ENTRY_BYTES, world.moment(), || world.random.next_u64())
             {
                 self.outbox.push_note(note);
             }
         }
+        self.outbox.set_max_entry_bytes(MAX_ENTRY_BYTES);
+        let may_hold = self.reader.is_live() && !world.has(HistoryFault::NeverHolds);
+        self.outbox.hold_broadcasts(may_hold && self.feed.holds_broadcasts(world.now));
         match self.outbox.poll_step(world.now, || world.random.next_u64()) {
-            SendStep::Append { id, entry, .. } => match broker.append(id, &entry, self.limits, world) {
-                true => {
-                    let confirmed = self.outbox.handle_confirmed(world.now);
-                    self.confirmed.extend(confirmed.into_iter().filter(|_| self.reader.is_live()));
-                }
-                false => self.outbox.handle_failure(world.now),
+            SendStep::Append { entries, .. } if broker.is_full_for(&entries[0]) => {
+                self.upkeep.handle_full(&self.feed, world.now);
+                self.outbox.handle_failure(world.now);
+            }
+            SendStep::Append { entries, .. } => match broker.append_many(&entries, self.limits, world) {
+                Some(are_new) => self.handle_confirmed(are_new, world),
+                None => self.outbox.handle_failure(world.now),
             },
             SendStep::GiveUp(_) => {}
             SendStep::Wait(_) => return false,
+        }
+        true
+    }
+
+    fn handle_confirmed(&mut self, mut are_new: Vec<bool>, world: &HistoryWorld) {
+        if world.has(HistoryFault::ExpectsDuplicates) {
+            are_new.fill(true);
+        }
+        for sent in self.outbox.handle_confirmed(&are_new, world.now) {
+            match sent {
+                SentMessage::Number(number) => self.confirmed.extend(self.reader.is_live().then_some(number)),
+                SentMessage::Revocation(id, revocation) => {
+                    self.feed.handle_confirmed_revocation(&id, revocation, world.moment());
+                    self.logouts.get_mut().push(id);
+                }
+                SentMessage::Logout => {}
+            }
+        }
+    }
+
+    fn maintain(&mut self, broker: &mut HistoryBroker, world: &HistoryWorld) -> bool {
+        match (self.upkeep.poll_step(&self.feed, self.reader.is_in_step(), world.moment()), broker.bounds()) {
+            (UpkeepStep::Wait(_), _) => return false,
+            (_, None) => self.upkeep.handle_failure(),
+            (UpkeepStep::Capacity, _) => self.upkeep.handle_capacity(broker.capacity, &self.feed, world.now),
+            (UpkeepStep::Bounds, Some(bounds)) => self.upkeep.handle_bounds(bounds, &self.feed, world.moment()),
+            (UpkeepStep::Trim { first }, _) => {
+                broker.trim(first + u64::from(world.has(HistoryFault::TrimsTooFar)));
+                self.feed.handle_trimmed(first);
+            }
         }
         true
     }
@@ -143,7 +249,7 @@ impl HistoryNode {
         let now = world.now;
         match self.reader.poll_step(&self.feed, now) {
             ReadStep::Wait(_) => return false,
-            ReadStep::Fill => match self.feed.first_note(MAX_NOTE_BYTES, world.moment(), world.random.next_u64()) {
+            ReadStep::Fill => match self.feed.first_note(MAX_ENTRY_BYTES, world.moment(), world.random.next_u64()) {
                 Some(note) => self.outbox.push_note(note),
                 None => self.outbox.request_entry(now),
             },
@@ -165,10 +271,23 @@ impl HistoryNode {
                 Some(entries) => {
                     let read = |entry| if self.is_old { of_newer_release(entry) } else { entry };
                     let entries: Vec<_> = entries.into_iter().map(read).collect();
-                    self.reader.handle_entries(&entries, &self.feed, world.moment(), |_| {});
+                    self.reader.handle_entries(&entries, &self.feed, world.moment(), |broadcast| {
+                        if broadcast.event() == events::DISCONNECT {
+                            self.logouts.borrow_mut().push(broadcast.topic().clone());
+                        }
+                    });
                 }
                 None => self.reader.handle_failure(now),
             },
+        }
+        if !world.has(HistoryFault::NoLateLogout) {
+            self.logouts.get_mut().extend(self.feed.take_logouts());
+        }
+        for _ in self.reader.take_losses() {
+            self.losses += 1;
+            if world.has(HistoryFault::ForgetsRevocations) {
+                self.feed.state().revocations = Revocations::new(REVOKE_FOR);
+            }
         }
         self.reads_since = None;
         self.post_events();

@@ -1,0 +1,211 @@
+//! Decides how large the shared log may be, when a history needs a checkpoint, and which entries the broker can drop.
+//!
+//! As with the append-only file of Redis, the log is compacted when it has grown to a multiple of its live content: one
+//! node writes checkpoints, and then all nodes may trim the entries before them.
+
+use std::time::{Duration, Instant};
+
+use super::share::WINDOWS_IN_LOG;
+use super::{CheckpointKeeper, CheckpointedHistory, STALL};
+use crate::history::log::LogLimits;
+use crate::history::note::Note;
+use crate::history::revocations::MAX_REVOCATION_BYTES;
+use crate::history::unkept::KEPT_FOR;
+
+/// Checkpoints are due when they let the nodes trim this many times their own size.
+const GAIN: u64 = 2;
+
+/// Entries of this age may take three windows instead of one. In a burst, even a healthy node can be a window behind.
+const BURST: Duration = Duration::from_secs(5);
+
+/// How long the broker counts as full after it has refused an entry for lack of space.
+const FULL_FOR: Duration = Duration::from_secs(3);
+
+/// The longest time for which broadcasts wait for the next part of an overdue checkpoint.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// What this node keeps of one history now.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::history) struct LiveContent {
+    /// An upper estimate of the size of its checkpoint.
+    pub(in crate::history) bytes: u64,
+    /// How much has expired since its newest message came, if other messages have yet to expire.
+    pub(in crate::history) expired_bytes: u64,
+    /// The offset of its oldest message.
+    pub(in crate::history) oldest: Option<u64>,
+    /// Whether these are the revocations. For them, `oldest` already allows for checkpoints, and the node repairs a
+    /// loss by writing them back.
+    pub(in crate::history) has_revocations: bool,
+}
+
+impl CheckpointKeeper {
+    /// The limits with which the log has space for the histories of all nodes, however full these are.
+    pub(in crate::history) fn needed(&self) -> LogLimits {
+        self.needs.limits().at_least(self.share.of_unkept)
+    }
+
+    /// The size of the [share](super::share), in bytes.
+    pub(in crate::history) fn share_bytes(&self) -> usize {
+        self.share.bytes(self.needed().max_bytes)
+    }
+
+    /// The bytes that all histories and revocations must fit into; `None` if their own limits ensure that.
+    pub(in crate::history) fn small_window(&self) -> Option<usize> {
+        (self.window() < self.needs.window()).then(|| self.window() as usize)
+    }
+
+    /// The size at which the API refuses further revocations. They leave a quarter of the window to the histories.
+    pub(in crate::history) fn max_revocation_bytes(&self) -> usize {
+        self.small_window().map_or(MAX_REVOCATION_BYTES, |window| MAX_REVOCATION_BYTES.min(window / 4 * 3))
+    }
+
+    /// The most bytes of messages between two checkpoints of a history.
+    pub(super) fn window(&self) -> u64 {
+        self.needs.window().min(self.share_bytes() as u64 / WINDOWS_IN_LOG)
+    }
+
+    /// The limits beyond which the broker itself drops entries, whether or not a checkpoint has them.
+    pub(in crate::history) fn limits(&mut self, contents: &[LiveContent], now: Instant) -> LogLimits {
+        self.needs.expire(now);
+        let needed = self.needed();
+        // Revocations cannot be shortened if the share shrinks, so the log gets space for two checkpoints of them.
+        let revocations = contents.iter().find(|content| content.has_revocations).map_or(0, |content| content.bytes);
+        let excess = revocations - revocations % self.window().max(1);
+        let wanted = self.share_bytes().saturating_add(2 * excess as usize);
+        // Lower the limit only when that drops nothing that the histories need, and leaves space for a checkpoint.
+        let fits = self.extent.bytes_from(self.needed_from(contents)) <= wanted as u64 / WINDOWS_IN_LOG * 3;
+        let max_bytes = if fits { wanted } else { wanted.max(self.max_bytes.unwrap_or(needed.max_bytes)) };
+        self.max_bytes = Some(max_bytes);
+        LogLimits::new(needed.max_age, self.share.granted(max_bytes))
+    }
+
+    /// The broker has refused an entry for lack of space.
+    pub(in crate::history) fn handle_full(&mut self, now: Instant) {
+        self.full_until = Some(now + FULL_FOR);
+    }
+
+    fn is_full(&self, now: Instant) -> bool {
+        self.full_until.is_some_and(|until| now < until)
+    }
+
+    /// Whether broadcasts must wait for a checkpoint that is being written, because they would soon push the previous
+    /// one out of the log.
+    pub(in crate::history) fn is_overdue(&self, now: Instant) -> bool {
+        self.heard_at.is_some_and(|at| now < at + MAX_PAUSE)
+            && self.histories.iter().any(|history| (self.written - history.covered_at.1) / 3 > self.window() / 2)
+    }
+
+    /// If a checkpoint is due, returns the message with which this node asks to write it.
+    pub(in crate::history) fn poll_claim(
+        &mut self,
+        contents: &[LiveContent],
+        now: Instant,
+        random: impl FnOnce() -> u64,
+    ) -> Option<Note> {
+        if self.is_busy(now) {
+            return None;
+        }
+        // Drop a checkpoint whose writer has stopped, because its loaders hold memory.
+        self.current = None;
+        let due = (0..contents.len()).filter(|index| self.is_due(*index, contents, now));
+        let index = due.min_by_key(|index| self.histories[*index].covered_at)?;
+        let id = random();
+        self.claim = Some((id, index, now + STALL));
+        Some(Note::Claim { id, seen: self.extent.last(), of: self.histories[index].own.clone() })
+    }
+
+    /// Whether this node is about to write a checkpoint of messages that the log has dropped.
+    pub(in crate::history) fn must_repair(&self, contents: &[LiveContent], now: Instant) -> bool {
+        let is_due = |index: usize| self.histories[index].is_lost && self.is_due(index, contents, now);
+        !self.is_busy(now) && (0..contents.len()).any(is_due)
+    }
+
+    fn is_due(&self, index: usize, contents: &[LiveContent], now: Instant) -> bool {
+        let history = &self.histories[index];
+        let (covered, written) = history.covered_at;
+        let may_retry = history.attempts.may_retry(now);
+        if history.attempts.is_unfinished() && !may_retry {
+            return false;
+        }
+        let live: u64 = contents.iter().map(|content| content.bytes).sum();
+        if self.is_full(now) {
+            return may_retry && self.extent.bytes_from(covered) >= live + live / 2 + self.min_trim_bytes();
+        }
+        // While a history runs empty, wait for the end. A checkpoint of its rest would stay for slow nodes.
+        let expired: u64 = contents.iter().map(|content| content.expired_bytes).sum();
+        let gain = self.bytes_between(covered.max(self.first_note.unwrap_or(u64::MAX)), self.kept_for_slow_nodes(now));
+        gain >= (GAIN * (live + expired)).max(self.share.min_window / 4)
+            || self.written - written >= self.window()
+            || history.wanted_after >= covered.max(1)
+            || (history.is_lost && may_retry)
+    }
+
+    /// The broker has reported the offset of its oldest entry. Finds the histories whose messages are now neither in
+    /// the log nor in a whole checkpoint.
+    pub(in crate::history) fn handle_first(&mut self, first: u64, contents: &[LiveContent]) {
+        self.extent.set_first(first);
+        let has_dropped_note = self.first_note.is_some_and(|offset| offset < first);
+        for (history, content) in self.histories.iter_mut().zip(contents) {
+            history.is_lost = has_dropped_note && !content.has_revocations && history.needed_from(content) < first;
+        }
+    }
+
+    /// The offset before which the broker can drop all entries, if that is worth a call.
+    pub(in crate::history) fn trim_offset(&self, contents: &[LiveContent], now: Instant) -> Option<u64> {
+        let is_full = self.is_full(now);
+        let mut offset = self.needed_from(contents).min(self.kept_for_slow_nodes(now));
+        // A checkpoint also says which topics have lost nothing, which spares old positions a gap. Only a full broker
+        // gives that up, and drops expired entries without a checkpoint.
+        if !is_full {
+            offset = self.histories.iter().map(|history| history.covered_at.0).fold(offset, u64::min);
+        }
+        for (covered, max_age) in self.needs.of_other_nodes() {
+            offset = offset.min(covered.max(self.extent.before_newest(max_age, u64::MAX, now)));
+        }
+        offset = self.current.iter().map(|checkpoint| checkpoint.claim.at.0).fold(offset, u64::min);
+        let first = self.extent.first().max(self.trimmed);
+        let is_worth = is_full || self.bytes_between(first, offset) >= self.min_trim_bytes();
+        // Without a history, the node cannot tell what the nodes of a release without announcements need.
+        (offset > first && is_worth && !self.histories.is_empty()).then_some(offset)
+    }
+
+    /// The broker has answered the call to trim. It may lack the means or the right, so the node does not ask again.
+    pub(in crate::history) fn handle_trimmed(&mut self, offset: u64) {
+        if offset <= self.extent.last() {
+            self.trimmed = offset;
+        }
+    }
+
+    /// The offset from which a new node must read to get all that this node keeps.
+    fn needed_from(&self, contents: &[LiveContent]) -> u64 {
+        let offsets = self.histories.iter().zip(contents).map(|(history, content)| history.needed_from(content));
+        offsets.min().unwrap_or(u64::MAX)
+    }
+
+    /// The offset from which entries stay although a checkpoint has them, because other nodes may not have read them.
+    fn kept_for_slow_nodes(&self, now: Instant) -> u64 {
+        let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
+        if self.is_full(now) {
+            return self.extent.before_newest(BURST, quarter, now);
+        }
+        let has_space = self.share_bytes() >= self.needed().max_bytes;
+        let bytes = if has_space { quarter.max(self.share.of_unkept.max_bytes as u64) } else { quarter };
+        self.extent.before_newest(KEPT_FOR, bytes, now).min(self.extent.before_newest(BURST, 3 * quarter, now))
+    }
+
+    /// The fewest bytes that are worth a call to trim: 64 KiB, outside tests.
+    fn min_trim_bytes(&self) -> u64 {
+        self.share.min_window / 32
+    }
+
+    fn bytes_between(&self, from: u64, until: u64) -> u64 {
+        self.extent.bytes_from(from).saturating_sub(self.extent.bytes_from(until))
+    }
+}
+
+impl CheckpointedHistory {
+    fn needed_from(&self, content: &LiveContent) -> u64 {
+        let oldest = content.oldest.unwrap_or(u64::MAX);
+        if content.has_revocations { oldest } else { oldest.max(self.covered_at.0) }
+    }
+}

@@ -1,0 +1,324 @@
+//! The revocations that a node knows. A history may forget messages, because its clients then get a gap. But a
+//! forgotten revocation lets somebody in, so only its age removes it from this map.
+//!
+//! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
+//! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
+//! a new token. Instead, a node logs the id out itself if the revocation is new to it and covers a token that it has
+//! accepted. This folder does no IO.
+
+mod accepted;
+mod message;
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::time::{Duration, Instant, SystemTime};
+
+use wingbeat_base::error_throttled;
+use wingbeat_phoenix::Topic;
+
+use self::accepted::AcceptedTokens;
+pub(crate) use self::message::Revocation;
+use super::entry::LogMessage;
+use super::moment::Moment;
+
+/// The API refuses further revocations once they take this many bytes.
+pub(super) const MAX_REVOCATION_BYTES: usize = 24 << 20;
+
+/// The map ignores further ids at this size. Only a writer that bypasses the API's limit can reach it.
+const MAX_MAP_BYTES: usize = 3 * MAX_REVOCATION_BYTES;
+
+/// The size of a revocation without its id, in bytes. It is enough for the map, for a checkpoint, and for the history
+/// in which nodes of earlier releases keep it.
+const ITEM_BYTES: usize = 176;
+
+/// How long the node waits to read back a revocation that it has sent, before it sends it again.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// The shortest time between two passes over the map.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The average rate at which a node repeats revocations that the log keeps dropping. A log that is too short for them
+/// would otherwise carry nothing else.
+const BYTES_PER_SECOND: usize = 64 << 10;
+
+/// The latest revocation of each id; see the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Revocations {
+    lasting: Duration,
+    /// Ordered, so that a checkpoint can continue after an id while the map changes.
+    by_id: BTreeMap<Box<str>, KnownRevocation>,
+    bytes: usize,
+    accepted: AcceptedTokens,
+    /// The ids that this node must log out.
+    logouts: Vec<Topic>,
+    /// No revocation has its newest copy in the log before this offset.
+    oldest_offset: Option<u64>,
+    /// No revocation is due to be written back before this time.
+    next_due: Option<Instant>,
+    expire_at: Option<Instant>,
+    check_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct KnownRevocation {
+    revocation: Revocation,
+    /// A node that reads the log from this offset learns of the revocation. 0 if there is no such offset.
+    offset: u64,
+    /// When to write the revocation back, unless the node reads it as a message first.
+    due_at: Option<Instant>,
+}
+
+/// How a node has learnt of a revocation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RevocationSource {
+    /// The broker has confirmed the message of this node, but may lose it before any node reads it.
+    Confirmation,
+    /// A message at this offset.
+    Message(u64),
+    /// A checkpoint that was claimed at this offset.
+    Checkpoint(u64),
+}
+
+impl Revocations {
+    pub(super) fn new(lasting: Duration) -> Self {
+        Self { lasting, ..Self::default() }
+    }
+
+    /// Whether a token of `id` is valid. A token without a time of issue counts as older than any revocation.
+    pub(super) fn accept(&mut self, id: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
+        let issued_at = issued_at.unwrap_or(SystemTime::UNIX_EPOCH);
+        let known = self.by_id.get(id).map(|known| known.revocation);
+        if known.is_some_and(|known| known.covers(issued_at) && known.age(now) <= self.lasting) {
+            return false;
+        }
+        self.accepted.add(id, issued_at);
+        true
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether a revocation of `id` needs no further space, or fits into `max_bytes`.
+    pub(super) fn has_space(&self, id: &str, max_bytes: usize) -> bool {
+        self.by_id.contains_key(id) || self.bytes + size(id) <= max_bytes
+    }
+
+    /// The log must keep its entries from this offset on, or it loses a revocation.
+    pub(super) fn oldest_offset(&self) -> Option<u64> {
+        self.oldest_offset
+    }
+
+    /// Whether a revocation may still have to be written back, or read back.
+    pub(super) fn is_writing(&self) -> bool {
+        self.next_due.is_some() && self.by_id.values().any(|known| known.due_at.is_some())
+    }
+
+    /// The revocations in the order of their ids, beginning after `id` if that is given.
+    pub(super) fn after(&self, id: Option<&str>) -> impl Iterator<Item = (&str, Revocation)> + use<'_> {
+        let range = (id.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        self.by_id.range::<str, _>(range).map(|(id, known)| (&**id, known.revocation))
+    }
+
+    /// Adds a revocation. Of two revocations of one id, the later one counts.
+    pub(super) fn merge(&mut self, id: &str, revocation: Revocation, source: RevocationSource, now: Moment) {
+        if revocation.age(now.wall) > self.lasting {
+            return;
+        }
+        if !self.has_space(id, MAX_MAP_BYTES) {
+            return error_throttled!(id, "ignoring a revocation: expected at most {MAX_MAP_BYTES} bytes of them");
+        }
+        if self.by_id.get(id).is_none_or(|known| known.revocation < revocation) {
+            self.replace(id, revocation, source, now.instant);
+        }
+        let Some(known) = self.by_id.get_mut(id) else { return };
+        let is_latest = known.revocation == revocation;
+        if let RevocationSource::Message(_) = source {
+            // Nodes of earlier releases keep the message that comes last, so the latest revocation must follow.
+            known.due_at = (!is_latest).then_some(now.instant);
+        }
+        if is_latest && let RevocationSource::Message(offset) | RevocationSource::Checkpoint(offset) = source {
+            known.offset = known.offset.max(offset);
+            self.oldest_offset = least(self.oldest_offset, Some(offset));
+        }
+        self.next_due = least(self.next_due, known.due_at);
+    }
+
+    fn replace(&mut self, id: &str, revocation: Revocation, source: RevocationSource, now: Instant) {
+        let is_own = matches!(source, RevocationSource::Confirmation);
+        let known = KnownRevocation { revocation, offset: 0, due_at: is_own.then(|| now + RETRY_AFTER) };
+        if self.by_id.insert(id.into(), known).is_none() {
+            self.bytes += size(id);
+        }
+        // The API sends a logout after each confirmation.
+        if !is_own && self.accepted.oldest(id).is_some_and(|issued_at| revocation.covers(issued_at)) {
+            self.logouts.push(id.into());
+        }
+    }
+
+    /// The node delivers a logout from the log. If that follows a revocation of `id`, no second logout is needed.
+    pub(super) fn handle_logout(&mut self, id: &Topic) {
+        self.logouts.pop_if(|last| last == id);
+    }
+
+    /// The ids whose sockets this node must close, because it has learnt of their revocations without a logout.
+    pub(super) fn take_logouts(&mut self) -> Vec<Topic> {
+        std::mem::take(&mut self.logouts)
+    }
+
+    /// The node reads the log from the start, and so finds out again which revocations the log has.
+    pub(super) fn handle_restart(&mut self) {
+        for known in self.by_id.values_mut() {
+            known.offset = 0;
+            known.due_at = None;
+        }
+        self.oldest_offset = None;
+        self.check_at = None;
+    }
+
+    /// The log has a notice of loss. Nodes of earlier releases forget all revocations there, and need them again.
+    pub(super) fn handle_notice(&mut self, now: Instant) {
+        self.by_id.values_mut().for_each(|known| known.due_at = Some(now));
+        self.next_due = Some(now);
+    }
+
+    /// Makes the next call of [`check_log`](Self::check_log) look at all revocations.
+    pub(super) fn request_check(&mut self) {
+        self.check_at = None;
+    }
+
+    /// Frees the memory of revocations that are too old.
+    pub(super) fn expire(&mut self, now: Moment) {
+        if self.expire_at.is_none_or(|at| at <= now.instant) {
+            self.expire_at = Some(now.instant + SWEEP_INTERVAL);
+            self.by_id.retain(|_, known| known.revocation.age(now.wall) <= self.lasting);
+            self.bytes = self.by_id.keys().map(|id| size(id)).sum();
+        }
+    }
+
+    /// Finds the revocations that must be written back: the log, which begins at the offset `first`, has lost them, or
+    /// the checkpoint at the offset `covered` lacks them.
+    pub(super) fn check_log(&mut self, first: u64, covered: u64, now: Instant) {
+        if self.check_at.is_some_and(|at| now < at) {
+            return;
+        }
+        let mut lost_bytes = 0;
+        for (id, known) in &mut self.by_id {
+            if known.offset < first.max(covered) && known.due_at.is_none() {
+                known.due_at = Some(now);
+                self.next_due = Some(now);
+                lost_bytes += size(id);
+            }
+        }
+        self.oldest_offset = self.by_id.values().map(|known| known.offset).filter(|offset| *offset >= first).min();
+        self.check_at = Some(now + SWEEP_INTERVAL + Duration::from_secs((lost_bytes / BYTES_PER_SECOND) as u64));
+    }
+
+    /// The next revocations to write back, with up to `max_bytes` unless there is only one. All nodes notice a loss at
+    /// the same time. Each begins at a random id and skips what it reads meanwhile, so they share the work.
+    pub(super) fn take_due(&mut self, max_bytes: usize, now: Moment, random: impl FnOnce() -> u64) -> Vec<LogMessage> {
+        let mut messages = Vec::new();
+        if self.next_due.is_none_or(|at| now.instant < at) {
+            return messages;
+        }
+        let is_due = |known: &KnownRevocation| known.due_at.is_some_and(|at| at <= now.instant);
+        let mut due = Vec::from_iter(self.by_id.iter_mut().filter(|(_, known)| is_due(known)));
+        let start = random() as usize % due.len().max(1);
+        due.rotate_left(start);
+        let mut bytes = 0;
+        for (id, known) in due {
+            bytes += size(id);
+            if bytes > max_bytes && !messages.is_empty() {
+                break;
+            }
+            known.due_at = Some(now.instant + RETRY_AFTER);
+            messages.extend(known.revocation.to_message(id, now.wall));
+        }
+        self.next_due = self.by_id.values().filter_map(|known| known.due_at).min();
+        messages
+    }
+}
+
+fn size(id: &str) -> usize {
+    ITEM_BYTES + id.len()
+}
+
+fn least<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
+    one.into_iter().chain(other).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RevocationSource::{Checkpoint, Confirmation, Message};
+    use super::*;
+
+    fn time(seconds: u64) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
+    }
+
+    fn at(seconds: u64) -> Revocation {
+        Revocation::at(time(seconds))
+    }
+
+    /// A map whose revocations last 100 s, and the moment 50 s after 1970.
+    fn map() -> (Revocations, Moment) {
+        (Revocations::new(Duration::from_secs(100)), Moment { instant: Instant::now(), wall: time(50) })
+    }
+
+    #[test]
+    fn the_later_revocation_counts_and_lasts_from_its_own_time() {
+        let (mut map, now) = map();
+        for (offset, seconds) in [(1, 10), (2, 30), (3, 20)] {
+            map.merge("ada", at(seconds), Message(offset), now);
+        }
+        assert_eq!(
+            [None, Some(29), Some(30)].map(|iat| map.accept("ada", iat.map(time), now.wall)),
+            [false, false, true]
+        );
+        assert_eq!([130, 131].map(|seconds| map.accept("ada", None, time(seconds))), [false, true]);
+        assert_eq!(map.take_due(1_000, now, || 0), [at(30).to_message("ada", now.wall).unwrap()]);
+        assert_eq!(["ada", "bob"].map(|id| map.has_space(id, map.bytes())), [true, false]);
+        map.expire(Moment { wall: time(131), ..now });
+        assert_eq!(map.bytes(), 0);
+    }
+
+    #[test]
+    fn only_news_that_covers_an_accepted_token_and_has_no_logout_causes_one() {
+        let (mut map, now) = map();
+        for (id, issued_at) in [("thief", 10), ("returned", 40), ("logged out", 10)] {
+            assert!(map.accept(id, Some(time(issued_at)), now.wall));
+        }
+        for id in ["thief", "thief", "returned", "away", "logged out"] {
+            map.merge(id, at(30), Message(1), now);
+        }
+        map.handle_logout(&"logged out".into());
+        assert_eq!(map.take_logouts(), [Topic::from("thief")]);
+    }
+
+    #[test]
+    fn what_the_log_or_its_checkpoint_lacks_is_written_back_until_it_is_read() {
+        let (mut map, now) = map();
+        for (id, source) in
+            [("dropped", Message(1)), ("left out", Message(5)), ("kept", Checkpoint(7)), ("own", Confirmation)]
+        {
+            map.merge(id, at(30), source, now);
+        }
+        let messages = |ids: [&str; 2]| ids.map(|id| at(30).to_message(id, now.wall).unwrap());
+        map.check_log(3, 7, now.instant);
+        assert_eq!(map.oldest_offset(), Some(5));
+        assert_eq!(map.take_due(1_000, now, || 0), messages(["dropped", "left out"]));
+        assert_eq!(map.take_due(1_000, now, || 0), []);
+        map.merge("dropped", at(30), Message(9), now);
+        let later = Moment { instant: now.instant + RETRY_AFTER, ..now };
+        assert_eq!(map.take_due(1_000, later, || 0), messages(["left out", "own"]));
+        map.handle_notice(later.instant);
+        assert_eq!(map.take_due(1_000, later, || 0).len(), 4);
+    }
+
+    #[test]
+    fn the_layout() {
+        let expected = b"\0\0\0\0\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\0\x77\x35\x94\0\0\0\0\0\x07revoked{\"at_ms\":2000}";
+        assert_eq!(at(2).to_record().stored(), expected);
+        assert_eq!(Revocation::topic("7").as_str(), "phx_revoked:7");
+    }
+}

@@ -1,0 +1,200 @@
+//! Runs nodes on a broker that is small, that others have filled, or that keeps the log shorter than it says.
+
+use super::*;
+
+/// The limit of the broker, in bytes. The nodes' share is half of it.
+const BROKER_BYTES: usize = 100_000;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+struct SmallCluster {
+    world: HistoryWorld,
+    broker: HistoryBroker,
+    nodes: Vec<HistoryNode>,
+    history: History,
+}
+
+impl SmallCluster {
+    /// Starts `count` nodes, which revoke the user `thief`.
+    fn new(count: usize, history: History, broker_bytes: Option<usize>) -> Self {
+        let mut world = HistoryWorld::new(0, None, connection());
+        world.has_faults = false;
+        let nodes = (0..count).map(|_| HistoryNode::with_revocations(history, &mut world)).collect();
+        let mut cluster = Self { world, broker: HistoryBroker::default(), nodes, history };
+        cluster.broker.capacity.broker_bytes = broker_bytes;
+        cluster.rest(3);
+        cluster.nodes[0].revoke("thief", &cluster.world);
+        cluster.nodes[0].broadcast(1, None, &mut cluster.world);
+        cluster.rest(1);
+        cluster
+    }
+
+    fn work(&mut self, after: Duration) {
+        let Self { world, broker, nodes, .. } = self;
+        world.now += after;
+        while nodes.iter_mut().fold(false, |works, node| works | node.work(Some(broker), world)) {}
+    }
+
+    fn rest(&mut self, seconds: u32) {
+        (0..seconds).for_each(|_| self.work(Duration::from_secs(1)));
+    }
+
+    /// Sends ten messages a second to the first topic.
+    fn send(&mut self, count: usize) {
+        for _ in 0..count {
+            self.nodes[0].broadcast(0, None, &mut self.world);
+            self.work(Duration::from_millis(100));
+        }
+    }
+
+    fn kept(&self) -> [usize; 2] {
+        [0, 1].map(|topic| self.nodes[0].feed.recent(&self.world.topics[topic], self.world.now).len())
+    }
+
+    /// Kills all nodes, and checks that a new one has the revocation and the same messages.
+    #[track_caller]
+    fn check_restart(&mut self) {
+        assert!(self.nodes.iter().all(|node| node.losses == 0));
+        let kept = self.kept();
+        self.nodes = vec![HistoryNode::with_revocations(self.history, &mut self.world)];
+        self.rest(4);
+        assert!(self.nodes[0].is_ready() && !self.nodes[0].feed.accept_token("thief", None, self.world.moment().wall));
+        assert_eq!(self.kept(), kept);
+    }
+}
+
+#[test]
+fn histories_get_shorter_in_a_small_broker_and_their_space_is_freed_when_they_expire() {
+    let mut cluster = SmallCluster::new(2, History::new().with_max_messages(1_000), Some(BROKER_BYTES));
+    cluster.broker.free_bytes = Some(BROKER_BYTES / 2);
+    cluster.send(800);
+    assert_eq!(cluster.nodes[0].confirmed.len(), 801);
+    assert!((100..200).contains(&cluster.kept()[0]), "{:?}", cluster.kept());
+    cluster.check_restart();
+    cluster.rest(310);
+    assert!(cluster.broker.bytes() < 5_000, "{}", cluster.broker.bytes());
+    cluster.check_restart();
+}
+
+#[test]
+fn the_log_follows_its_live_content_and_keeps_five_minutes_for_a_slow_node() {
+    let mut cluster = SmallCluster::new(2, History::new().with_max_messages(2).with_max_age(60 * MINUTE), None);
+    cluster.send(200);
+    cluster.rest(100);
+    let slow = cluster.nodes.remove(1);
+    cluster.send(10);
+    cluster.rest(290);
+    assert!(cluster.broker.bytes() < cluster.broker.written() as usize / 2);
+    cluster.nodes.push(slow);
+    cluster.rest(1_000);
+    assert!(cluster.broker.bytes() < 8_000, "{}", cluster.broker.bytes());
+    cluster.check_restart();
+}
+
+#[test]
+fn a_position_from_before_the_trimmed_entries_still_recovers_on_a_new_node() {
+    let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE), None);
+    let position = cluster.nodes[0].feed.state().last();
+    cluster.send(100);
+    cluster.rest(400);
+    cluster.check_restart();
+    assert!(cluster.broker.has_dropped());
+    assert_eq!(deploys::missed(&cluster.nodes[0], &cluster.world.topics[1], position), Some(Vec::new()));
+}
+
+#[test]
+fn a_node_does_not_trim_what_the_history_of_a_stopped_node_needs() {
+    let mut cluster = SmallCluster::new(1, History::new().with_max_age(60 * MINUTE), None);
+    cluster.send(50);
+    let lower = HistoryNode::with_revocations(History::new().with_max_messages(1), &mut cluster.world);
+    let stopped = std::mem::replace(&mut cluster.nodes, vec![lower]);
+    cluster.rest(400);
+    assert!(cluster.world.reach.checkpoints > 0);
+    cluster.nodes = stopped;
+    cluster.check_restart();
+}
+
+#[test]
+fn in_a_full_broker_only_expired_entries_make_space() {
+    let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE).with_max_messages(1_000), None);
+    (0..500).for_each(|_| cluster.nodes[0].broadcast(0, None, &mut cluster.world));
+    cluster.send(1);
+    cluster.broker.free_bytes = Some(cluster.broker.bytes() / 2);
+    cluster.send(1);
+    cluster.rest(20);
+    assert_eq!(cluster.kept(), [501, 1]);
+    cluster.check_restart();
+    cluster.rest(40);
+    cluster.send(1);
+    cluster.rest(10);
+    assert_eq!(cluster.kept(), [1, 0]);
+    cluster.check_restart();
+}
+
+#[test]
+fn a_log_that_exceeds_a_new_share_is_compacted_before_it_is_cut() {
+    let mut cluster = SmallCluster::new(1, History::new().with_max_messages(2), None);
+    cluster.send(400);
+    cluster.broker.capacity.broker_bytes = Some(BROKER_BYTES);
+    cluster.world.fault = Some(HistoryFault::NoNotes);
+    cluster.check_restart();
+    cluster.send(1);
+    cluster.world.fault = None;
+    cluster.check_restart();
+    cluster.rest(10);
+    assert!(cluster.broker.bytes() < BROKER_BYTES / 2);
+    cluster.check_restart();
+}
+
+#[test]
+fn checkpoints_that_the_log_drops_back_off_and_a_node_that_ends_writes_one_more() {
+    let mut cluster = SmallCluster::new(2, History::new().with_max_age(60 * MINUTE), None);
+    cluster.send(50);
+    for _ in 0..300 {
+        cluster.broker.keep_bytes(0);
+        cluster.rest(1);
+    }
+    assert!((3..10).contains(&cluster.world.reach.checkpoints), "{:?}", cluster.world.reach);
+    cluster.nodes[0].handle_ending(&cluster.world);
+    cluster.work(Duration::ZERO);
+    assert!(!cluster.nodes[0].feed.is_writing(cluster.world.moment()));
+    cluster.check_restart();
+}
+
+/// Lets five nodes send as fast as they can. Returns whether a new node would always get the quiet topic's message.
+fn survives_burst(fault: Option<HistoryFault>) -> bool {
+    let mut cluster = SmallCluster::new(5, History::new().with_max_messages(100), Some(BROKER_BYTES));
+    cluster.world.fault = fault;
+    (0..20).all(|_| {
+        let SmallCluster { world, broker, nodes, history } = &mut cluster;
+        world.now += Duration::from_millis(1);
+        for node in &mut *nodes {
+            (0..20).for_each(|_| node.broadcast(0, None, world));
+            while node.read(broker, world) {}
+            node.work(Some(broker), world);
+        }
+        let mut late = HistoryNode::with_revocations(*history, world);
+        while late.read(broker, world) {}
+        late.feed.recent(&world.topics[1], world.now).len() == 1
+    })
+}
+
+#[test]
+fn broadcasts_wait_rather_than_push_out_the_last_whole_checkpoint() {
+    assert_eq!([None, Some(HistoryFault::NeverHolds)].map(survives_burst), [true, false]);
+}
+
+#[test]
+fn revocations_that_would_not_fit_are_refused() {
+    let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+    let mut count = 0;
+    while cluster.nodes[0].feed.check_revocation_space(&count.to_string(), cluster.world.moment()).is_ok() {
+        cluster.nodes[0].revoke(&count.to_string(), &cluster.world);
+        cluster.send(5);
+        count += 1;
+        assert!(count < 60);
+    }
+    cluster.check_restart();
+    let now = cluster.world.moment().wall;
+    assert!(count > 40 && !(0..count).any(|id| cluster.nodes[0].feed.accept_token(&id.to_string(), None, now)));
+}

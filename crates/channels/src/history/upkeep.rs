@@ -1,0 +1,131 @@
+//! Decides when a node asks the broker for its capacity, checks what the shared log still has, and trims the log.
+//! These calls have a task of their own, so that they delay neither appending nor reading. This file does no IO.
+
+use std::time::{Duration, Instant};
+
+use super::feed::Feed;
+use super::log::{LogBounds, LogCapacity};
+use super::moment::Moment;
+
+/// How often the node looks for entries to trim.
+const TRIM_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the node checks whether the broker has dropped entries by itself. It also does after each checkpoint.
+const BOUNDS_INTERVAL: Duration = Duration::from_secs(10);
+
+const CAPACITY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The next step of the task that maintains the log. After an error, call [`LogUpkeep::handle_failure`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UpkeepStep {
+    /// Ask for the capacity, and call [`LogUpkeep::handle_capacity`].
+    Capacity,
+    /// Ask for the bounds, and call [`LogUpkeep::handle_bounds`].
+    Bounds,
+    /// Drop the entries before this offset, and call [`Feed::handle_trimmed`].
+    Trim { first: u64 },
+    /// Wait until this time.
+    Wait(Instant),
+}
+
+/// The timers of the log's maintenance; see the [module](self).
+#[derive(Debug)]
+pub(crate) struct LogUpkeep {
+    capacity_at: Instant,
+    bounds_at: Instant,
+    look_at: Instant,
+    has_asked_capacity: bool,
+    /// The offset of the newest checkpoint, and of the newest entry, when the node last asked for the bounds.
+    checkpoint: u64,
+    last: u64,
+    /// Whether the broker has just shown that the log still has all that the node has read.
+    may_trim: bool,
+    /// Whether the node shuts down, and has yet to check what the log has.
+    owes_last_check: bool,
+}
+
+impl LogUpkeep {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            capacity_at: now,
+            bounds_at: now + BOUNDS_INTERVAL,
+            look_at: now,
+            has_asked_capacity: false,
+            checkpoint: 0,
+            last: 0,
+            may_trim: false,
+            owes_last_check: false,
+        }
+    }
+
+    /// Whether the broker has had its chance to name its capacity, so that the node can choose the log's limits.
+    pub(crate) fn has_asked_capacity(&self) -> bool {
+        self.has_asked_capacity
+    }
+
+    pub(crate) fn owes_last_check(&self) -> bool {
+        self.owes_last_check
+    }
+
+    /// What the task must do next. Unless the reader [is in step](super::SharedLogReader::is_in_step), the node's
+    /// offsets may belong to another log, so the task waits.
+    pub(crate) fn poll_step(&mut self, feed: &Feed, is_in_step: bool, now: Moment) -> UpkeepStep {
+        let may_trim = std::mem::take(&mut self.may_trim);
+        if !is_in_step {
+            self.owes_last_check = false;
+            return UpkeepStep::Wait(now.instant + TRIM_INTERVAL);
+        }
+        if may_trim && let Some(first) = feed.trim_offset(now) {
+            return UpkeepStep::Trim { first };
+        }
+        if self.capacity_at <= now.instant {
+            self.capacity_at = now.instant + BOUNDS_INTERVAL;
+            return UpkeepStep::Capacity;
+        }
+        if now.instant < self.look_at {
+            return UpkeepStep::Wait(self.look_at);
+        }
+        self.look_at = now.instant + TRIM_INTERVAL;
+        let checkpoint = feed.state().carrier.newest_checkpoint();
+        if feed.trim_offset(now).is_none() && checkpoint == self.checkpoint && now.instant < self.bounds_at {
+            return UpkeepStep::Wait(self.look_at);
+        }
+        self.bounds_at = now.instant + BOUNDS_INTERVAL;
+        self.checkpoint = checkpoint;
+        self.last = feed.state().last().place.offset;
+        UpkeepStep::Bounds
+    }
+
+    pub(crate) fn handle_capacity(&mut self, capacity: LogCapacity, feed: &Feed, now: Instant) {
+        self.capacity_at = now + CAPACITY_INTERVAL;
+        self.has_asked_capacity = true;
+        feed.handle_capacity(capacity);
+    }
+
+    pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Moment) {
+        // Other bounds mean that the log was replaced, or that the node has fallen behind. The reader handles both.
+        self.may_trim = self.last <= bounds.last && bounds.first <= feed.state().last().place.offset;
+        let is_last_check = std::mem::take(&mut self.owes_last_check);
+        if self.may_trim {
+            feed.state().handle_first(bounds.first, is_last_check, now);
+        }
+    }
+
+    pub(crate) fn handle_failure(&mut self) {
+        self.has_asked_capacity = true;
+        self.owes_last_check = false;
+    }
+
+    /// The broker has refused an entry for lack of space, perhaps because its limit was lowered.
+    pub(crate) fn handle_full(&mut self, feed: &Feed, now: Instant) {
+        self.capacity_at = self.capacity_at.min(now + TRIM_INTERVAL);
+        feed.state().carrier.handle_full(now);
+    }
+
+    /// The node shuts down. It may be the last one that has what the log has dropped.
+    pub(crate) fn handle_ending(&mut self, now: Instant) {
+        self.owes_last_check = true;
+        self.look_at = now;
+        self.bounds_at = now;
+    }
+}
