@@ -30,6 +30,11 @@ pub trait Broker: Send + Sync + 'static {
     /// See [`Adapter::leases`].
     fn leases(&self, calls: Calls<Self::Engine>, duration: Duration) -> Arc<dyn Leases>;
 
+    /// The largest envelope that the broker has allowed at the last connection, in bytes.
+    fn max_envelope_bytes(_: &Self::Engine) -> usize {
+        usize::MAX
+    }
+
     /// See [`Adapter::bridge`].
     fn bridge(_: &Arc<Link<Self::Engine>>) -> Option<Box<dyn Bridge>> {
         None
@@ -127,7 +132,8 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
     }
 
     fn max_envelope_bytes(&self) -> usize {
-        self.settings.max_envelope_bytes
+        let of_broker = self.existing_link().map_or(usize::MAX, |link| B::max_envelope_bytes(link.engine()));
+        self.settings.max_envelope_bytes.min(of_broker)
     }
 
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {

@@ -205,6 +205,10 @@ impl<E: Engine> Link<E> {
         self.shared.has_leases.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn engine(&self) -> &E {
+        &self.shared.engine
+    }
+
     /// Returns a handle for other requests to the broker, such as those of the shared log.
     #[must_use]
     pub fn calls(&self) -> Calls<E> {
@@ -215,6 +219,14 @@ impl<E: Engine> Link<E> {
 impl<E: Engine> Drop for Link<E> {
     fn drop(&mut self) {
         self.close();
+    }
+}
+
+fn to_adapter_error(fault: Fault) -> AdapterError {
+    match fault.downcast() {
+        Ok(error) if matches!(*error, AdapterError::BrokerFull(_) | AdapterError::TooLarge(_)) => *error,
+        Ok(error) => AdapterError::Engine(error),
+        Err(fault) => AdapterError::Engine(fault),
     }
 }
 
@@ -240,7 +252,8 @@ impl<E: Engine> Calls<E> {
     ///
     /// # Errors
     /// [`AdapterError::Closed`] if the link is closed. [`AdapterError::Engine`] if there is no connection, if it is
-    /// lost during the call, or if the call fails.
+    /// lost during the call, or if the call fails. A call can also fail with [`AdapterError::BrokerFull`] or
+    /// [`AdapterError::TooLarge`], which stay as they are.
     pub async fn call<T, F>(&self, call: impl FnOnce(E::Connection) -> F) -> Result<T, AdapterError>
     where
         T: Send + 'static,
@@ -256,7 +269,7 @@ impl<E: Engine> Calls<E> {
         let mut task = AbortOnDrop(runtime.spawn(call(connection)));
         tokio::select! {
             biased;
-            result = &mut task.0 => result.map_err(|_| no_connection())?.map_err(AdapterError::Engine),
+            result = &mut task.0 => result.map_err(|_| no_connection())?.map_err(to_adapter_error),
             _ = changes.changed() => Err(no_connection()),
         }
     }

@@ -35,8 +35,8 @@ pub trait SharedLog: Send + Sync + 'static {
     /// Appends the first of `entries`, and as many of the next ones as can share its round trip and its commit. Returns
     /// what [`append_new`](Self::append_new) would return for each of these. The default appends only the first.
     ///
-    /// The caller passes the remaining entries again. The broker may already have any of them, so after a failure the
-    /// entries of one call may change their order.
+    /// The caller passes the remaining entries again. The broker may already have some of them. But entries with a
+    /// [private id](NewEntry::has_private_id) must keep their order, also after a failure.
     ///
     /// # Errors
     /// The broker did not confirm the first entry. The error is [`AdapterError::TooLarge`] if the broker can never

@@ -22,7 +22,7 @@ pub struct LogEntry {
     pub entry: Bytes,
 }
 
-/// An entry that a node wants to [append](crate::pubsub::SharedLog::append_many). An adapter may ignore its flags.
+/// An entry that a node wants to [append](crate::pubsub::SharedLog::append_many).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewEntry {
@@ -33,8 +33,8 @@ pub struct NewEntry {
     /// Whether only this node uses the id, and only until the entry is confirmed. If the first attempt succeeds, the
     /// broker need not remember such an id.
     pub has_private_id: bool,
-    /// Whether the entry belongs to a checkpoint after which the node [trims](crate::pubsub::SharedLog::trim) more than
-    /// it has added. A full broker should accept such an entry if it can.
+    /// Whether the entry is no broadcast, but one that nodes need to keep the log usable, such as the checkpoint before
+    /// a [trim](crate::pubsub::SharedLog::trim). A full broker should accept such an entry if it can.
     pub frees_space: bool,
 }
 

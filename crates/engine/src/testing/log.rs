@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::timeout;
-use wingbeat_channels::pubsub::{Adapter, LogBounds, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{Adapter, LogBounds, LogLimits, NewEntry, SharedLog};
 use wingbeat_channels::{History, Payload};
 
 use super::{AdapterNode, Server, TIMEOUT};
@@ -70,6 +70,33 @@ pub async fn a_log_keeps_its_order<A: Adapter>(connect: impl Fn() -> A) {
     // 32 entries are 2 MiB: the log must keep these, and may keep some more.
     assert!((203..=302 - 31).contains(&first), "of 2 MiB the log keeps the entries from {first}");
     assert_eq!(read(&others, 0, 302).await.first().map(|(offset, _)| *offset), Some(first));
+}
+
+/// Appends several entries in one call, and trims the shared log.
+///
+/// # Panics
+/// If the call leaves entries over or misjudges an id, or if the log keeps or drops the wrong entries.
+pub async fn a_log_appends_together_and_trims<A: Adapter>(adapter: A) {
+    let node = AdapterNode::start(adapter);
+    timeout(TIMEOUT, node.handle.ready()).await.expect("a node that gets ready");
+    let log = node.adapter.log(limits(1 << 20)).expect("it has a log");
+    let append_many = async |ids: &[u64]| {
+        let entries = ids.iter().map(|id| NewEntry::new(*id, id.to_string().into())).collect();
+        log.append_many(entries).await.expect("an answer")
+    };
+    let (_, start) = bounds(&log).await;
+    assert_eq!(append_many(&[9, 3]).await, [true, true]);
+    assert_eq!(append_many(&[3, 7, 5, 7, 6, 9]).await, [false, true, true, false, true, false]);
+    let last = start + 5;
+    let expected = Vec::from_iter((start + 1..).zip(["9", "3", "7", "5", "6"].map(Bytes::from)));
+    assert_eq!(read(&log, start, last).await, expected);
+    for (asked, first) in [(0, 1), (1, 1), (last + 1, 1), (last - 1, last - 1), (2, last - 1), (last, last)] {
+        log.trim(asked).await.expect("an answer");
+        assert_eq!(bounds(&log).await, (first, last), "after a trim up to {asked}");
+    }
+    assert_eq!(append_many(&[9, 8]).await, [false, true]);
+    assert_eq!(read(&log, last, last + 1).await, [(last + 1, "8".into())]);
+    assert_eq!(read(&log, 0, last + 1).await.len(), 2);
 }
 
 /// Fills the shared log with a busy topic until the broker drops its oldest entries, and then replaces all nodes. One

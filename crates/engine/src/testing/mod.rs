@@ -15,7 +15,7 @@ use std::time::Duration;
 
 pub use lines::an_outage_is_two_lines_without_credentials;
 #[doc(hidden)]
-pub use log::histories_outlive_their_nodes;
+pub use log::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 pub use log::{a_log_keeps_its_order, a_log_outlives_a_restart};
 pub use outage::a_node_serves_alone_and_comes_back;
 pub use routing::{

@@ -10,7 +10,7 @@ use wingbeat_base::random_bytes;
 use super::expectation::{answer_with_retries, expect_eq, in_time};
 use super::{Adapter, LOG_LIMITS, SuiteNode};
 use crate::callback::poll_once;
-use crate::cluster::SharedLog;
+use crate::cluster::{NewEntry, SharedLog};
 
 /// The prefix of the log entries of these tests. An adapter or its endpoint may append other entries, which the tests
 /// skip.
@@ -57,6 +57,18 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
         append(&*a, id, "equal").await;
     }
     reader.expect("a node has appended equal entries with ids that differ in one bit", &["equal"; 3]).await;
+
+    append_many(&*b, &[(new_id(), "one"), (first, "first"), (new_id(), "two")]).await;
+    reader.expect("a node has called `append_many` with a known id between new ones", &["one", "two"]).await;
+
+    let newest = reader.after;
+    for offset in [1, newest + 1_000, newest] {
+        answer_with_retries("trim", || b.trim(offset)).await;
+        let oldest = answer_with_retries("bounds", || a.bounds()).await.first;
+        assert!(oldest <= newest, "expected the entry {newest} after `trim({offset})`, got a log from {oldest}");
+    }
+    append(&*a, id, "equal").await;
+    reader.expect("a node has repeated `append` after `trim`", &[]).await;
 }
 
 struct SuiteLogReader<'a> {
@@ -91,6 +103,19 @@ impl SuiteLogReader<'_> {
 
 async fn append(log: &dyn SharedLog, id: u64, text: &str) {
     answer_with_retries("append", || log.append(id, entry(text))).await;
+}
+
+async fn append_many(log: &dyn SharedLog, mut rest: &[(u64, &str)]) {
+    while !rest.is_empty() {
+        let entries = Vec::from_iter(rest.iter().map(|(id, text)| NewEntry::new(*id, entry(text))));
+        let count = answer_with_retries("append_many", || log.append_many(entries.clone())).await.len();
+        assert!(
+            (1..=rest.len()).contains(&count),
+            "expected 1 to {} results of `append_many`, got {count}",
+            rest.len()
+        );
+        rest = &rest[count..];
+    }
 }
 
 fn entry(text: &str) -> Bytes {
