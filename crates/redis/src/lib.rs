@@ -10,6 +10,7 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
+mod appender;
 mod connections;
 mod dial;
 mod leases;

@@ -2,35 +2,25 @@
 //! waits in Redis until there is an entry, and delays all later commands on its connection: so it has a connection of
 //! its own.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use redis::aio::MultiplexedConnection;
-use redis::{Cmd, RedisResult, Value};
-use sha1::{Digest as _, Sha1};
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
+use redis::{Cmd, InfoDict, RedisResult, Value};
+use wingbeat_channels::pubsub::{
+    AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog,
+};
 use wingbeat_engine::silence::TIMEOUT;
 use wingbeat_engine::{Calls, Fault};
 
-use crate::line::PrimaryConnection;
+use crate::appender::LogAppender;
 use crate::server::BrokerEngine;
 
-const APPEND: &str = include_str!("append.lua");
-
-/// The name under which Redis remembers the script.
-static APPEND_HASH: LazyLock<String> =
-    LazyLock::new(|| Sha1::digest(APPEND).iter().map(|byte| format!("{byte:02x}")).collect());
-
-/// How long `append.lua` recognises an entry that is appended again as a duplicate.
-const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
-
-/// How long an append may take to reach the script `append.lua`. The script refuses an append that arrives later, for
-/// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the 45
-/// s for which a node retries an append, is within `DUPLICATE_WINDOW`.
-const MAX_DELAY: Duration = Duration::from_secs(60);
+const BOUNDS: &str = include_str!("bounds.lua");
+const TRIM: &str = include_str!("trim.lua");
 
 /// The number of entries that a read asks for without knowing their size.
 const BATCH: u32 = 64;
@@ -62,47 +52,22 @@ type XreadAnswer = Option<Vec<(Value, Vec<StreamEntry>)>>;
 pub(crate) struct BrokerLog {
     calls: Calls<BrokerEngine>,
     limits: Mutex<LogLimits>,
-    /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
-    needs_script: Arc<AtomicBool>,
+    appender: LogAppender,
     /// The newest item that the index (a second stream that describes the log's entries) had at the last read. The next
     /// read looks for this item, to notice if Redis has lost the log.
     newest: Arc<Mutex<Option<IndexItem>>>,
     /// The number of entries that the next read asks for.
     batch: Arc<AtomicU32>,
-    /// When the last append was answered, and the time of Redis in this answer, in milliseconds.
-    clock: Mutex<Option<(Instant, u64)>>,
 }
 
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
-        let (needs_script, newest, clock) = Default::default();
-        Self { calls, limits: limits.into(), needs_script, newest, batch: Arc::new(BATCH.into()), clock }
+        let batch = Arc::new(BATCH.into());
+        Self { calls, limits: limits.into(), appender: LogAppender::default(), newest: Arc::default(), batch }
     }
 
     fn key(&self, part: &str) -> String {
         self.calls.engine().names.log(part)
-    }
-
-    /// Runs `append.lua`. Returns whether the id is new, or `None` if the script has refused the entry because its
-    /// deadline has passed. Until the node knows the clock of Redis, the deadline is 0, so the script refuses every
-    /// entry.
-    async fn try_append(&self, id: u64, entry: Bytes) -> Result<Option<bool>, AdapterError> {
-        let deadline = self.clock.lock().map_or(0, |(since, time)| time + millis(since.elapsed() + MAX_DELAY));
-        let keys = [&format!("id:{id:x}"), "state", "entries", "index"].map(|part| self.key(part));
-        let (limits, needs_script) = (*self.limits.lock(), self.needs_script.clone());
-        let command = move |name, script: &str| {
-            let mut command = redis::cmd(name);
-            command.arg(script).arg(keys.len()).arg(&keys[..]).arg(&entry[..]);
-            command.arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DUPLICATE_WINDOW)).arg(deadline);
-            command
-        };
-        let call = self.calls.call(move |mut connection| async move {
-            let answer = run_script(&mut connection.lines.commands, command, &needs_script).await;
-            answer.map_err(|error| connection.handle_error(error))
-        });
-        let (time, is_new): (u64, bool) = call.await?;
-        *self.clock.lock() = Some((Instant::now(), time));
-        Ok((time <= deadline).then_some(is_new))
     }
 }
 
@@ -112,30 +77,42 @@ impl SharedLog for BrokerLog {
     }
 
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        Box::pin(async move {
-            if self.clock.lock().is_none() {
-                // This call only fetches the time of Redis. Without that time the deadline is 0, so the script refuses
-                // the empty entry, but its answer has the time.
-                self.try_append(id, Bytes::new()).await?;
+        Box::pin(async move { Ok(self.append_many(vec![NewEntry::new(id, entry)]).await? == [true]) })
+    }
+
+    fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
+        Box::pin(self.appender.append(&self.calls, *self.limits.lock(), entries))
+    }
+
+    fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        let mut command = redis::cmd("EVAL");
+        command.arg(TRIM).arg(2).arg(self.key("entries")).arg(self.key("index")).arg(format!("{first}-0"));
+        Box::pin(self.calls.call(move |mut connection| async move {
+            command.exec_async(&mut connection.lines.commands).await.map_err(|error| connection.handle_error(error))
+        }))
+    }
+
+    fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
+        Box::pin(self.calls.call(|mut connection| async move {
+            let mut capacity = LogCapacity::default();
+            match redis::cmd("INFO").arg("memory").query_async::<InfoDict>(&mut connection.lines.commands).await {
+                Ok(memory) => capacity.broker_bytes = memory.get("maxmemory").filter(|bytes| *bytes > 0),
+                // The user may not run `INFO`, or the server has no such command.
+                Err(error) if matches!(error.code(), Some("NOPERM" | "ERR")) => {}
+                Err(error) => return Err(error.into()),
             }
-            let is_new = self.try_append(id, entry).await?;
-            is_new.ok_or_else(|| AdapterError::Engine("the clock of Redis has jumped ahead".into()))
-        })
+            Ok(capacity)
+        }))
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
-        let mut commands = redis::pipe();
-        commands.atomic().cmd("HGET").arg(self.key("state")).arg("offset");
-        commands.cmd("XRANGE").arg(self.key("entries")).arg("-").arg("+").arg("COUNT").arg(1);
+        let mut command = redis::cmd("EVAL");
+        command.arg(BOUNDS).arg(2).arg(self.key("state")).arg(self.key("entries"));
         Box::pin(self.calls.call(move |mut connection| async move {
-            let (last, oldest): (Option<u64>, Vec<StreamEntry>) =
-                commands.query_async(&mut connection.lines.commands).await?;
+            let (last, oldest): (Option<u64>, Option<String>) =
+                command.query_async(&mut connection.lines.commands).await?;
             let last = last.unwrap_or(0);
-            let first = match oldest.first() {
-                Some((id, _)) => offset(id)?,
-                None => last + 1,
-            };
-            Ok(LogBounds { first, last })
+            Ok(LogBounds { first: oldest.map_or(Ok(last + 1), |id| offset(&id))?, last })
         }))
     }
 
@@ -185,26 +162,6 @@ impl SharedLog for BrokerLog {
     }
 }
 
-/// Runs the script by its hash, and sends its text only if Redis does not have it. `command` takes the name of the
-/// command, and the hash or the text.
-async fn run_script(
-    connection: &mut PrimaryConnection,
-    command: impl Fn(&'static str, &str) -> Cmd,
-    needs_script: &AtomicBool,
-) -> RedisResult<(u64, bool)> {
-    let mut is_forbidden = needs_script.load(Ordering::Relaxed);
-    if !is_forbidden {
-        match command("EVALSHA", &APPEND_HASH).query_async(connection).await {
-            Err(error) if error.code() == Some("NOSCRIPT") => {}
-            Err(error) if error.code() == Some("NOPERM") => is_forbidden = true,
-            answer => return answer,
-        }
-    }
-    let answer = command("EVAL", APPEND).query_async(connection).await?;
-    needs_script.store(is_forbidden, Ordering::Relaxed);
-    Ok(answer)
-}
-
 /// How many entries after the offset `after`, up to `most`, fit into one read of `MAX_BATCH_BYTES`. `None` if that is
 /// no more than [`BATCH`]. `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
 async fn count_that_fits(
@@ -237,7 +194,7 @@ fn first_item(index: &str, start: &str) -> Cmd {
     command
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 2)
 }
 

@@ -5,8 +5,8 @@ use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::testing::{
-    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
-    histories_outlive_their_nodes,
+    Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_log_outlives_a_restart,
+    a_node_serves_alone_and_comes_back, histories_outlive_their_nodes,
 };
 use wingbeat_redis::Redis;
 use wingbeat_testkit::PATIENCE;
@@ -59,4 +59,10 @@ async fn a_node_hears_others_after_a_large_broadcast_of_its_own() {
 async fn a_new_node_has_the_histories_of_the_old_ones() {
     let Some(server) = Server::redis("") else { return };
     histories_outlive_their_nodes(|| Redis::connect(server.url())).await;
+}
+
+#[tokio::test]
+async fn the_log_appends_together_and_trims() {
+    let Some(server) = Server::redis("") else { return };
+    a_log_appends_together_and_trims(Redis::connect(server.url())).await;
 }

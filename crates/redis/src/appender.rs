@@ -1,0 +1,135 @@
+//! Appends to the shared log, with the script `append.lua`.
+
+use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use redis::{Cmd, RedisResult};
+use sha1::{Digest as _, Sha1};
+use wingbeat_channels::pubsub::{AdapterError, LogLimits, NewEntry};
+use wingbeat_engine::Calls;
+
+use crate::line::PrimaryConnection;
+use crate::log::millis;
+use crate::server::BrokerEngine;
+
+const APPEND: &str = include_str!("append.lua");
+
+/// The name under which Redis remembers the script.
+static APPEND_HASH: LazyLock<String> =
+    LazyLock::new(|| Sha1::digest(APPEND).iter().map(|byte| format!("{byte:02x}")).collect());
+
+/// How long `append.lua` recognises an entry that is appended again as a duplicate.
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
+
+/// How long an append may take to reach the script `append.lua`. The script refuses an append that arrives later, for
+/// example after Redis was frozen, because it may no longer recognise the append as a duplicate. This time, plus the 45
+/// s for which a node retries an append, is within `DUPLICATE_WINDOW`.
+const MAX_DELAY: Duration = Duration::from_secs(60);
+
+/// What a node remembers from one append to the next.
+#[derive(Debug, Default)]
+pub(crate) struct LogAppender {
+    /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
+    needs_script: Arc<AtomicBool>,
+    /// When the last append was answered, and the time of Redis in this answer, in milliseconds.
+    clock: Mutex<Option<(Instant, u64)>>,
+    /// The private ids that were sent and are not confirmed, with the time of their last attempt. Such an attempt may
+    /// still reach Redis after a later one, so Redis must remember these ids.
+    unconfirmed: Mutex<Vec<(u64, Instant)>>,
+    /// The private ids whose only attempt is confirmed. The next append deletes their keys, which for small entries
+    /// would take more memory than the log.
+    needless: Mutex<Vec<u64>>,
+}
+
+impl LogAppender {
+    /// Implements `SharedLog::append_many`.
+    pub(crate) async fn append(
+        &self,
+        calls: &Calls<BrokerEngine>,
+        limits: LogLimits,
+        entries: Vec<NewEntry>,
+    ) -> Result<Vec<bool>, AdapterError> {
+        if self.clock.lock().is_none() {
+            // This call only fetches the time of Redis.
+            self.try_append(calls, limits, Vec::new()).await?;
+        }
+        let first_attempts = Vec::from_iter(entries.iter().map(|new| self.handle_attempt(new)));
+        let are_new = self.try_append(calls, limits, entries).await?;
+        let are_new = are_new.ok_or_else(|| AdapterError::Engine("the clock of Redis has jumped ahead".into()))?;
+        for id in first_attempts.into_iter().take(are_new.len()).flatten() {
+            self.unconfirmed.lock().retain(|(other, _)| *other != id);
+            self.needless.lock().push(id);
+        }
+        Ok(are_new)
+    }
+
+    /// Returns the id of the entry if it is private, and no earlier attempt can still reach Redis in time.
+    fn handle_attempt(&self, entry: &NewEntry) -> Option<u64> {
+        let id = entry.has_private_id.then_some(entry.id)?;
+        let mut unconfirmed = self.unconfirmed.lock();
+        let is_first = unconfirmed.iter().all(|(other, _)| *other != id);
+        unconfirmed.retain(|(other, sent_at)| *other != id && sent_at.elapsed() < DUPLICATE_WINDOW);
+        unconfirmed.push((id, Instant::now()));
+        is_first.then_some(id)
+    }
+
+    /// Runs `append.lua`. Returns `None` if the script has refused the entries because their deadline has passed. Until
+    /// the node knows the clock of Redis, the deadline is 0.
+    async fn try_append(
+        &self,
+        calls: &Calls<BrokerEngine>,
+        limits: LogLimits,
+        entries: Vec<NewEntry>,
+    ) -> Result<Option<Vec<bool>>, AdapterError> {
+        let deadline = self.clock.lock().map_or(0, |(since, time)| time + millis(since.elapsed() + MAX_DELAY));
+        let names = &calls.engine().names;
+        let mut keys = Vec::from(["state", "entries", "index"].map(|part| names.log(part)));
+        let needless = mem::take(&mut *self.needless.lock());
+        keys.extend(entries.iter().map(|new| new.id).chain(needless).map(|id| names.log(&format!("id:{id:x}"))));
+        let command = move |name, script: &str| {
+            let mut command = redis::cmd(name);
+            command.arg(script).arg(keys.len()).arg(&keys);
+            command.arg(deadline).arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DUPLICATE_WINDOW));
+            command.arg(entries.iter().take_while(|new| new.frees_space).count());
+            for new in &entries {
+                command.arg(&new.entry[..]);
+            }
+            command
+        };
+        let needs_script = self.needs_script.clone();
+        let call = calls.call(move |mut connection| async move {
+            let answer = run_script(&mut connection.lines.commands, command, &needs_script).await;
+            // The error of a script can have other text before the code.
+            answer.map_err(|error| match error.code() == Some("OOM") || error.to_string().contains("OOM ") {
+                true => AdapterError::BrokerFull(error.into()).into(),
+                false => connection.handle_error(error),
+            })
+        });
+        let (time, are_new) = call.await?;
+        *self.clock.lock() = Some((Instant::now(), time));
+        Ok((time <= deadline).then_some(are_new))
+    }
+}
+
+/// Runs the script by its hash, and sends its text only if Redis does not have it. `command` takes the name of the
+/// command, and the hash or the text.
+async fn run_script(
+    connection: &mut PrimaryConnection,
+    command: impl Fn(&'static str, &str) -> Cmd,
+    needs_script: &AtomicBool,
+) -> RedisResult<(u64, Vec<bool>)> {
+    let mut is_forbidden = needs_script.load(Ordering::Relaxed);
+    if !is_forbidden {
+        match command("EVALSHA", &APPEND_HASH).query_async(connection).await {
+            Err(error) if error.code() == Some("NOSCRIPT") => {}
+            Err(error) if error.code() == Some("NOPERM") => is_forbidden = true,
+            answer => return answer,
+        }
+    }
+    let answer = command("EVAL", APPEND).query_async(connection).await?;
+    needs_script.store(is_forbidden, Ordering::Relaxed);
+    Ok(answer)
+}
