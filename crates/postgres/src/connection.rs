@@ -10,9 +10,11 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{AsyncMessage, Client, Notification, Row};
 use wingbeat_base::grace::timeout;
+use wingbeat_channels::pubsub::AdapterError;
 use wingbeat_engine::silence::{RoundTrip, TIMEOUT, no_answer};
 use wingbeat_engine::{ConnectError, Fault, Session};
 
@@ -24,6 +26,8 @@ use crate::schema::Schema;
 #[derive(Debug)]
 pub(crate) struct ServerRun {
     pub(crate) schema: Schema,
+    /// Whether the schema had the functions of `schema/batches.sql` when the node connected.
+    pub(crate) has_batches: bool,
     pub(crate) began_at: SystemTime,
     /// When the node last asked for the server's time, and the time that the server returned.
     pub(crate) clock: Mutex<(Instant, SystemTime)>,
@@ -135,7 +139,10 @@ impl SqlConnection {
             let answer = in_time(limit, client.query_typed(&statement, &arguments)).await;
             let answer = answer.inspect_err(|error| session.end(error))?;
             run.round_trip.handle_answer(sent_at);
-            answer.map(SqlRows).map_err(|error| describe(&error))
+            answer.map(SqlRows).map_err(|error| match error.code() {
+                Some(&SqlState::DISK_FULL) => AdapterError::BrokerFull(describe(&error)).into(),
+                _ => describe(&error),
+            })
         });
         answer.await?
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Row;
 use wingbeat_base::random_u64;
 use wingbeat_channels::hooks::log_entry;
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, NewEntry, SharedLog};
 use wingbeat_engine::{Calls, Fault};
 
 use crate::connection::{Argument, SqlConnection, SqlRows};
@@ -79,10 +79,33 @@ impl SharedLog for BrokerLog {
     }
 
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        let (limits, arguments) = (*self.limits.lock(), vec![id.into(), entry.to_vec().into()]);
+        Box::pin(async move { Ok(self.append_many(vec![NewEntry::new(id, entry)]).await? == [true]) })
+    }
+
+    fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
+        let limits = *self.limits.lock();
         Box::pin(self.calls.call(async move |open| {
-            let answer = open.log.write("append_entry", limits, arguments).await?;
-            Ok(answer.get::<Option<i64>>("last_entry")?.is_some())
+            if let Some(first) = entries.first().filter(|_| !open.log.connection.run().has_batches) {
+                let arguments = vec![first.id.into(), first.entry.to_vec().into()];
+                let answer = open.log.write("append_entry", limits, arguments).await?;
+                return Ok(vec![answer.get::<Option<i64>>("last_entry")?.is_some()]);
+            }
+            let ids = Vec::from_iter(entries.iter().map(|new| new.id.cast_signed()));
+            let bodies = Vec::from_iter(entries.iter().map(|new| new.entry.to_vec()));
+            let answer = open.log.write("append_entries", limits, vec![ids.into(), bodies.into()]).await?;
+            let added: Vec<i32> = answer.get("added")?;
+            Ok((1..).take(entries.len()).map(|place| added.contains(&place)).collect())
+        }))
+    }
+
+    fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(self.calls.call(async move |open| {
+            let connection = &open.log.connection;
+            let mut has_more = connection.run().has_batches;
+            while has_more {
+                has_more = connection.commit("trim_log", vec![first.into()]).await?.get("has_more")?;
+            }
+            Ok(())
         }))
     }
 

@@ -61,7 +61,7 @@ impl BrokerEngine {
         Self { dialer, installer: Installer::new(schema.clone()), schema, node: node.into(), granted, cursor }
     }
 
-    async fn begin(&self, client: &Client) -> Result<SessionStart, Error> {
+    async fn begin(&self, client: &Client, has_batches: bool) -> Result<SessionStart, Error> {
         let asked_at = Instant::now();
         let row = client.query_typed_one(&format!("CALL {}.commit_begin_session({VERSION})", self.schema), &[]).await?;
         let (began_at, clock): (_, SystemTime) = (row.try_get("run_began_at")?, row.try_get("clock")?);
@@ -72,7 +72,7 @@ impl BrokerEngine {
         let (clock_at, round_trip) = (Mutex::new((asked_at, clock)), RoundTrip::default());
         let had_leases: bool = row.try_get("had_leases")?;
         Ok(SessionStart {
-            run: ServerRun { schema: self.schema.clone(), began_at, clock: clock_at, round_trip },
+            run: ServerRun { schema: self.schema.clone(), has_batches, began_at, clock: clock_at, round_trip },
             old_packet: row.try_get("old_packet")?,
             last_packet: row.try_get("last_packet")?,
             restarted_for: had_leases.then(|| clock.duration_since(began_at).unwrap_or_default()),
@@ -102,8 +102,8 @@ impl Engine for BrokerEngine {
         let leases = async { if session.has_leases() { open().await.map(Some) } else { Ok(None) } };
         let (packets, log, leases) = tokio::try_join!(open(), open(), leases)?;
         let prepare = async {
-            self.installer.prepare(&packets).await?;
-            self.begin(&packets).await.map_err(|error| self.advise(error))
+            let has_batches = self.installer.prepare(&packets).await?;
+            self.begin(&packets, has_batches).await.map_err(|error| self.advise(error))
         };
         let SessionStart { run, old_packet, last_packet, restarted_for } =
             in_time(TIMEOUT, prepare).await.map_err(ConnectError::Unreachable)??;

@@ -12,8 +12,8 @@ use wingbeat_channels::History;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, Inbound, LogLimits, SharedLog};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
 use wingbeat_engine::testing::{
-    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
-    histories_outlive_their_nodes,
+    Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_log_outlives_a_restart,
+    a_node_serves_alone_and_comes_back, histories_outlive_their_nodes,
 };
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{PATIENCE, eventually_async};
@@ -180,7 +180,8 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
     let functions = [
         "begin_session",
         "move_outbox",
-        "append_entry",
+        "append_entries",
+        "trim_log",
         "send_packets",
         "begin_lease",
         "claim_topics",
@@ -197,6 +198,7 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
         let requests = async {
             node.subscribe("t").await;
             let _ = (node.handle.broadcast("t", "e", json!({})), node.handle.broadcast("other", "e", json!({})));
+            let _ = node.adapter.log(LogLimits::new(Duration::MAX, usize::MAX)).unwrap().trim(1).await;
             let _ = (leases.begin(1).await, leases.claim(1, "room").await, leases.renew(1).await);
             let _ = (leases.release("room", 1).await, leases.end(1).await);
             sleep(PATIENCE).await;
@@ -253,4 +255,10 @@ async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
 async fn a_new_node_has_the_histories_of_the_old_ones() {
     let Some(server) = Server::postgres("") else { return };
     histories_outlive_their_nodes(|| QuietLog(Postgres::connect(server.url()))).await;
+}
+
+#[tokio::test]
+async fn the_log_appends_together_and_trims() {
+    let Some(server) = Server::postgres("") else { return };
+    a_log_appends_together_and_trims(Postgres::connect(server.url())).await;
 }

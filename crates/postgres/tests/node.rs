@@ -17,6 +17,11 @@ use wingbeat_testkit::{PATIENCE, eventually_async};
 /// The schema that users have copied into their migrations, as the release 2dd2c2ec prints it.
 pub(crate) const VERSION_1: &str = include_str!("schema-1.sql");
 
+/// Turns the current schema into version 2.
+pub(crate) const BACK_TO_VERSION_2: &str = "
+    DROP ROUTINE wingbeat.append_entries, wingbeat.commit_append_entries, wingbeat.trim_log, wingbeat.commit_trim_log;
+    CREATE OR REPLACE FUNCTION wingbeat.version() RETURNS integer LANGUAGE sql AS 'SELECT 2';";
+
 /// The guide's statements that grant rights to this role.
 pub(crate) fn grants(role: &str) -> String {
     let lines = include_str!("../../../docs/guide/postgres.md").lines();

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use wingbeat_channels::pubsub::{Adapter as _, Claim};
+use wingbeat_channels::pubsub::{Adapter as _, Claim, LogLimits, NewEntry};
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
 
-use crate::node::{Node, Sql, VERSION_1, expect, grants};
+use crate::node::{BACK_TO_VERSION_2, Node, Sql, VERSION_1, expect, grants};
 
 /// Connections of the roles `postgres`, `migrator` and `shop`. The role `node` exists, too.
 async fn roles(server: &Server) -> [Sql; 3] {
@@ -148,4 +148,21 @@ async fn a_node_without_rights_waits_for_the_upgrade_which_keeps_the_owner_and_t
     let owners = "SELECT string_agg(DISTINCT proowner::regrole::text, ' ') FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace";
     assert_eq!(admin.run(owners).await, "migrator");
     shop.run(&schema()).await;
+}
+
+#[tokio::test]
+async fn a_node_without_rights_works_on_version_2_and_needs_no_grant_for_version_3() {
+    let Some(server) = Server::postgres("") else { return };
+    let [_, migrator, _] = roles(&server).await;
+    migrator.run(&format!("{} {BACK_TO_VERSION_2} {}", schema(), grants("node"))).await;
+    for (id, role, is_upgraded) in [(10, "node", false), (20, "migrator", true), (30, "node", true)] {
+        let node = Node::start(Postgres::connect(url_of(&server, role)));
+        node.subscribe("t").await;
+        let log = node.adapter.log(LogLimits::new(Duration::MAX, usize::MAX)).unwrap();
+        let entries = [id, id + 1].map(|id| NewEntry::new(id, "entry".into()));
+        assert_eq!(log.append_many(entries.to_vec()).await.unwrap().len(), if is_upgraded { 2 } else { 1 });
+        let last = log.bounds().await.unwrap().last;
+        log.trim(last).await.unwrap();
+        assert_eq!(log.bounds().await.unwrap().first, if is_upgraded { last } else { 1 });
+    }
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use serde_json::json;
 use wingbeat_channels::History;
-use wingbeat_channels::pubsub::{Adapter as _, Claim};
+use wingbeat_channels::pubsub::{Adapter as _, Claim, LogLimits};
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::eventually_async;
 
-use crate::node::{Node, Sql, VERSION_1, expect, number};
+use crate::node::{BACK_TO_VERSION_2, Node, Sql, VERSION_1, expect, number};
 
 #[tokio::test]
 async fn nodes_create_the_schema_together_and_again_when_it_is_gone() {
@@ -54,7 +54,7 @@ async fn the_sql_can_run_twice_and_an_upgraded_schema_equals_a_new_one() {
     let Some(server) = Server::postgres("") else { return };
     let (sql, schema) = (Sql::connect(&server.url()).await, Postgres::connect("").schema().unwrap());
     let new = sql.run(&format!("{schema} {DEFINITIONS}")).await;
-    for before in [String::new(), format!("DROP SCHEMA wingbeat CASCADE; {VERSION_1}")] {
+    for before in [String::new(), BACK_TO_VERSION_2.into(), format!("DROP SCHEMA wingbeat CASCADE; {VERSION_1}")] {
         assert_eq!(sql.run(&format!("{before} {schema} {DEFINITIONS}")).await, new);
     }
 }
@@ -90,7 +90,7 @@ async fn a_node_accepts_a_later_version_but_no_earlier_one() {
     let Some(server) = Server::postgres("") else { return };
     let sql = Sql::connect(&server.url()).await;
     sql.run(&Postgres::connect("").schema().unwrap()).await;
-    for (version, is_accepted) in [(0, false), (3, true)] {
+    for (version, is_accepted) in [(0, false), (4, true)] {
         sql.run(&format!(
             "CREATE OR REPLACE FUNCTION wingbeat.version() RETURNS int LANGUAGE sql AS 'SELECT {version}'"
         ))
@@ -152,4 +152,18 @@ async fn renewals_remove_the_owners_of_a_lease_that_has_ended() {
     let left = async |lease| sql.run(&format!("SELECT count(*) FROM wingbeat.owners WHERE lease_id = {lease}")).await;
     assert!((12_700..12_800).contains(&left(0).await.parse::<u32>().unwrap()));
     assert_eq!(left(1).await, "12800");
+}
+
+#[tokio::test]
+async fn a_long_log_is_trimmed_in_several_statements() {
+    let Some(server) = Server::postgres("") else { return };
+    let sql = Sql::connect(&server.url()).await;
+    sql.run(&(Postgres::connect("").schema().unwrap() + "SELECT wingbeat.begin_session(3)")).await;
+    sql.run("INSERT INTO wingbeat.log SELECT n, n, now(), n, 1, 1, '' FROM generate_series(1, 21000) n").await;
+    let oldest = "SELECT min(number) FROM wingbeat.log";
+    sql.run("SELECT wingbeat.trim_log(began_at, 'infinity', 21000) FROM wingbeat.run").await;
+    assert_eq!(sql.run(oldest).await, "10001");
+    let node = Node::start(Postgres::connect(server.url()));
+    node.adapter.log(LogLimits::new(Duration::MAX, usize::MAX)).unwrap().trim(21_000).await.unwrap();
+    assert_eq!(sql.run(oldest).await, "21000");
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tokio_postgres::{Client, SimpleQueryMessage};
 use wingbeat_engine::ConnectError;
 
-use super::{INSPECTION, Schema, VERSION};
+use super::{INSPECTION, MIN_VERSION, Schema, VERSION};
 use crate::connection::classify;
 
 /// How long a node waits before it creates a schema that has vanished: a restore may be running, and would fail if the
@@ -48,11 +48,13 @@ impl Installer {
         Self { schema, state: InstallState::MayInstall.into() }
     }
 
-    pub(crate) async fn prepare(&self, client: &Client) -> Result<(), ConnectError> {
-        let (schema, Inspection { version, distrust, strangers }) = (&self.schema, self.inspect(client).await?);
+    /// Returns whether the schema has the functions of `batches.sql`.
+    pub(crate) async fn prepare(&self, client: &Client) -> Result<bool, ConnectError> {
+        let schema = &self.schema;
+        let Inspection { version, distrust, strangers } = self.inspect(client).await?;
         match (distrust, version) {
             (Some(distrust), _) => return Err(ConnectError::Refused(distrust.into())),
-            (None, Some(VERSION..)) => strangers.iter().for_each(|strangers| tracing::warn!("{strangers}")),
+            (None, Some(MIN_VERSION..)) => strangers.iter().for_each(|strangers| tracing::warn!("{strangers}")),
             (None, None | Some(1..)) => self.install(client, version).await?,
             (None, Some(old)) => {
                 let error = format!("expected version 1 or later of the schema {schema}, got {old}");
@@ -60,7 +62,22 @@ impl Installer {
             }
         }
         *self.state.lock() = InstallState::Installed;
-        Ok(())
+        Ok(version != Some(MIN_VERSION) || self.add_batches(client).await)
+    }
+
+    /// Tries to upgrade a schema that the node can also use as it is. This adds no table, so it harms no publication.
+    async fn add_batches(&self, client: &Client) -> bool {
+        let schema = &self.schema;
+        let upgraded = client.batch_execute(&schema.sql()).await.map_err(classify);
+        match &upgraded {
+            Ok(()) => tracing::info!(%schema, version = VERSION, "the schema in PostgreSQL is ready"),
+            Err(error) => tracing::warn!(
+                "expected version {VERSION} of the schema {schema}, got {MIN_VERSION}, and this node cannot upgrade it \
+                 ({error}): the shared log takes more space, and calls with an Idempotency-Key are slow; run the SQL \
+                 that `wingbeat postgres schema` prints, and restart the nodes"
+            ),
+        }
+        upgraded.is_ok()
     }
 
     async fn inspect(&self, client: &Client) -> Result<Inspection, ConnectError> {

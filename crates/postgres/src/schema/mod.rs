@@ -11,6 +11,7 @@ use wingbeat_engine::{Cluster, Fault};
 pub(crate) use self::installer::Installer;
 
 const SCRIPT: &str = include_str!("script.sql");
+const BATCHES: &str = include_str!("batches.sql");
 const RIGHTS: &str = include_str!("rights.sql");
 const INSPECTION: &str = include_str!("inspection.sql");
 
@@ -28,8 +29,11 @@ const PARTS: [&str; 8] = [
 /// The schema of the cluster `default`. The SQL files use this name, which `rename` replaces for other clusters.
 const DEFAULT: &str = "wingbeat";
 
-/// The oldest version of the schema that this release can use.
-pub(crate) const VERSION: i32 = 2;
+/// The version of the schema that this release creates.
+pub(crate) const VERSION: i32 = 3;
+
+/// The oldest version that this release can use. It lacks only the functions of `batches.sql`.
+const MIN_VERSION: i32 = 2;
 
 /// PostgreSQL cuts names after 63 bytes, so longer cluster names could share a schema.
 const MAX_CLUSTER_BYTES: usize = 63 - "wingbeat_".len();
@@ -54,7 +58,8 @@ impl Schema {
 
     /// The statement that creates the schema, or upgrades it.
     pub(crate) fn sql(&self) -> String {
-        let script = SCRIPT.replace("{inspection}", INSPECTION).replace("{rights}", RIGHTS);
+        let script =
+            SCRIPT.replace("{inspection}", INSPECTION).replace("{rights}", RIGHTS).replace("{batches}", BATCHES);
         self.rename(&script.replace("{parts}", &PARTS.join("\n")))
     }
 

@@ -22,7 +22,8 @@ END LOOP;
 FOR item IN
   SELECT oid::regprocedure AS signature FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace AND proname IN (
     'begin_session', 'move_outbox', 'move_messages', 'append_entry', 'wake_nodes', 'log_bounds', 'read_log', 'read_entries',
-    'send_packets', 'poll', 'begin_lease', 'renew_lease', 'end_lease', 'claim_topics', 'release_topics'
+    'send_packets', 'poll', 'begin_lease', 'renew_lease', 'end_lease', 'claim_topics', 'release_topics',
+    'append_entries', 'trim_log'
   )
 LOOP
   EXECUTE format(
@@ -38,7 +39,10 @@ FOR item IN
   SELECT CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS receiver
   FROM pg_proc, aclexplode(coalesce(proacl, acldefault('f', proowner))) WHERE oid = 'wingbeat.begin_session(integer)'::regprocedure
 LOOP
-  EXECUTE format('GRANT EXECUTE ON FUNCTION wingbeat.move_outbox, wingbeat.read_log TO %s', item.receiver);
+  EXECUTE format(
+    'GRANT EXECUTE ON FUNCTION wingbeat.move_outbox, wingbeat.read_log, wingbeat.append_entries, wingbeat.trim_log TO %s',
+    item.receiver
+  );
 END LOOP;
 
 -- A procedure that commits runs with the rights of its caller, who needs the right to call its function.

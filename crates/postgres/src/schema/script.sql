@@ -1,5 +1,5 @@
--- Creates the schema of a Wingbeat cluster in version 2, or upgrades version 1 while nodes run. If the database already
--- has version 2, it only revokes rights that are unsafe. It needs PostgreSQL 13 or later.
+-- Creates the schema of a Wingbeat cluster in version 3, or upgrades an earlier version while nodes run. If the database
+-- already has version 3, it only revokes rights that are unsafe. It needs PostgreSQL 13 or later.
 --
 -- Applications call `broadcast` and `disconnect`, and operators call `reset`. The other functions are for nodes. Each
 -- request of a node is a single statement, so it works through a pooler.
@@ -30,15 +30,18 @@ IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = btrim('wingbeat', '"')) 
 END IF;
 EXECUTE inspection INTO old_version, creator, distrust, strangers;
 
-IF distrust IS NULL AND (coalesce(old_version, 1) = 1 OR old_version = 2 AND pg_has_role(creator, 'MEMBER')) THEN
+IF distrust IS NULL AND (coalesce(old_version, 1) IN (1, 2) OR old_version = 3 AND pg_has_role(creator, 'MEMBER')) THEN
 -- All objects have one owner, also if a superuser runs the upgrade.
 IF creator <> current_user THEN
   PERFORM set_config('role', creator, true);
 END IF;
 old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace);
 
-IF old_version IS DISTINCT FROM 2 THEN
+IF coalesce(old_version, 1) = 1 THEN
 {parts}END IF;
+
+IF old_version IS DISTINCT FROM 3 THEN
+{batches}END IF;
 
 {rights}
 EXECUTE inspection INTO old_version, creator, distrust, strangers;

@@ -1,6 +1,3 @@
--- A later version keeps the functions of this one, so that old and new nodes work together.
-CREATE OR REPLACE FUNCTION wingbeat.version() RETURNS integer LANGUAGE sql AS 'SELECT 2';
-
 IF old_version IS NULL THEN
   -- One row, for the time since the server last started, crashed or was promoted. A pooler can hide these events from a
   -- node, so each request names the run that the node knows.
