@@ -24,6 +24,7 @@ mod pings;
 mod reader;
 mod records;
 mod server;
+mod space;
 mod stream;
 mod subjects;
 mod sweep;
@@ -33,6 +34,7 @@ mod urls;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_nats::ConnectOptions;
@@ -229,8 +231,8 @@ impl Nats {
     }
 
     /// Sets the maximum size of a broadcast, including its topic and event. A larger one returns an error and reaches
-    /// nobody. The limit must be the same on all nodes, and at least 4 KiB less than the server's `max_payload`.
-    /// Default: 1,020 KiB.
+    /// nobody. The limit must be the same on all nodes. A node lowers it to 4 KiB less than the `max_payload` of the
+    /// server or the account, if that is smaller. Default: 1,020 KiB.
     #[must_use]
     pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
         self.adapter.settings.max_envelope_bytes = bytes;
@@ -284,8 +286,13 @@ impl Broker for Options {
             subjects: Subjects::new(&cluster),
             node: settings.node.clone(),
             max_envelope_bytes: settings.max_envelope_bytes,
+            allowed_envelope_bytes: usize::MAX.into(),
             routing: settings.routing,
         })
+    }
+
+    fn max_envelope_bytes(engine: &BrokerEngine) -> usize {
+        engine.allowed_envelope_bytes.load(Ordering::Relaxed)
     }
 
     fn log(&self, calls: Calls<BrokerEngine>, limits: LogLimits) -> Arc<dyn SharedLog> {

@@ -1,22 +1,29 @@
 //! The shared log: a JetStream stream with one subject. The offset of an entry is its sequence number in the
 //! stream.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::jetstream::Context;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
+use async_nats::jetstream::stream::{Info, State};
 use bytes::Bytes;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use wingbeat_channels::hooks::note_broker_delay;
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
-use wingbeat_engine::Calls;
+use wingbeat_channels::pubsub::{
+    AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
+};
+use wingbeat_engine::{Calls, Fault};
 
 use crate::lost_files::{self, LostFiles};
 use crate::reader::JetStreamReader;
 use crate::server::{BrokerConnection, BrokerEngine};
-use crate::stream::LogStream;
+use crate::space;
+use crate::stream::{LogStream, request, why_not_purge};
 
 /// How long the node waits for an entry that the stream reports as stored. After that, it checks whether NATS can still
 /// read the entry.
@@ -43,19 +50,55 @@ impl SharedLog for BrokerLog {
     }
 
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        let (stream, lost) = (self.stream.clone(), self.lost.clone());
+        Box::pin(async move { Ok(self.append_many(vec![NewEntry::new(id, entry)]).await? == [true]) })
+    }
+
+    fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
+        let stream = self.stream.clone();
+        let lost = self.lost.clone();
         Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
             lost.check(stream.name())?;
             if stream.is_outdated() {
                 stream.ensure(&jetstream).await?;
             }
-            match append(&jetstream, &stream, id, entry.clone()).await {
+            let max_bytes = stream.max_entry_bytes(&jetstream);
+            let first_bytes = entries.first().map_or(0, |new| new.entry.len());
+            TooLarge::check("an entry", first_bytes, max_bytes).map_err(AdapterError::from)?;
+            // NATS may store an entry after it has refused an earlier one, so only one that must keep its order is sent.
+            let mut has_private = false;
+            let together = entries.iter().take_while(|new| {
+                new.entry.len() <= max_bytes && !(new.has_private_id && mem::replace(&mut has_private, true))
+            });
+            let entries = &entries[..together.count()];
+            match append(&jetstream, &stream, entries).await {
                 Err(error) if error.kind() == PublishErrorKind::StreamNotFound => {
                     stream.ensure(&jetstream).await?;
-                    Ok(append(&jetstream, &stream, id, entry).await?)
+                    Ok(append(&jetstream, &stream, entries).await?)
                 }
+                Err(error) if space::is_exceeded(&error) => Err(AdapterError::BrokerFull(error.into()).into()),
                 appended => Ok(appended?),
             }
+        }))
+    }
+
+    fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        let stream = self.stream.clone();
+        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
+            let Info { config, state, .. } = request(&jetstream, "INFO", stream.name(), &()).await?;
+            let bounds = bounds_of(&jetstream, &stream, &state).await?;
+            // NATS would purge the whole stream for a number below 2, or beyond the end.
+            if bounds.first < first && first <= bounds.last && why_not_purge(&jetstream, &config).is_none() {
+                request::<IgnoredAny>(&jetstream, "PURGE", stream.name(), &json!({ "seq": first })).await?;
+            }
+            Ok(())
+        }))
+    }
+
+    fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
+        let stream = self.stream.clone();
+        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
+            stream.ensure(&jetstream).await?;
+            Ok(stream.capacity(&jetstream))
         }))
     }
 
@@ -63,9 +106,9 @@ impl SharedLog for BrokerLog {
         let (stream, lost) = (self.stream.clone(), self.lost.clone());
         Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
             let state = stream.ensure(&jetstream).await?;
-            let first = if state.messages == 0 { state.last_sequence + 1 } else { state.first_sequence };
-            lost.forget_if(|offset| !(first..=state.last_sequence).contains(&offset));
-            Ok(LogBounds { first, last: state.last_sequence })
+            let bounds = bounds_of(&jetstream, &stream, &state).await?;
+            lost.forget_if(|offset| !(bounds.first..=bounds.last).contains(&offset));
+            Ok(bounds)
         }))
     }
 
@@ -100,11 +143,36 @@ impl SharedLog for BrokerLog {
     }
 }
 
-/// Appends an entry. Returns `false` if NATS has ignored the entry, because it has recently stored one with this `id`.
-async fn append(jetstream: &Context, stream: &LogStream, id: u64, entry: Bytes) -> Result<bool, PublishError> {
-    let message = PublishMessage::build().payload(entry).message_id(format!("{id:x}")).expected_stream(stream.name());
+/// Sends all entries before it waits for the answers. Returns for each entry up to the first failure whether its id is
+/// new. Fails only if the first entry does.
+async fn append(jetstream: &Context, stream: &LogStream, entries: &[NewEntry]) -> Result<Vec<bool>, PublishError> {
     let sent_at = Instant::now();
-    let ack = jetstream.send_publish(stream.subject(), message).await?.await?;
+    let mut answers = Vec::with_capacity(entries.len());
+    for NewEntry { id, entry, .. } in entries {
+        let message = PublishMessage::build().payload(entry.clone()).message_id(format!("{id:x}"));
+        answers.push(jetstream.send_publish(stream.subject(), message.expected_stream(stream.name())).await?);
+    }
+    let mut are_new = Vec::with_capacity(entries.len());
+    for answer in answers {
+        match answer.await {
+            Ok(ack) => are_new.push(!ack.duplicate),
+            Err(error) if are_new.is_empty() => return Err(error),
+            Err(_) => return Ok(are_new),
+        }
+    }
     note_broker_delay(sent_at.elapsed());
-    Ok(!ack.duplicate)
+    Ok(are_new)
+}
+
+async fn bounds_of(jetstream: &Context, stream: &LogStream, state: &State) -> Result<LogBounds, Fault> {
+    let mut last = state.last_sequence;
+    let first = if state.messages == 0 { last + 1 } else { state.first_sequence };
+    // In a full account, NATS 2.9 uses up a number for each entry that it refuses. A node that waited for such an entry
+    // would never get ready.
+    if first + state.messages <= last {
+        let newest = json!({ "last_by_subj": stream.subject() });
+        let found: Value = request(jetstream, "MSG.GET", stream.name(), &newest).await?;
+        last = found["message"]["seq"].as_u64().unwrap_or(last);
+    }
+    Ok(LogBounds { first, last })
 }

@@ -30,8 +30,9 @@ const PIECE_BYTES: usize = 4 << 20;
 /// heartbeats is lost.
 const HEARTBEAT: Duration = silence::TIMEOUT;
 
-/// How long NATS keeps a consumer that sends no requests.
-const CONSUMER_LIFE: Duration = Duration::from_secs(60);
+/// How long NATS keeps a consumer that sends no requests. A node has no permission to delete its consumer, which
+/// counts against `max_consumers` for this long after the node has stopped.
+const CONSUMER_LIFE: Duration = Duration::from_secs(10);
 
 /// One reader of the log, on one connection.
 pub(crate) struct JetStreamReader {

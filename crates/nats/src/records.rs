@@ -27,10 +27,17 @@ use tokio::time::{sleep, timeout};
 use wingbeat_engine::Fault;
 use wingbeat_engine::silence::{CHECK_INTERVAL, RoundTrip};
 
+use crate::space;
 use crate::subjects::Subjects;
 
 /// The time between two repetitions of a read that has no answer.
 const REPEAT_AFTER: Duration = CHECK_INTERVAL.checked_div(2).unwrap();
+
+/// The first size of the stream in an account that requires one, in bytes.
+const FIRST_BYTES: i64 = 1 << 20;
+
+/// The description of a stream whose size is not an operator's choice.
+const GROWS: &str = "Wingbeat raises max_bytes when this stream is full";
 
 /// A message of the stream.
 pub(crate) struct StreamRecord {
@@ -117,8 +124,23 @@ impl LeaseStream {
             Err(error) if wanted.num_replicas == 1 && code(&*error) == Some(ErrorCode::STORAGE_RESOURCES_EXCEEDED) => {
                 self.request("CREATE", &Config { storage: StorageType::Memory, ..wanted.clone() }).await
             }
+            Err(error) if code(&*error) == Some(ErrorCode::STREAM_MAX_BYTES_REQUIRED) => {
+                let limited = Config { max_bytes: FIRST_BYTES, description: Some(GROWS.into()), ..wanted.clone() };
+                self.request("CREATE", &limited).await
+            }
             created => created,
         }
+    }
+
+    /// Doubles the size of the stream if a node has chosen it, and no other call has just made space.
+    async fn grow(&self) -> Result<(), Fault> {
+        let mut described: Value = self.request("INFO", &()).await?;
+        let Info { config, state, .. } = Info::deserialize(&described)?;
+        if config.description.as_deref() == Some(GROWS) && state.bytes > config.max_bytes.cast_unsigned() / 4 * 3 {
+            described["config"]["max_bytes"] = config.max_bytes.saturating_mul(2).into();
+            self.request::<IgnoredAny>("UPDATE", &described["config"]).await?;
+        }
+        Ok(())
     }
 
     pub(crate) async fn read(&self, subject: &str) -> Result<Option<StreamRecord>, Fault> {
@@ -166,7 +188,12 @@ impl LeaseStream {
     ) -> Result<Option<u64>, Fault> {
         let message = PublishMessage::build().payload(serde_json::to_vec(value)?.into()).expected_stream(&self.stream);
         let message = message.expected_last_subject_sequence(old.unwrap_or(0));
-        match self.jetstream.send_publish(subject.to_owned(), message).await?.await {
+        let mut answer = self.jetstream.send_publish(subject.to_owned(), message.clone()).await?.await;
+        if answer.as_ref().is_err_and(|error| space::is_exceeded(error)) {
+            self.grow().await?;
+            answer = self.jetstream.send_publish(subject.to_owned(), message).await?.await;
+        }
+        match answer {
             Ok(ack) => Ok(Some(ack.sequence)),
             Err(error) if error.kind() == PublishErrorKind::WrongLastSequence => Ok(None),
             // Despite its name, this error only means that no server has answered, as in an election. The read below
@@ -258,6 +285,6 @@ pub(crate) fn is_missing_stream(error: &Fault) -> bool {
     code(&**error) == Some(ErrorCode::STREAM_NOT_FOUND)
 }
 
-fn code(error: &(dyn std::error::Error + 'static)) -> Option<ErrorCode> {
+pub(crate) fn code(error: &(dyn std::error::Error + 'static)) -> Option<ErrorCode> {
     error.downcast_ref().map(jetstream::Error::error_code)
 }

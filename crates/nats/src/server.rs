@@ -5,6 +5,7 @@
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_nats::{Message, RequestErrorKind, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
@@ -25,6 +26,9 @@ use crate::subjects::Subjects;
 use crate::topics::TopicSubscriptions;
 use crate::urls::Urls;
 
+/// A node does not lower its limit for envelopes below this size.
+const MIN_ENVELOPE_BYTES: usize = 4 << 10;
+
 /// The servers of one cluster, and how to log in.
 pub(crate) struct BrokerEngine {
     pub(crate) urls: Urls,
@@ -33,6 +37,8 @@ pub(crate) struct BrokerEngine {
     pub(crate) subjects: Subjects,
     pub(crate) node: String,
     pub(crate) max_envelope_bytes: usize,
+    /// The largest envelope that fits the `max_payload` of the last connection.
+    pub(crate) allowed_envelope_bytes: AtomicUsize,
     pub(crate) routing: Routing,
 }
 
@@ -100,11 +106,6 @@ impl Engine for BrokerEngine {
             let leases = leases.clone();
             tokio::spawn(async move { leases.records(for_leases).await });
         }
-        let (max, expected) = (client.nats.max_payload(), self.max_envelope_bytes.saturating_add(OVERHEAD_BYTES));
-        if max < expected {
-            let error = format!("expected a max_payload of {expected} bytes or more, the server has {max}");
-            return Err(ConnectError::Refused(error.into()));
-        }
         self.listen(&client.nats, session.clone()).await.map_err(ConnectError::Unreachable)?;
         let connection = BrokerConnection {
             client,
@@ -127,7 +128,9 @@ impl Engine for BrokerEngine {
             // `confirm`.
             error = connection.client.lost() => Err(error),
             confirmed = confirm => {
-                confirmed.map_err(ConnectError::Unreachable).map(|()| connection.clone())
+                confirmed.map_err(ConnectError::Unreachable)?;
+                self.adopt_max_payload(connection.client.nats.max_payload())?;
+                Ok(connection.clone())
             }
         }
     }
@@ -170,6 +173,22 @@ impl Engine for BrokerEngine {
 }
 
 impl BrokerEngine {
+    /// Fits the limit for envelopes to NATS. Call this after a round trip, because NATS names the limit of an account
+    /// only after the login.
+    fn adopt_max_payload(&self, max_payload: usize) -> Result<(), ConnectError> {
+        let least = self.max_envelope_bytes.min(MIN_ENVELOPE_BYTES) + OVERHEAD_BYTES;
+        if max_payload < least {
+            let error = format!("expected a max_payload of {least} bytes or more, the server has {max_payload}");
+            return Err(ConnectError::Refused(error.into()));
+        }
+        let allowed = max_payload - OVERHEAD_BYTES;
+        if self.allowed_envelope_bytes.swap(allowed, Ordering::Relaxed) != allowed && allowed < self.max_envelope_bytes
+        {
+            tracing::info!("NATS has a max_payload of {max_payload} bytes, so a broadcast can have up to {allowed}");
+        }
+        Ok(())
+    }
+
     /// Waits until the client has handled the errors that NATS reports for the commands so far.
     async fn wait_for_errors(&self, connection: &BrokerConnection) -> Result<(), Fault> {
         self.confirm(connection).await?;

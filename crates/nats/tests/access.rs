@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_engine::testing::{HeldPort, Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back, skip};
+use wingbeat_engine::testing::{
+    HeldPort, Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_node_serves_alone_and_comes_back, skip,
+};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, eventually_async};
 
@@ -132,4 +134,11 @@ async fn the_log_can_be_in_another_domain() {
     a_log_keeps_its_order(connect).await;
     let bounds = direct.log(Duration::from_secs(3_600)).bounds().await.expect("a log");
     assert_ne!(bounds.last, 0, "the hub has the entries");
+}
+
+#[tokio::test]
+async fn the_log_appends_together_and_trims() {
+    let Some(server) = Server::nats(RIGHTS) else { return };
+    a_log_appends_together_and_trims(Nats::connect(server.url()).with_cluster("shop").with_user("shop", "secret"))
+        .await;
 }

@@ -5,6 +5,7 @@ mod cluster;
 #[cfg(feature = "credentials")]
 mod credentials;
 mod leases;
+mod limits;
 mod node;
 mod routing;
 mod servers;

@@ -61,7 +61,7 @@ async fn messages_are_no_larger_than_the_server_accepts() {
         let payload: serde_json::Value = broadcast.payload().parse().expect("JSON");
         assert_eq!(payload["n"], n);
     }
-    assert!(!connect(4_097).adapter.is_connected(), "4 KiB are for the headers");
+    assert_eq!(connect(4_097).adapter.max_envelope_bytes(), 4_096, "4 KiB are for the headers");
 }
 
 #[tokio::test]

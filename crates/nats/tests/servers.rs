@@ -14,6 +14,7 @@ use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, PATIENCE, eventually_async};
 
 use crate::node::{Node, certify};
+use crate::stream::operator;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -105,6 +106,19 @@ async fn a_node_adds_replicas_and_removes_none() {
     .await;
     use_log(connect()).await;
     assert_eq!(replicas().await, 3);
+}
+
+#[tokio::test]
+async fn replicas_are_trimmed_only_by_a_version_that_keeps_the_rest_in_a_restart() {
+    let Some(servers) = cluster(|_| String::new()) else { return };
+    let node = Node::start(Nats::connect(servers[0].url()).with_log_replicas(3));
+    let log = node.log(Duration::from_secs(3_600));
+    for id in 1..=2 {
+        eventually_async("the log takes an entry", async || log.append(id, "entry".into()).await.ok()).await;
+    }
+    eventually_async("the log answers", async || log.trim(2).await.ok()).await;
+    let bounds = eventually_async("the log answers", async || log.bounds().await.ok()).await;
+    assert_eq!(bounds.first == 2, operator(&servers[0]).await.client().is_server_compatible(2, 9, 19));
 }
 
 /// While a tool subscribes to all subjects, NATS no longer answers a request with "no responders". The node must not

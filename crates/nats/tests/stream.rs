@@ -6,7 +6,7 @@ use async_nats::jetstream::{self, Context};
 use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
-use wingbeat_channels::pubsub::{Adapter as _, LogLimits};
+use wingbeat_channels::pubsub::{Adapter as _, LogLimits, NewEntry};
 use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::PATIENCE;
@@ -165,4 +165,27 @@ async fn an_append_says_whether_its_id_is_new() {
         let node = Node::start(Nats::connect(server.url()));
         assert_eq!(node.log(HOUR).append_new(id, "entry".into()).await.expect("an answer"), is_new);
     }
+}
+
+#[tokio::test]
+async fn the_sizes_that_an_operator_has_set_are_the_capacity() {
+    let Some(server) = Server::nats("") else { return };
+    let node = Node::start(Nats::connect(server.url()));
+    let log = node.log(HOUR);
+    let ample = log.capacity().await.expect("a log");
+    assert_eq!((ample.broker_bytes, ample.log_bytes), (None, None));
+    edit(&operator(&server).await, json!({ "max_bytes": 500_000, "max_msg_size": 10_512 })).await;
+    let small = log.capacity().await.expect("a log");
+    assert_eq!((small.broker_bytes, small.log_bytes, small.entry_bytes), (None, Some(400_000), Some(10_000)));
+    log.append(1, vec![0; 10_000].into()).await.expect("it fits");
+}
+
+#[tokio::test]
+async fn one_entry_with_a_private_id_is_on_its_way_at_a_time() {
+    let Some(server) = Server::nats("") else { return };
+    let mut entries = [1, 2, 3, 4].map(|id| NewEntry::new(id, "entry".into()));
+    entries[1].has_private_id = true;
+    entries[3].has_private_id = true;
+    let node = Node::start(Nats::connect(server.url()));
+    assert_eq!(node.log(HOUR).append_many(entries.to_vec()).await.expect("an answer"), [true; 3]);
 }
