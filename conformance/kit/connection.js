@@ -72,7 +72,9 @@ class Flow {
   /** @param {Buffer} chunk */
   async #forward(chunk) {
     const sentAt = Math.max(this.#readAt.shift() ?? 0, this.opensAt);
-    if (this.latency > 0) await pause(Math.max(0, sentAt + this.latency - performance.now()));
+    const delay = sentAt + this.latency - performance.now();
+    // Even a pause of 0 takes a millisecond, which would add up for chunks that are on their way together.
+    if (this.latency > 0 && delay > 0) await pause(delay);
     let due = performance.now();
     for (let rest = chunk; rest.length > 0; ) {
       const size = Math.ceil(Math.min(rest.length, this.#bytesUntilCut, this.bytesPerSecond / PIECES_PER_SECOND));

@@ -33,9 +33,9 @@ export function sign(claims, secret = SECRET) {
  * @param {string} flags with spaces between them
  * @param {Record<string, string | undefined>} [variables]
  */
-export function launch(t, flags, variables = {}) {
+export function launch(t, flags, variables = {}, program = variable("WINGBEAT_BINARY")) {
   const env = { PORT: "0", WINGBEAT_JWT_SECRET: SECRET, WINGBEAT_API_KEY: API_KEY, ...variables };
-  const command = [variable("WINGBEAT_BINARY"), "serve", ...flags.split(" ").filter(Boolean)];
+  const command = [program, "serve", ...flags.split(" ").filter(Boolean)];
   return new Program(command, { t, env, isQuiet: true });
 }
 
@@ -46,8 +46,8 @@ export async function serve(...args) {
 }
 
 /** Calls the HTTP API. @param {{ url: string }} server @param {string} route @param {object | string} [body] */
-export function call({ url }, route, body) {
-  const headers = { authorization: `Bearer ${API_KEY}` };
+export function call({ url }, route, body, moreHeaders = {}) {
+  const headers = { authorization: `Bearer ${API_KEY}`, ...moreHeaders };
   const json = typeof body === "string" ? body : JSON.stringify(body);
   return fetch(`${url}/api/${route}`, body ? { method: "POST", headers, body: json } : { headers });
 }
@@ -58,6 +58,32 @@ export async function api(...args) {
   const body = await response.text();
   assert.equal(response.status, 200, body);
   return JSON.parse(body);
+}
+
+/**
+ * A batch of notes with payloads of about 200 bytes. The note with the number `n` is for the inbox `n % users`.
+ * @param {number} first
+ * @param {number} length
+ * @param {number} users
+ */
+export function notes(first, length, users) {
+  const text = "x".repeat(180);
+  const numbers = Array.from({ length }, (_, index) => first + index);
+  return { messages: numbers.map((n) => ({ topic: `inbox:${n % users}`, event: "note", payload: { n, text } })) };
+}
+
+/**
+ * Makes `count` calls, `width` at a time.
+ * @param {number} width
+ * @param {number} count
+ * @param {(index: number) => Promise<unknown>} makeCall
+ */
+export async function inFlight(width, count, makeCall) {
+  let next = 0;
+  const keepCalling = async () => {
+    while (next < count) await makeCall(next++);
+  };
+  await Promise.all(Array.from({ length: width }, keepCalling));
 }
 
 /**

@@ -1,0 +1,103 @@
+// Tests that the standalone server takes over what an earlier release has stored, and shares revocations with it.
+
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { basename, join } from "node:path";
+import { test } from "node:test";
+
+import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
+import { eventually, limit } from "../kit/wait.js";
+import { api, serve, sign } from "../standalone/server.js";
+import { User } from "../standalone/user.js";
+
+const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
+const earlier = join(folder, "wingbeat");
+const hasServer = folder && existsSync(earlier);
+const NAMES = ["nats", "redis", "postgres"];
+
+const note = (n) => ({ topic: "inbox:ann", event: "note", payload: { n } });
+
+/** Starts a broker, and returns the functions that start a node of each release. */
+async function prepare(t, name) {
+  const broker = await Broker.start(t, name);
+  const flags = `--allow inbox:{sub} --history inbox:*=5/1h/4MiB ${optionOf(name)} ${broker.url}`;
+  return { startOld: () => serve(t, flags, {}, earlier), startNew: () => serve(t, flags) };
+}
+
+/** Revokes a user, and returns a token from before that. */
+async function revoke(node, id) {
+  const token = sign({ sub: id });
+  await api(node, "revoke", { id });
+  return token;
+}
+
+async function fill(node, megabytes) {
+  const message = JSON.stringify({ topic: "inbox:busy", event: "note", payload: { text: "x".repeat(250_000) } });
+  for (let count = 0; count < 4 * megabytes; count++) await api(node, "broadcast", message);
+}
+
+/** Returns the answer to a join of Ann's inbox, with the numbers of the notes that she has missed. */
+async function visit(node, request) {
+  const user = await User.connect(node, sign({ sub: "ann" }));
+  await user.join("inbox:ann", { phx_history: request });
+  const answer = await user.first("inbox:ann", "phx_history");
+  await eventually("the missed notes come", () => user.all("inbox:ann", "note").length >= answer.missed);
+  user.socket.close();
+  return { ...answer, numbers: user.all("inbox:ann", "note").map(({ n }) => n) };
+}
+
+async function expectKept(node, tokens, at) {
+  for (const token of tokens) await assert.rejects(User.connect(node, token), /token is revoked/);
+  const { state, numbers } = await visit(node, { at });
+  assert.deepEqual([state, numbers], ["recovered", [1, 2]]);
+}
+
+if (!hasServer) test("an earlier standalone server is replaced", { skip: "needs `wingbeat` in WINGBEAT_EARLIER_RELEASE" });
+
+for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
+  const release = `${basename(folder).slice(0, 8)} on ${name}`;
+
+  // The log holds 144 MiB, and on NATS a quarter more.
+  for (const [log, megabytes] of Object.entries({ short: 0, full: 200 })) {
+    test(`a ${log} log of ${release} opens whole, also after the new release has used it`, { ...limit, skip }, async (t) => {
+      const { startOld, startNew } = await prepare(t, name);
+      let node = await startOld();
+      const { at } = await visit(node, {});
+      const tokens = [await revoke(node, "early")];
+      await api(node, "broadcast", note(1));
+      await fill(node, megabytes);
+      await api(node, "broadcast", note(2));
+      for (const start of [startNew, startNew, startOld]) {
+        tokens.push(await revoke(node, `user${tokens.length}`));
+        await node.stop("SIGTERM");
+        node = await start();
+        await expectKept(node, tokens, at);
+        await fill(node, megabytes / 10);
+      }
+    });
+  }
+
+  test(`revocations and idempotency keys cross both ways beside ${release}`, { ...limit, skip }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name);
+    const nodes = [await startOld(), await startNew()];
+    const { at } = await visit(nodes[0], {});
+    const bystanders = await Promise.all(nodes.map((node) => User.connect(node, sign({ sub: "bob" }))));
+    for (const user of bystanders) await user.join("inbox:bob", { phx_history: {} });
+    const tokens = [];
+    for (const [from, to] of [nodes, nodes.toReversed()]) {
+      const n = tokens.length + 1;
+      const user = await User.connect(to, sign({ sub: `user${n}` }));
+      tokens.push(await revoke(from, `user${n}`));
+      assert.equal(await user.closed, 1001);
+      for (const node of [from, to]) await api(node, "broadcast", note(n), { "idempotency-key": `key-${n}` });
+    }
+    // This makes the nodes write checkpoints.
+    for (const node of nodes) await fill(node, 30);
+    await api(nodes[0], "broadcast", { ...note(3), topic: "inbox:bob" });
+    for (const user of bystanders) {
+      assert.deepEqual(await Promise.race([user.closed, user.first("inbox:bob", "note")]), { n: 3 });
+      assert.ok(user.all("inbox:bob", "phx_history").every(({ state }) => state !== "gap"));
+    }
+    for (const node of [...nodes, await startOld(), await startNew()]) await expectKept(node, tokens, at);
+  });
+}
