@@ -161,21 +161,23 @@ fn checkpoints_that_the_log_drops_back_off_and_a_node_that_ends_writes_one_more(
     cluster.check_restart();
 }
 
-/// Lets five nodes send as fast as they can. Returns whether a new node would always get the quiet topic's message.
+/// Lets five nodes send as fast as they can. Returns whether a new node would always get the quiet topic's messages.
 fn survives_burst(fault: Option<HistoryFault>) -> bool {
-    let mut cluster = SmallCluster::new(5, History::new().with_max_messages(100), Some(BROKER_BYTES));
+    let mut cluster = SmallCluster::new(5, History::new().with_max_messages(60), Some(BROKER_BYTES));
+    (0..60).for_each(|_| cluster.nodes[0].broadcast(1, None, &mut cluster.world));
+    cluster.rest(1);
     cluster.world.fault = fault;
     (0..20).all(|_| {
         let SmallCluster { world, broker, nodes, history } = &mut cluster;
         world.now += Duration::from_millis(1);
         for node in &mut *nodes {
-            (0..20).for_each(|_| node.broadcast(0, None, world));
+            (0..30).for_each(|_| node.broadcast(0, None, world));
             while node.read(broker, world) {}
             node.work(Some(broker), world);
         }
         let mut late = HistoryNode::with_revocations(*history, world);
         while late.read(broker, world) {}
-        late.feed.recent(&world.topics[1], world.now).len() == 1
+        late.feed.recent(&world.topics[1], world.now).len() == 60
     })
 }
 
