@@ -5,13 +5,13 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::jetstream::Context;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::stream::{Info, State};
+use async_nats::jetstream::{Context, ErrorCode};
 use bytes::Bytes;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, timeout};
 use wingbeat_channels::hooks::note_broker_delay;
 use wingbeat_channels::pubsub::{
@@ -21,6 +21,7 @@ use wingbeat_engine::{Calls, Fault};
 
 use crate::lost_files::{self, LostFiles};
 use crate::reader::JetStreamReader;
+use crate::records::code;
 use crate::server::{BrokerConnection, BrokerEngine};
 use crate::space;
 use crate::stream::{LogStream, request, why_not_purge};
@@ -168,11 +169,16 @@ async fn bounds_of(jetstream: &Context, stream: &LogStream, state: &State) -> Re
     let mut last = state.last_sequence;
     let first = if state.messages == 0 { last + 1 } else { state.first_sequence };
     // In a full account, NATS 2.9 uses up a number for each entry that it refuses. A node that waited for such an entry
-    // would never get ready.
-    if first + state.messages <= last {
-        let newest = json!({ "last_by_subj": stream.subject() });
-        let found: Value = request(jetstream, "MSG.GET", stream.name(), &newest).await?;
-        last = found["message"]["seq"].as_u64().unwrap_or(last);
+    // would never get ready. NATS then finds no "last" message either, so this bisects.
+    let mut least = (first + state.messages).saturating_sub(1);
+    while least < last {
+        let middle = least.midpoint(last + 1);
+        let next = json!({ "seq": middle, "next_by_subj": stream.subject() });
+        match request(jetstream, "MSG.GET", stream.name(), &next).await {
+            Ok(IgnoredAny) => least = middle,
+            Err(error) if code(&*error) == Some(ErrorCode::NO_MESSAGE_FOUND) => last = middle - 1,
+            Err(error) => return Err(error),
+        }
     }
     Ok(LogBounds { first, last })
 }

@@ -33,11 +33,15 @@ use crate::subjects::Subjects;
 /// The time between two repetitions of a read that has no answer.
 const REPEAT_AFTER: Duration = CHECK_INTERVAL.checked_div(2).unwrap();
 
-/// The first size of the stream in an account that requires one, in bytes.
-const FIRST_BYTES: i64 = 1 << 20;
+/// In an account that requires a size, the stream begins with space for this many records.
+const FIRST_RECORDS: i64 = 1_024;
+
+/// More than the size of a record. The stream must reach its limit of records first: at its limit of bytes, NATS also
+/// refuses renewals, and 2.9 can drop the oldest record.
+const RECORD_BYTES: i64 = 1_024;
 
 /// The description of a stream whose size is not an operator's choice.
-const GROWS: &str = "Wingbeat raises max_bytes when this stream is full";
+const GROWS: &str = "Wingbeat raises the limits when this stream is full";
 
 /// A message of the stream.
 pub(crate) struct StreamRecord {
@@ -125,7 +129,12 @@ impl LeaseStream {
                 self.request("CREATE", &Config { storage: StorageType::Memory, ..wanted.clone() }).await
             }
             Err(error) if code(&*error) == Some(ErrorCode::STREAM_MAX_BYTES_REQUIRED) => {
-                let limited = Config { max_bytes: FIRST_BYTES, description: Some(GROWS.into()), ..wanted.clone() };
+                let limited = Config {
+                    max_messages: FIRST_RECORDS,
+                    max_bytes: FIRST_RECORDS * RECORD_BYTES,
+                    description: Some(GROWS.into()),
+                    ..wanted.clone()
+                };
                 self.request("CREATE", &limited).await
             }
             created => created,
@@ -136,7 +145,9 @@ impl LeaseStream {
     async fn grow(&self) -> Result<(), Fault> {
         let mut described: Value = self.request("INFO", &()).await?;
         let Info { config, state, .. } = Info::deserialize(&described)?;
-        if config.description.as_deref() == Some(GROWS) && state.bytes > config.max_bytes.cast_unsigned() / 4 * 3 {
+        if config.description.as_deref() == Some(GROWS) && state.messages > config.max_messages.cast_unsigned() / 4 * 3
+        {
+            described["config"]["max_msgs"] = config.max_messages.saturating_mul(2).into();
             described["config"]["max_bytes"] = config.max_bytes.saturating_mul(2).into();
             self.request::<IgnoredAny>("UPDATE", &described["config"]).await?;
         }

@@ -30,9 +30,10 @@ pub(crate) fn is_exceeded(error: &(dyn Error + 'static)) -> bool {
         ErrorCode::STREAM_MAX_STREAM_BYTES_EXCEEDED,
     ];
     // A full stream that discards new messages has no code of its own.
+    let is_full = |text: &str| text.contains("maximum bytes exceeded") || text.contains("maximum messages exceeded");
     iter::successors(Some(error), |&error| error.source())
         .filter_map(|error| error.downcast_ref::<jetstream::Error>())
-        .any(|error| codes.contains(&error.error_code()) || error.to_string().contains("maximum bytes exceeded"))
+        .any(|error| codes.contains(&error.error_code()) || is_full(&error.to_string()))
 }
 
 #[cfg(test)]

@@ -85,7 +85,9 @@ async fn an_account_that_others_have_filled_still_reads_and_trims() {
     let other = operator(&server).await;
     other.create_stream("other").await.expect("a stream");
     while other.publish("other", vec![0; 100 << 10].into()).await.expect("it is sent").await.is_ok() {}
-    assert!(matches!(append(4).await, Err(AdapterError::BrokerFull(_))));
+    for _ in 0..5 {
+        assert!(matches!(append(4).await, Err(AdapterError::BrokerFull(_))));
+    }
     // NATS 2.9 answers before it removes the refused entry.
     eventually_async("the log ends at 3", async || log.bounds().await.expect("a log").last == 3).await;
     assert_eq!(log.read(2).await.expect("entries")[0].offset, 3);
@@ -100,13 +102,9 @@ async fn the_stream_of_leases_grows_in_an_account_that_requires_a_size() {
     let node = Node::start(Nats::connect(server.url()));
     let leases = node.leases(HOUR);
     leases.begin(1).await.expect("a lease");
-    let operator = operator(&server).await;
-    let mut config = operator.get_stream(STREAM).await.expect("a stream").cached_info().config.clone();
-    config.max_bytes = 4_096;
-    operator.update_stream(config).await.expect("a smaller stream");
-    for room in 0..100 {
+    for room in 0..1_100 {
         assert!(matches!(leases.claim(1, &format!("room:{room}")).await.expect("space"), Claim::Granted { .. }));
     }
     assert!(leases.renew(1).await.expect("an answer"));
-    assert!(reserved_bytes(&server, STREAM).await > 4_096);
+    assert_eq!(reserved_bytes(&server, STREAM).await, 2 << 20);
 }

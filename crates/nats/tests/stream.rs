@@ -143,6 +143,9 @@ async fn a_stream_without_files_gets_no_more_entries_until_it_is_deleted() {
     if operator.client().is_server_compatible(2, 10, 0) {
         return skip("needs NATS 2.9, which confirms entries without files");
     }
+    // A node would update a stream of its own, after which NATS reads new entries from its cache for a while.
+    let config = json!({ "name": "wingbeat-default", "subjects": ["wingbeat.default.log"] });
+    let _: Value = operator.request("STREAM.CREATE.wingbeat-default", &config).await.expect("a stream");
     let log = node.log(HOUR);
     log.bounds().await.expect("a log");
     std::fs::remove_dir_all(server.folder().join("jetstream/$G/streams/wingbeat-default")).expect("its folder");
