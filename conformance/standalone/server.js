@@ -61,13 +61,13 @@ export async function api(...args) {
 }
 
 /**
- * A batch of notes with payloads of about 200 bytes. The note with the number `n` is for the inbox `n % users`.
+ * A batch of notes with payloads of about `bytes`. The note with the number `n` is for the inbox `n % users`.
  * @param {number} first
  * @param {number} length
  * @param {number} users
  */
-export function notes(first, length, users) {
-  const text = "x".repeat(180);
+export function notes(first, length, users, bytes = 200) {
+  const text = "x".repeat(bytes - 20);
   const numbers = Array.from({ length }, (_, index) => first + index);
   return { messages: numbers.map((n) => ({ topic: `inbox:${n % users}`, event: "note", payload: { n, text } })) };
 }

@@ -14,10 +14,9 @@ import { eventually, limit } from "../kit/wait.js";
 import { api, inFlight, notes, serve, sign } from "./server.js";
 import { User } from "./user.js";
 
-const { share, count, history, age } = process.env.WINGBEAT_ALL
-  ? { share: 25e6, count: 1_000_000, history: "inbox:*", age: 300_000 }
-  : { share: 5e6, count: 50_000, history: "inbox:*=100/2s", age: 2_000 };
-const USERS = 10_000;
+const { share, count, bytes, inboxes, history, age } = process.env.WINGBEAT_ALL
+  ? { share: 25e6, count: 1_000_000, bytes: 200, inboxes: 10_000, history: "inbox:*", age: 300_000 }
+  : { share: 4.2e6, count: 10_000, bytes: 1_000, inboxes: 1_000, history: "inbox:*=100/2s", age: 2_000 };
 const BATCH = 100;
 
 const REDIS_BYTES =
@@ -64,8 +63,8 @@ describe(`a broker with ${share / 1e6} MB for the nodes`, { concurrency: true },
       const closed = Promise.race(users.map((user) => user.closed)).then((code) => `closed with ${code}`);
 
       let peak = 0;
-      for (let first = 0; first < count; first += USERS) {
-        await inFlight(4, USERS / BATCH, (call) => api(nodes[call % 2], "batch", notes(first + call * BATCH, BATCH, USERS)));
+      for (let first = 0; first < count; first += inboxes) {
+        await inFlight(4, inboxes / BATCH, (call) => api(nodes[call % 2], "batch", notes(first + call * BATCH, BATCH, inboxes, bytes)));
         peak = Math.max(peak, await storedBytes());
       }
       await pause(age);
@@ -74,8 +73,8 @@ describe(`a broker with ${share / 1e6} MB for the nodes`, { concurrency: true },
       // The quarter is for the broker's own overhead.
       assert.ok(peak < 1.25 * share, `the entries took ${peak} bytes`);
 
-      await api(nodes[0], "batch", notes(count, 1, USERS));
-      const expected = Array.from({ length: count / USERS + 1 }, (_, round) => round * USERS);
+      await api(nodes[0], "batch", notes(count, 1, inboxes));
+      const expected = Array.from({ length: count / inboxes + 1 }, (_, round) => round * inboxes);
       for (const user of users) {
         const heard = user.first("inbox:0", "note", ({ n }) => n === count).then(() => "open");
         assert.equal(await Promise.race([closed, heard]), "open");
