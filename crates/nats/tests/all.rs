@@ -4,6 +4,7 @@ mod access;
 mod cluster;
 mod credentials;
 mod leases;
+mod limits;
 mod node;
 mod routing;
 mod servers;

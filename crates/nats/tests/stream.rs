@@ -6,7 +6,7 @@ use async_nats::jetstream::{self, Context};
 use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
-use wingbeat_channels::pubsub::{Adapter as _, LogLimits};
+use wingbeat_channels::pubsub::{Adapter as _, LogLimits, NewEntry};
 use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::PATIENCE;
@@ -143,6 +143,9 @@ async fn a_stream_without_files_gets_no_more_entries_until_it_is_deleted() {
     if operator.client().is_server_compatible(2, 10, 0) {
         return skip("needs NATS 2.9, which confirms entries without files");
     }
+    // A node would update a stream of its own, after which NATS reads new entries from its cache for a while.
+    let config = json!({ "name": "wingbeat-default", "subjects": ["wingbeat.default.log"] });
+    let _: Value = operator.request("STREAM.CREATE.wingbeat-default", &config).await.expect("a stream");
     let log = node.log(HOUR);
     log.bounds().await.expect("a log");
     std::fs::remove_dir_all(server.folder().join("jetstream/$G/streams/wingbeat-default")).expect("its folder");
@@ -165,4 +168,27 @@ async fn an_append_says_whether_its_id_is_new() {
         let node = Node::start(Nats::connect(server.url()));
         assert_eq!(node.log(HOUR).append_new(id, "entry".into()).await.expect("an answer"), is_new);
     }
+}
+
+#[tokio::test]
+async fn the_sizes_that_an_operator_has_set_are_the_capacity() {
+    let Some(server) = Server::nats("") else { return };
+    let node = Node::start(Nats::connect(server.url()));
+    let log = node.log(HOUR);
+    let ample = log.capacity().await.expect("a log");
+    assert_eq!((ample.broker_bytes, ample.log_bytes), (None, None));
+    edit(&operator(&server).await, json!({ "max_bytes": 500_000, "max_msg_size": 10_512 })).await;
+    let small = log.capacity().await.expect("a log");
+    assert_eq!((small.broker_bytes, small.log_bytes, small.entry_bytes), (None, Some(400_000), Some(10_000)));
+    log.append(1, vec![0; 10_000].into()).await.expect("it fits");
+}
+
+#[tokio::test]
+async fn one_entry_with_a_private_id_is_on_its_way_at_a_time() {
+    let Some(server) = Server::nats("") else { return };
+    let mut entries = [1, 2, 3, 4].map(|id| NewEntry::new(id, "entry".into()));
+    entries[1].has_private_id = true;
+    entries[3].has_private_id = true;
+    let node = Node::start(Nats::connect(server.url()));
+    assert_eq!(node.log(HOUR).append_many(entries.to_vec()).await.expect("an answer"), [true; 3]);
 }

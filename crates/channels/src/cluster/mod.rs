@@ -32,7 +32,7 @@ pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_
 pub use background::Background;
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 pub(crate) use bundle::BatchMessage;
-pub(crate) use driver::{ConfirmReceiver, Destination, SharedLogDriver, Unconfirmed};
+pub(crate) use driver::{AppendError, ConfirmReceiver, Destination, SharedLogDriver};
 pub use extension::Extension;
 pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};
@@ -43,4 +43,4 @@ pub(crate) use subsystem::Subsystem;
 pub(crate) use survey::Surveys;
 
 pub use crate::envelope::{Envelope, EnvelopeError, TooLarge};
-pub use crate::history::{LogBounds, LogEntry, LogLimits};
+pub use crate::history::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
