@@ -9,7 +9,7 @@ import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import { ALL_BROKERS, Broker, BROKERS } from "../kit/brokers.js";
+import { ALL_BROKERS, allOrOnly, Broker, BROKERS } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { checkField, checkUserText } from "../kit/text.js";
@@ -146,7 +146,7 @@ test("the nodes also meet through PostgreSQL", { skip: ALL_BROKERS.find(({ name 
 
 test("each scheme of a broker is accepted, and another is refused with examples", (t) => checkBrokerUrls(t, [ASSISTANT, newFile()]));
 
-for (const { name, skip } of BROKERS) {
+for (const { name, skip } of allOrOnly("redis")) {
   test(`a reload and a tab on the other node show an answer whole and once; either stops one: ${name}`, { skip }, async (t) => {
     const [first, second] = await startTwoNodes(t, name);
     const [tab, other] = [await open(first, ""), await Character.arrive(browser, "about:blank")];

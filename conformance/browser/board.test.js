@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { ALL_BROKERS, Broker } from "../kit/brokers.js";
+import { Broker, brokersFor } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { checkField, checkUserText } from "../kit/text.js";
@@ -89,7 +89,7 @@ function shown({ page }) {
   });
 }
 
-for (const { name, skip } of ALL_BROKERS.filter(({ name }) => name !== "pgbouncer")) {
+for (const { name, skip } of brokersFor(["postgres"], ["nats", "redis", "postgres"])) {
   test(`two pages move cards while their nodes are replaced, and end alike: ${name}`, { skip }, async (t) => {
     const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis" | "postgres"} */ (name))];
     const first = await Server.start(t, [BOARD, file, broker.url]);
