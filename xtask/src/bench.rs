@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::steps::{BROKERS, POSTGRES, SOCKET_IO, VALGRIND};
+use crate::steps::{BROKERS, NPM, POSTGRES, SOCKET_IO, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install};
 
@@ -22,6 +22,7 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
         CODEC => codec(workspace, options),
         "nodes" => nodes(workspace, profile, options),
         "rooms" => rooms(workspace, profile, options),
+        "shared-log" => shared_log(workspace, profile),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
         "all" => {
@@ -71,6 +72,19 @@ fn rooms(workspace: &Workspace, profile: &str, options: &[String]) -> Result<boo
     let selection = ["--package", "wingbeat-bench", "--no-default-features", "--features", "rooms"];
     let mut run = workspace.cargo(["run", "--quiet", "--profile", profile, "--bin", "rooms"]);
     Ok(run.args(selection).arg("--").args(options).status()?.success())
+}
+
+/// Measures the shared log of the standalone server, on each broker.
+fn shared_log(workspace: &Workspace, profile: &str) -> Result<bool, Failure> {
+    install::tools(workspace, &[BROKERS, POSTGRES, NPM].concat())?;
+    workspace.run(&mut workspace.cargo(["build", "--profile", profile, "--package", "wingbeat-cli"]))?;
+    let mut have_succeeded = true;
+    for script in ["bench/shared-log/keys.mjs", "bench/shared-log/growth.mjs"] {
+        let mut node = workspace.command("node");
+        node.arg(script).env("WINGBEAT_BINARY", folder(workspace, profile).join("wingbeat"));
+        have_succeeded &= node.status()?.success();
+    }
+    Ok(have_succeeded)
 }
 
 /// The folder of a profile's programs.

@@ -1,4 +1,4 @@
-//! Runs the nodes of each release in one cluster with current ones. The reference app of a release is built once, and
+//! Runs the nodes of each release in one cluster with current ones. The programs of a release are built once, and
 //! kept in `target/releases`.
 
 use std::fs;
@@ -12,6 +12,9 @@ use crate::workspace::{Failure, Workspace};
 /// The manifest of the first adapter crate. A release without this file had no support for several nodes.
 const FIRST_ADAPTER: &str = "crates/nats/Cargo.toml";
 
+/// A release with this file has the standalone server, whose stored data is tested, too.
+const STANDALONE: &str = "crates/standalone/Cargo.toml";
+
 /// Runs the tests for each release that had nodes.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let folders = build_all(workspace)?;
@@ -19,7 +22,8 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut outcomes = Vec::new();
     for folder in folders {
         let mut node = node_test(workspace, "nodes");
-        node.arg("releases.test.js").env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_EARLIER_RELEASE", folder);
+        node.args(["releases.test.js", "upgrades.test.js"]).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+        node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_EARLIER_RELEASE", folder);
         outcomes.push(workspace.try_run(&mut node)?);
     }
     together(outcomes)
@@ -36,7 +40,7 @@ fn releases(workspace: &Workspace) -> Result<Vec<&'static str>, Failure> {
     Ok(releases)
 }
 
-/// Builds the reference apps that are missing, and returns the folder of each app.
+/// Builds the programs that are missing, and returns the folder of each release.
 fn build_all(workspace: &Workspace) -> Result<Vec<PathBuf>, Failure> {
     // The releases share most of their dependencies, so they share the build folder.
     let (kept, target) = (workspace.target.join("releases"), workspace.target.join("releases/target"));
@@ -47,8 +51,14 @@ fn build_all(workspace: &Workspace) -> Result<Vec<PathBuf>, Failure> {
             let source = folder.join("source");
             release::unpack(workspace, release, &source)?;
             let mut build = workspace.cargo(["build", "--locked", "-p", PACKAGE, "--bin", REFERENCE_APP]);
+            let has_server = source.join(STANDALONE).exists();
+            if has_server {
+                build.args(["-p", "wingbeat-cli", "--bin", "wingbeat"]);
+            }
             workspace.run(build.arg("--target-dir").arg(&target).current_dir(&source))?;
-            fs::copy(target.join("debug").join(REFERENCE_APP), folder.join(REFERENCE_APP))?;
+            for program in has_server.then_some("wingbeat").into_iter().chain([REFERENCE_APP]) {
+                fs::copy(target.join("debug").join(program), folder.join(program))?;
+            }
             fs::remove_dir_all(source)?;
         }
         folders.push(folder);
