@@ -60,8 +60,11 @@ impl<E: Engine> LinkState<E> {
         if !is_open && let Some(subscriptions) = &self.subscriptions {
             subscriptions.handle_disconnected();
         }
-        // Set the connection before the queue opens. Otherwise `flush` could see no connection, and would not wait for
-        // a broadcast that is already queued.
+        // The queue is open only while there is a connection. Otherwise `flush` would not wait for a broadcast that is
+        // already queued, and a link that reports no connection would accept a broadcast.
+        if !is_open {
+            self.outbox.set_open(false);
+        }
         self.current.send_replace(current);
         self.outbox.set_open(is_open);
     }
