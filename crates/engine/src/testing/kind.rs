@@ -1,6 +1,7 @@
 //! What differs between the servers that tests run: their programs, their configuration and their signals.
 
 use std::fs;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -115,10 +116,34 @@ fn newest_debian_postgres() -> Option<PathBuf> {
     folders.filter(|(_, folder)| folder.join("postgres").is_file()).max().map(|(_, folder)| folder)
 }
 
+/// Fills `folder` with an empty database. `initdb` takes a second, so a copy of its result stays beside the test program.
 fn initdb(postgres: &Path, folder: &Path) {
     let program = postgres.canonicalize().expect("the server exists").with_file_name("initdb");
+    let template = template_of(&program);
+    if template.as_ref().is_some_and(|template| template.exists() && copy_folder(template, folder)) {
+        return;
+    }
     let mut command = unprivileged_command(&program, folder);
     command.args(["--auth=trust", "--encoding=UTF8", "--locale=C", "--username=postgres", "--no-sync"]).arg(folder);
     let output = command.output().unwrap_or_else(|error| panic!("cannot run {}: {error}", program.display()));
     assert!(output.status.success(), "initdb failed:\n{}", String::from_utf8_lossy(&output.stderr));
+    if let Some((template, name)) = template.zip(folder.file_name()) {
+        // Other tests must not see half a template. If one of them was faster, the renaming fails.
+        let unfinished = template.with_file_name(name);
+        if !copy_folder(folder, &unfinished) || fs::rename(&unfinished, template).is_err() {
+            let _ = fs::remove_dir_all(unfinished);
+        }
+    }
+}
+
+/// Where the result of this version of `initdb` is kept.
+fn template_of(initdb: &Path) -> Option<PathBuf> {
+    let mut version = DefaultHasher::new();
+    (initdb, initdb.metadata().ok()?.modified().ok()?).hash(&mut version);
+    Some(std::env::current_exe().ok()?.with_file_name(format!("initdb-{:x}", version.finish())))
+}
+
+/// Copies a folder with its owner and permissions, which PostgreSQL checks. Returns whether that has worked.
+fn copy_folder(from: &Path, to: &Path) -> bool {
+    Command::new("cp").arg("-Rp").arg(from.join(".")).arg(to).output().is_ok_and(|output| output.status.success())
 }
