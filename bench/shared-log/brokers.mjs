@@ -9,7 +9,7 @@ import { Broker, brokersFor } from "../../conformance/kit/brokers.js";
 const NAMES = ["nats", "redis", "postgres"];
 
 /** @param {number[]} figures */
-export const median = (figures) => figures.toSorted((a, b) => a - b)[figures.length >> 1] ?? NaN;
+export const median = (figures) => [...figures].sort((a, b) => a - b)[figures.length >> 1] ?? NaN;
 
 /**
  * Starts a broker for `measure`. Afterwards it stops the broker, and all that `measure` has started with `t`.

@@ -102,9 +102,14 @@ async fn the_stream_of_leases_grows_in_an_account_that_requires_a_size() {
     let node = Node::start(Nats::connect(server.url()));
     let leases = node.leases(HOUR);
     leases.begin(1).await.expect("a lease");
-    for room in 0..1_100 {
+    let operator = operator(&server).await;
+    let mut config = operator.get_stream(STREAM).await.expect("a stream").cached_info().config.clone();
+    config.max_bytes /= 128;
+    config.max_messages /= 128;
+    operator.update_stream(config).await.expect("a stream that is full sooner");
+    for room in 0..50 {
         assert!(matches!(leases.claim(1, &format!("room:{room}")).await.expect("space"), Claim::Granted { .. }));
     }
     assert!(leases.renew(1).await.expect("an answer"));
-    assert_eq!(reserved_bytes(&server, STREAM).await, 2 << 20);
+    assert_eq!(reserved_bytes(&server, STREAM).await, 64 << 10);
 }

@@ -163,8 +163,6 @@ async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(serv
 
     run::<()>(server, "CONFIG SET maxmemory 0").expect("it is allowed");
     handle.broadcast_confirmed("chat:1", "said", json!({})).await.expect("there is space again");
-    // A full Redis also refuses some reads, so the node logs the end of the outage only after its next read. The test
-    // waits for that line.
     let log = take_log_until("accepts the shared log again").await;
     let [refused, given_up, _] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
     assert!(refused.contains("the broker refuses the shared log") && refused.contains("maxmemory"), "{log}");
