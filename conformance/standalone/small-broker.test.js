@@ -70,8 +70,8 @@ describe(`a broker with ${share / 1e6} MB for the nodes`, { concurrency: true },
       await pause(age);
       await eventually("the entries take under 2 MB", async () => (await storedBytes()) < 2e6);
       t.diagnostic(`${peak} bytes at most, ${await storedBytes()} at the end`);
-      // The quarter is for the broker's own overhead.
-      assert.ok(peak < 1.25 * share, `the entries took ${peak} bytes`);
+      // Redis rounds an allocation up by as much as a quarter, and PostgreSQL keeps two entries beyond its limit.
+      assert.ok(peak < 1.25 * share + 1e6, `the entries took ${peak} bytes`);
 
       await api(nodes[0], "batch", notes(count, 1, inboxes));
       const expected = Array.from({ length: count / inboxes + 1 }, (_, round) => round * inboxes);
