@@ -156,15 +156,21 @@ impl CheckpointKeeper {
         let mut offset = self.needed_from(contents).min(self.kept_for_slow_nodes(now));
         // A checkpoint also says which topics have lost nothing, which spares old positions a gap. Only a full broker
         // gives that up, and drops expired entries without a checkpoint.
-        if !is_full {
-            offset = self.histories.iter().map(|history| history.covered_at.0).fold(offset, u64::min);
+        for (history, content) in self.histories.iter().zip(contents) {
+            let expired = match (is_full, content.has_revocations) {
+                (false, _) => 0,
+                // No client has a position in the revocations.
+                (true, true) => u64::MAX,
+                (true, false) => self.extent.before_newest(history.own.history.max_age(), u64::MAX, now),
+            };
+            offset = offset.min(history.covered_at.0.max(expired));
         }
         for (covered, max_age) in self.needs.of_other_nodes() {
             offset = offset.min(covered.max(self.extent.before_newest(max_age, u64::MAX, now)));
         }
         offset = self.current.iter().map(|checkpoint| checkpoint.claim.at.0).fold(offset, u64::min);
         let first = self.extent.first().max(self.trimmed);
-        let is_worth = is_full || self.bytes_between(first, offset) >= self.min_trim_bytes();
+        let is_worth = self.bytes_between(first, offset) >= self.min_trim_bytes();
         // Without a history, the node cannot tell what the nodes of a release without announcements need.
         (offset > first && is_worth && !self.histories.is_empty()).then_some(offset)
     }

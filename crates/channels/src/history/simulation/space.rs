@@ -132,6 +132,23 @@ fn in_a_full_broker_only_expired_entries_make_space() {
 }
 
 #[test]
+fn a_full_broker_keeps_the_positions_from_before_the_oldest_message() {
+    let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE), None);
+    cluster.rest(70);
+    let position = cluster.nodes[0].feed.state().last();
+    // The second revocation replaces the first, so that nothing holds the start of the log.
+    cluster.nodes[0].revoke("thief", &cluster.world);
+    cluster.rest(1);
+    cluster.send(2);
+    cluster.broker.free_bytes = Some(0);
+    cluster.send(1);
+    cluster.rest(10);
+    cluster.check_restart();
+    let missed = deploys::missed(&cluster.nodes[0], &cluster.world.topics[0], position);
+    assert_eq!(missed.map(|missed| missed.len()), Some(2));
+}
+
+#[test]
 fn a_log_that_exceeds_a_new_share_is_compacted_before_it_is_cut() {
     let mut cluster = SmallCluster::new(1, History::new().with_max_messages(2), None);
     cluster.send(400);
