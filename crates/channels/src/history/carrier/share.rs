@@ -35,7 +35,9 @@ impl LogShare {
 
     /// The share of a log that has space for everything with `needed` bytes.
     pub(super) fn bytes(&self, needed: usize) -> usize {
-        let by_default = self.capacity.broker_bytes.map_or(needed, |bytes| needed.min(bytes / 2));
+        // A broker with a tiny limit counts as full. A share near zero would make it drop the whole log instead.
+        let min_bytes = self.min_window as usize / 2;
+        let by_default = self.capacity.broker_bytes.map_or(needed, |bytes| needed.min(min_bytes.max(bytes / 2)));
         self.granted(self.setting.unwrap_or(by_default))
     }
 
@@ -53,6 +55,7 @@ mod tests {
     fn the_share_is_the_setting_or_up_to_half_of_the_broker() {
         for (setting, broker_bytes, log_bytes, expected) in [
             (None, None, None, 100),
+            (None, Some(1), None, 10),
             (None, Some(50), None, 25),
             (None, Some(500), None, 100),
             (Some(40), Some(50), None, 40),
@@ -60,7 +63,10 @@ mod tests {
             (Some(400), None, Some(30), 30),
         ] {
             let capacity = LogCapacity { broker_bytes, log_bytes, entry_bytes: None };
-            assert_eq!(LogShare { setting, capacity, ..LogShare::without_minimum() }.bytes(100), expected);
+            assert_eq!(
+                LogShare { setting, capacity, min_window: 20, ..LogShare::without_minimum() }.bytes(100),
+                expected
+            );
         }
     }
 }
