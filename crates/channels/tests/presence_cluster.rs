@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, Inbound};
+use wingbeat_channels::pubsub::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Hub, Inbound};
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{
     BroadcastError, Config, Endpoint, Error, Payload, ReplicationOptions, Subscription, Tracked, not_found,
@@ -36,6 +36,7 @@ struct Wires {
     cut: HashSet<(String, String)>,
     /// The messages about presences: sender, kind and length.
     sent: Vec<(String, u8, usize)>,
+    max_envelope_bytes: Option<usize>,
 }
 
 // The kinds of messages between nodes (`src/presence/replication/message/mod.rs`).
@@ -109,6 +110,10 @@ impl Adapter for Wire {
     fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
         self.carry(|name| name == node, &envelope);
         Ok(())
+    }
+
+    fn max_envelope_bytes(&self) -> usize {
+        self.net.wires().max_envelope_bytes.unwrap_or(DEFAULT_MAX_ENVELOPE_BYTES)
     }
 
     fn shutdown(&self) {}
@@ -421,4 +426,16 @@ async fn messages_about_presences_are_only_for_nodes() {
     pass(&[&a, &b], secs(5)).await;
     assert_eq!(b.endpoint.handle().stats().presences_unheard, 5);
     b.expect(&["alice"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn presences_fit_a_limit_that_the_adapter_learns_after_the_start() {
+    let net = Net::default();
+    let early = net.node("early");
+    let _tracked = Vec::from_iter((0..50).map(|key| early.track(&key.to_string())));
+    pass(&[&early], secs(5)).await;
+    net.wires().max_envelope_bytes = Some(700);
+    let late = net.node("late");
+    pass(&[&early, &late], secs(30)).await;
+    assert_eq!(late.keys().await.len(), 50);
 }

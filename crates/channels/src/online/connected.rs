@@ -84,6 +84,7 @@ impl ConnectedUsers {
             }
             movements.push(UserMovement { id, has_come });
         }
+        self.replication.set_max_message_bytes(self.link.max_message_bytes());
         let output = self.replication.handle_timeout(&mut self.state, now);
         movements.extend(self.send(output));
         movements

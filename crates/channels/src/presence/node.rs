@@ -66,7 +66,7 @@ impl PresenceService {
         let options = self.replication.get_or_init(ReplicationOptions::default);
         let shards = self.shard_count();
         let Some(cluster) = self.pubsub.cluster() else { return };
-        let max_bytes = cluster.max_payload_bytes(Subsystem::Presence, &format!("{TOPIC_PREFIX}{shards}"));
+        let max_bytes = max_message_bytes(cluster, shards);
         let replica = self.replica();
         let (mut inboxes, ignored_log) = (Vec::new(), Arc::new(LogThrottle::new(WARN_EVERY)));
         let mut nodes = Vec::new();
@@ -146,6 +146,11 @@ impl PresenceService {
     }
 }
 
+/// The size of the longest message that each of the shards can send now.
+fn max_message_bytes(cluster: &Cluster, shards: usize) -> usize {
+    cluster.max_payload_bytes(Subsystem::Presence, &format!("{TOPIC_PREFIX}{shards}"))
+}
+
 /// The task that exchanges the presences of one shard with the other nodes; see the [module](self).
 struct ReplicationTask {
     service: Weak<PresenceService>,
@@ -185,6 +190,9 @@ impl ReplicationTask {
                 },
             };
             let Some(service) = self.service.upgrade() else { return };
+            if let Some(cluster) = self.pubsub.cluster() {
+                self.replication.set_max_message_bytes(max_message_bytes(cluster, service.shard_count()));
+            }
             self.handle(&service, message.as_deref());
             if self.greet_at.is_some_and(|at| at <= Instant::now()) {
                 self.greet(&service);

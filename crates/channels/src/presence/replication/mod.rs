@@ -128,6 +128,11 @@ impl<M: WireMeta> Replication<M> {
         }
     }
 
+    /// Follows the adapter's limit, which can change with each connection to the broker.
+    pub(crate) fn set_max_message_bytes(&mut self, bytes: usize) {
+        self.max_message_bytes = bytes;
+    }
+
     /// When to call [`handle_timeout`](Self::handle_timeout).
     pub(crate) fn next_timeout(&self) -> Duration {
         self.next_period
