@@ -191,8 +191,15 @@ impl Revocations {
     pub(super) fn expire(&mut self, now: Moment) {
         if self.expire_at.is_none_or(|at| at <= now.instant) {
             self.expire_at = Some(now.instant + SWEEP_INTERVAL);
-            self.by_id.retain(|_, known| known.revocation.age(now.wall) <= self.lasting);
-            self.bytes = self.by_id.keys().map(|id| size(id)).sum();
+            // Logins wait for this pass, so it only compares integers.
+            let oldest = Revocation::at(now.wall.checked_sub(self.lasting).unwrap_or(SystemTime::UNIX_EPOCH));
+            self.by_id.retain(|id, known| {
+                let is_expired = known.revocation < oldest;
+                if is_expired {
+                    self.bytes -= size(id);
+                }
+                !is_expired
+            });
         }
     }
 
@@ -203,14 +210,17 @@ impl Revocations {
             return;
         }
         let mut lost_bytes = 0;
+        self.oldest_offset = None;
         for (id, known) in &mut self.by_id {
+            if known.offset >= first {
+                self.oldest_offset = least(self.oldest_offset, Some(known.offset));
+            }
             if known.offset < first.max(covered) && known.due_at.is_none() {
                 known.due_at = Some(now);
                 self.next_due = Some(now);
                 lost_bytes += size(id);
             }
         }
-        self.oldest_offset = self.by_id.values().map(|known| known.offset).filter(|offset| *offset >= first).min();
         self.check_at = Some(now + SWEEP_INTERVAL + Duration::from_secs((lost_bytes / BYTES_PER_SECOND) as u64));
     }
 
