@@ -88,16 +88,17 @@ async fn check_revocation(
     endpoint: &EndpointHandle,
 ) -> Result<(), Refusal> {
     static WARNING: Once = Once::new();
+    static ADVICE: Once = Once::new();
     let sub = &*claims.sub;
     if claims.expires_at > SystemTime::now() + revoke_for + MAX_AHEAD {
         let text = "a token would outlast its revocation: let tokens expire sooner, or raise --revoke-for";
         WARNING.call_once(|| tracing::warn!(sub, ?revoke_for, "{text}"));
     }
-    endpoint.check_revocation(sub, issued_at).await.inspect_err(|refusal| { if refusal.retry_after().is_some() { tracing::info!(
-            sub,
-            "refused a JWT: this node has not yet read the revocations from the broker; if the broker cannot keep a \
-                 shared log, use --revoke-for off"
-        ); }
+    endpoint.check_revocation(sub, issued_at).await.inspect_err(|refusal| {
+        if refusal.retry_after().is_some() {
+            let text = "logins wait for the revocations: if the broker cannot keep a shared log, use --revoke-for off";
+            ADVICE.call_once(|| tracing::info!("{text}"));
+        }
     })
 }
 

@@ -30,6 +30,9 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 /// The time between two warnings that the node has given up appending messages, or has fallen behind the shared log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
+/// The time between two warnings that the broker does not trim the log.
+const WARN_OF_TRIM_EVERY: Duration = Duration::from_secs(3_600);
+
 /// How long the broker may take to name the log's bounds. A shutdown waits for this answer.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -326,6 +329,8 @@ impl SharedLogDriver {
     /// Keeps the log within its share of the broker. Never returns.
     async fn maintain(&self) {
         let feed = &*self.feed;
+        let trim_warnings = LogThrottle::new(WARN_OF_TRIM_EVERY);
+        let mut has_trim_failed = false;
         loop {
             let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), now());
             // The last step, or the time alone, may have made a note due, or may allow a shutdown to continue.
@@ -343,7 +348,18 @@ impl SharedLogDriver {
                     .await
                     .map(|bounds| self.upkeep.lock().handle_bounds(bounds, feed, now())),
                 UpkeepStep::Trim { first } => {
-                    within(UPKEEP_TIMEOUT, self.log.trim(first)).await.map(|()| feed.handle_trimmed(first))
+                    let trimmed = within(UPKEEP_TIMEOUT, self.log.trim(first)).await;
+                    // The broker has named its bounds between two trims, so a second failure is no outage.
+                    if std::mem::replace(&mut has_trim_failed, trimmed.is_err())
+                        && let Err(error) = &trimmed
+                        && trim_warnings.admit().is_some()
+                    {
+                        tracing::warn!(
+                            %error,
+                            "cannot trim the shared log, so it grows up to its limits: check this user's rights in the broker"
+                        );
+                    }
+                    trimmed.map(|()| feed.handle_trimmed(first))
                 }
             };
             if let Err(error) = result {

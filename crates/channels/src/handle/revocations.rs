@@ -23,7 +23,10 @@ impl EndpointHandle {
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
         let Some(histories) = self.pubsub().histories() else { return Ok(()) };
         if let Some(driver) = histories.driver().filter(|driver| !driver.is_live()) {
-            let not_ready = |_| Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1));
+            let not_ready = |_| {
+                log_throttled!(info, id, "refused a token: this node has not yet read the revocations from the broker");
+                Refusal::unavailable("not ready").with_retry_after(Duration::from_secs(1))
+            };
             Box::pin(timeout(READY_WITHIN, driver.ready())).await.map_err(not_ready)?;
         }
         if !histories.feed().accept_token(id, issued_at, SystemTime::now()) {
