@@ -313,7 +313,7 @@ impl SharedLogDriver {
                 warn_throttled!(%error, "dropping an entry that is too large for the broker's shared log");
                 let confirms = self.with_outbox(Outbox::handle_unstorable)?;
                 self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
-                confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(AppendError::TooLarge(error.clone())))));
+                confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(AppendError::TooLarge(error)))));
             }
             Err(error) => {
                 if let AdapterError::BrokerFull(_) = error {
