@@ -170,7 +170,18 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["simulation"],
 ];
 
-const IMPURE: &[&str] = &["tokio", "mio::", "std::net", "std::thread", "std::fs", "Instant::now", "SystemTime::now"];
+const IMPURE: &[&str] = &[
+    "tokio",
+    "mio::",
+    "TcpStream",
+    "TcpListener",
+    "UdpSocket",
+    "ToSocketAddrs",
+    "std::thread",
+    "std::fs",
+    "Instant::now",
+    "SystemTime::now",
+];
 
 /// Returns the dependencies of a package, without those for tests only.
 fn dependencies(name: &str) -> Vec<String> {

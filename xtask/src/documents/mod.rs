@@ -209,7 +209,7 @@ wingbeat fly
             ("`cargo xtask fuzz none`", "an argument of `cargo xtask fuzz` (frames)", "none"),
             ("`cargo xtask bench none`", "an argument of `bench` (echo, idle)", "none"),
             ("`cargo test -p none`", "a package of the workspace", "none"),
-            ("`cargo run --bin none`", "--bin of wingbeat-chat (wingbeat-chat)", "none"),
+            ("`cargo run -p wingbeat-chat --bin none`", "--bin of wingbeat-chat (wingbeat-chat)", "none"),
             ("`cargo run -p wingbeat-chat --example echo`", "--example of wingbeat-chat (none)", "echo"),
             ("`cargo install --path none`", "a path in the repository", "none"),
             ("`cargo run -p wingbeat-cli -- fly`", "a command of `wingbeat` (join, serve)", "fly"),
