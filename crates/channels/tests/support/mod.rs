@@ -36,6 +36,12 @@ pub struct TestServer {
     log: Receiver<String>,
 }
 
+/// Under `cargo test`, all tests share one process, and most leave their servers running. That takes more than the 1,024
+/// open files that many systems allow by default.
+fn allow_many_files() {
+    let _ = wingbeat_transport::raise_open_files_limit();
+}
+
 pub fn serve() -> TestServer {
     serve_with(2, MountOptions::default())
 }
@@ -46,8 +52,7 @@ pub fn serve_with(threads: usize, options: MountOptions) -> TestServer {
 }
 
 pub fn serve_at(address: SocketAddr, threads: usize, options: MountOptions) -> TestServer {
-    // Tests share their process, and many systems allow it only 1,024 open files by default.
-    let _ = wingbeat_transport::raise_open_files_limit();
+    allow_many_files();
     serve_config(Config::new().with_listen(address).with_threads(threads), options)
 }
 
