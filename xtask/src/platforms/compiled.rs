@@ -10,8 +10,8 @@ use crate::workspace::{Failure, Workspace};
 /// that differs between these systems.
 const TRANSPORT: &[&str] = &["-p", "wingbeat-transport"];
 
-/// The packages to check for Windows, which differs most from Linux: the program, with the libraries that it uses.
-const WINDOWS: &[&str] = &["-p", "wingbeat-cli"];
+/// The packages to check for Windows, which differs most from Linux: the libraries and the program.
+const WINDOWS: &[&str] = &["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-transport"];
 
 /// Everything that the GitHub workflow tests on macOS and Windows.
 const ALL_PORTABLE: &[&str] =
