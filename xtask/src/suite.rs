@@ -22,11 +22,12 @@ const PRODUCT: &[Stage] = &[&[&["test"], &["npm-phoenix"]], &[&["real-time", "tr
 /// The other steps that a change must pass. Steps that build in the same folder share a lane, because cargo would make
 /// them wait for each other.
 const REST: &[Stage] = &[
-    &[&["fmt", "deny", "spec"]],
+    // The tests of load keep all cores busy by themselves.
+    &[&["fmt", "deny", "spec", "package"], &["tools", "load", "erlang"]],
     &[
-        &["clippy", "doc", "doctest", "package", "features", "mistakes", "scripts", "documents", "projects"],
+        &["clippy", "doc", "doctest", "features", "mistakes", "scripts", "documents", "projects"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
-        &["tools", "load", "erlang", "simulations", "book"],
+        &["simulations", "book"],
         &["client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],

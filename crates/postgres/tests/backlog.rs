@@ -57,7 +57,11 @@ async fn a_node_that_stays_away_holds_up_nobody_for_long_and_then_closes_its_cli
     let Some(server) = Server::postgres("") else { return };
     let (healthy, sql) = (Node::start(Postgres::connect(server.url())), Sql::connect(&server.url()).await);
     sql.run("CREATE USER away SUPERUSER").await;
-    let away = Node::start_with(Postgres::connect(server.url() + "?user=away"), |it| it.socket::<User>("/socket"));
+    // The client sends no heartbeats, and on a busy machine the test outlasts the default timeout.
+    let options = wingbeat_channels::MountOptions::new().with_timeout(None);
+    let away = Node::start_with(Postgres::connect(server.url() + "?user=away"), |it| {
+        it.socket_with::<User>("/socket", options)
+    });
     let (mut heard, _) = (healthy.subscribe("t").await, away.subscribe("t").await);
     let socket = connect(&away, "").await;
     sql.run("ALTER USER away NOLOGIN").await;
