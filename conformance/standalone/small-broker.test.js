@@ -60,6 +60,10 @@ describe(`a broker with ${share / 1e6} MB for the nodes`, { concurrency: true },
       await api(nodes[0], "revoke", { id: "thief" });
       const users = await Promise.all(nodes.map((node) => User.connect(node, sign({ sub: "0" }))));
       for (const user of users) assert.equal((await user.join("inbox:0", { phx_history: {} })).status, "ok");
+      const heartbeats = setInterval(() => {
+        for (const user of users) user.socket.send(JSON.stringify([null, "0", "phoenix", "heartbeat", {}]));
+      }, 20_000);
+      t.after(() => clearInterval(heartbeats));
       const closed = Promise.race(users.map((user) => user.closed)).then((code) => `closed with ${code}`);
 
       let peak = 0;
