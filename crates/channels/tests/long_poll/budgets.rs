@@ -75,11 +75,13 @@ fn all_sessions_get_a_burst_of_small_messages_whose_copies_would_exceed_the_budg
 
 #[test]
 fn the_largest_unfinished_post_gets_503() {
-    let (_server, _clock, pollers) = joined(3);
+    let (_server, _clock, pollers) = joined(4);
     let post =
         |poller: &Poller, bytes: usize| poller.hold_post(&format!("content-length: {bytes}"), &" ".repeat(bytes - 1));
     let mut largest = post(&pollers[0], 3_000_000);
-    let _others = [post(&pollers[1], 1_200_000), post(&pollers[2], 1_200_000)];
+    // The server may read the bodies in any order. These three exceed the budget by one byte, so none of them is ended
+    // while the first is still smaller.
+    let _others = [1, 2, 3].map(|index| post(&pollers[index], (2 << 20) / 3 + 1));
     let mut status = [0; 12];
     largest.read_exact(&mut status).expect("a response");
     assert_eq!(&status, b"HTTP/1.1 503");
