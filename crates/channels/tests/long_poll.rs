@@ -132,8 +132,7 @@ fn an_ended_session_does_not_hide_the_applications_token() {
     let path = format!("/socket/longpoll?vsn=2.0.0&token={token}");
     let poller = Poller::open(address, &path);
     assert_eq!(poller.post("[not json"), 408);
-    // A poll that arrives before the worker has written the session's Close gets 204. In that case, poll again.
-    let answer = Some(poller.poll()).filter(|answer| answer.status() != 204).unwrap_or_else(|| poller.poll());
+    let answer = poller.poll();
     assert_eq!(answer.status(), 410, "the application is asked about its own");
     let poller = Poller { token: answer.token(), ..poller };
     assert_eq!(poller.post(HEARTBEAT), 200);
@@ -272,6 +271,19 @@ fn ch_l10_l17_a_session_that_was_disconnected_is_gone() {
     assert_ne!(answer.token(), poller.token, "a session of its own");
     let poller = Poller { token: answer.token(), ..poller };
     assert_eq!(poller.post(HEARTBEAT), 200);
+}
+
+#[test]
+fn a_poll_that_finds_its_session_ending_opens_the_next_one() {
+    let server = serve(LONG);
+    let poller = Poller::open(server.running.local_addr(), SOCKET);
+    assert_eq!(poller.post(HEARTBEAT), 200);
+    // The reply is not confirmed yet, which keeps the session until the next poll, as a busy worker would.
+    assert_eq!(poller.poll_with("&_wingbeat_cursor=0").messages().len(), 1);
+    assert_eq!(poller.post("[not json"), 408);
+    let answer = poller.poll_with("&_wingbeat_cursor=1");
+    assert_eq!(answer.status(), 410);
+    assert_ne!(answer.token(), poller.token);
 }
 
 #[test]

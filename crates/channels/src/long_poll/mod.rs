@@ -120,8 +120,14 @@ impl PollMountState {
         let Some((session, token)) = self.find(&request, &params) else {
             return self.open(request, params, counted.is_some()).await;
         };
+        let was_ending = session.intake.has_ended();
         let batch = session.poll(counted, self.options.window).await;
         let is_empty = batch.messages.is_empty();
+        // A POST reports the end of a session before the worker has closed the connection. A poll in between gets the
+        // same answer as a later one.
+        if was_ending && is_empty && self.find(&request, &params).is_none() {
+            return Box::pin(self.open(request, params, counted.is_some())).await;
+        }
         let binary = params.get(BINARY).filter(|form| *form == OBJECT);
         let polled = PollResponse {
             binary,
