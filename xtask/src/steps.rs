@@ -154,7 +154,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("mistakes", Computes, mistakes::check,
         "the compiler names the cause of typical mistakes"),
     Step::new("simulations", Computes, |workspace| Group::Simulations.run(workspace, Scope::All),
-        "2,000 schedules each of histories, presence, rooms and the network (--all: 10,000, and all planted bugs)"),
+        "2,000 schedules each of histories, presence, online reports, rooms and the network (--all: 10,000)"),
     Step::new("targets", Computes, compiled::targets,
         "types and lints for macOS, Windows and wasm32 (--all: also their tests, FreeBSD and 32-bit ARM)"),
     Step::new("erlang", Waits, |workspace| Group::Erlang.run(workspace, Scope::All),

@@ -152,6 +152,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
         "payload.rs",
         "reason.rs",
         "serializers.rs",
+        "times.rs",
     ],
     &["etf", "long_poll", "over_http", "refusal.rs", "sse", "telemetry", "token"],
     &["delivery"],

@@ -11,10 +11,10 @@ use wingbeat_transport::{Redaction, SendError};
 
 use crate::channel::{Channel, Context, Reply};
 pub use crate::cluster::{
-    AdapterWrapper, Background, Bridge, Extension, LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, SharedChanges,
-    SharedPresence, SharedPresences, lease_request,
+    AdapterWrapper, Bridge, Extension, Inbox, Lease, LeaseKeeper, LeaseState, SharedChanges, SharedPresence,
+    SharedPresences,
 };
-use crate::cluster::{Inbound, Leases, Subsystem};
+use crate::cluster::{Inbound, Subsystem};
 use crate::delivery::{Broadcast, Position};
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::MODULES as CLIENT_MODULES;
@@ -29,6 +29,7 @@ use crate::refusal::Refusal;
 #[cfg(feature = "testing")]
 pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
+pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
 pub use crate::worker::post::job as post_job;
@@ -69,11 +70,6 @@ pub fn extend<A: Send + Sync + 'static, E: Extension>(
     let handle = endpoint.handle();
     let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
-}
-
-/// The leases of the endpoint's adapter, if it has any. Call this before the adapter starts.
-pub fn leases(endpoint: &EndpointHandle) -> Option<Arc<dyn Leases>> {
-    endpoint.pubsub().cluster()?.leases()
 }
 
 /// The position of a broadcast in its history.

@@ -80,6 +80,7 @@ mod sse;
 mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod times;
 pub mod token;
 #[cfg(feature = "typescript")]
 pub mod typescript;

@@ -28,7 +28,6 @@ mod kit;
 mod kit_connecting;
 mod last_broadcasts;
 mod last_work;
-mod leases;
 mod limits;
 mod long_poll;
 mod middleware;

@@ -2,6 +2,7 @@
 //! `conformance/api` tests the server's own listeners, with curl and a fuzzer.
 
 mod batches;
+mod online;
 mod presence;
 mod retries;
 mod shared_log;

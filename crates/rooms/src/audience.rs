@@ -10,7 +10,6 @@ use wingbeat_channels::{EndpointHandle, Outcome, Payload};
 use crate::Map;
 use crate::agenda::Agenda;
 use crate::cluster::fair_queue::SendLane;
-use crate::cluster::lease::Lease;
 use crate::cluster::message::{Dismissal, WireMessage};
 use crate::cluster::snapshots::Snapshots;
 use crate::cluster::wire::{SessionId, Wire};
@@ -29,7 +28,7 @@ pub(crate) struct Audience {
     /// that arrives after its retry. Generations are times in microseconds, so the next load still gets a greater one.
     pub(crate) failed_saves: u32,
     /// In a cluster: the lease under which this node owns the room, and the sessions with other nodes.
-    pub(crate) cluster: Option<(Arc<Lease>, Arc<Wire>)>,
+    pub(crate) cluster: Option<(Arc<hooks::Lease>, Arc<Wire>)>,
     /// Whether a `handle_*` callback may have changed the room. It is set while such a callback runs, and after one was
     /// cancelled, unless the callback has called `skip_save`.
     pub(crate) is_changing: bool,

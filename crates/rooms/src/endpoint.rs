@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tokio::task::JoinSet;
-use wingbeat_channels::hooks::{self, Extension};
-use wingbeat_channels::pubsub::Envelope;
+use wingbeat_channels::hooks::{self, Extension, Inbox, Lease, LeaseKeeper};
 use wingbeat_channels::{Adapter, Endpoint};
 use wingbeat_phoenix::TopicPattern;
 use wingbeat_transport::Workers;
@@ -62,8 +61,8 @@ impl<A: Send + Sync + 'static> WithRoom<A> for Endpoint<A> {
 }
 
 impl Extension for NodeRooms {
-    fn connect(&self, adapter: &Arc<dyn Adapter>) -> bool {
-        RoomCluster::new(adapter, &self.endpoint).is_some_and(|cluster| self.cluster.set(cluster).is_ok())
+    fn connect(&self, adapter: &Arc<dyn Adapter>, keeper: Arc<LeaseKeeper>, inbox: Inbox) {
+        self.cluster.get_or_init(|| RoomCluster::new(adapter.clone(), keeper, inbox, self.endpoint.clone()));
     }
 
     fn start(self: Arc<Self>, workers: &Workers, has_threads: bool) {
@@ -77,42 +76,23 @@ impl Extension for NodeRooms {
             let _ = hooks::post_job(workers, worker, move |turn| {
                 let (mut tasks, ringing) = (JoinSet::new(), node.clone());
                 tasks.spawn(async move { ringing.alarms(worker).run(RoomSlot::wake_here).await });
-                let mut renewals = None;
                 if worker.index() == 0 {
                     let counting = node.clone();
                     tasks.spawn(async move { counting.summary.run().await });
                     tasks.spawn(host::serve(node.clone()));
-                    renewals = node
-                        .cluster
-                        .get()
-                        .filter(|_| has_threads)
-                        .and_then(|_| hooks::Background::start("wingbeat-lease", keep_lease(node.clone())));
-                    if renewals.is_none() {
-                        tasks.spawn(keep_lease(node.clone()));
-                    }
                     tasks.spawn(limit_tasks_in_drain(node.clone(), turn.workers().clone()));
                     guard.spawn(drain(node.clone(), turn.workers().clone()));
                 }
-                turn.local::<OnceCell<RunningRooms>>().get_or_init(|| RunningRooms {
-                    node,
-                    _tasks: tasks,
-                    _renewals: renewals,
-                });
+                turn.local::<OnceCell<RunningRooms>>().get_or_init(|| RunningRooms { node, _tasks: tasks });
             });
         }
-    }
-
-    fn has_been_live(&self) -> bool {
-        self.cluster.get().is_none_or(|cluster| cluster.keeper.has_had_lease())
-    }
-
-    fn is_refused(&self) -> bool {
-        self.cluster.get().is_some_and(|cluster| cluster.keeper.is_broker_away())
-    }
-
-    fn receive(&self, envelope: Envelope) {
-        if let Some(cluster) = self.cluster.get() {
-            cluster.receive(envelope);
+        if let Some(keeper) = self.cluster.get().map(|cluster| cluster.claims.keeper.clone()) {
+            let wake_rooms = move |lease: &Lease| {
+                if !(planted!(NoSaveInDoubt) && lease.serves()) {
+                    self.for_each(RoomSlot::wake);
+                }
+            };
+            keeper.start(workers, has_threads, Box::new(wake_rooms));
         }
     }
 }
@@ -122,20 +102,12 @@ impl Extension for NodeRooms {
 struct RunningRooms {
     node: Arc<NodeRooms>,
     _tasks: JoinSet<()>,
-    /// The lease has a thread of its own, so that no work of clients or rooms delays a renewal.
-    _renewals: Option<hooks::Background>,
 }
 
 impl Drop for RunningRooms {
     fn drop(&mut self) {
         self.node.for_each(RoomSlot::abandon);
         self.node.summary.end_period();
-    }
-}
-
-async fn keep_lease(node: Arc<NodeRooms>) {
-    if let Some(cluster) = node.cluster.get() {
-        cluster.keeper.keep(|| node.for_each(RoomSlot::wake)).await;
     }
 }
 
@@ -153,7 +125,7 @@ async fn drain(node: Arc<NodeRooms>, workers: Workers) {
     workers.closed().await;
     node.drain();
     if let Some(cluster) = node.cluster.get() {
-        cluster.keeper.resign().await;
+        cluster.claims.resign().await;
         cluster.wire.end_guests();
     }
 }

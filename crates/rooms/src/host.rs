@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use wingbeat_channels::hooks::ROOMS_HEARTBEAT;
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Payload, Topic};
 
@@ -12,7 +13,7 @@ use crate::call::Call;
 use crate::cluster::RoomCluster;
 use crate::cluster::fair_queue::SendLane;
 use crate::cluster::message::WireMessage;
-use crate::cluster::wire::{HEARTBEAT_INTERVAL, SessionId};
+use crate::cluster::wire::SessionId;
 use crate::member::Member;
 use crate::node::NodeRooms;
 use crate::queue::QueueTicket;
@@ -24,9 +25,9 @@ use crate::slot::{OfferResult, RoomSlot};
 /// cluster.
 pub(crate) async fn serve(node: Arc<NodeRooms>) {
     let Some(cluster) = node.cluster.get() else { return };
-    let Some(mut inbox) = cluster.take_inbox() else { return };
+    let Some(mut inbox) = cluster.inbox.lock().take() else { return };
     let mut host = EnvelopeHandler { node: &node, cluster, members: Map::default(), queued: Vec::new() };
-    let mut heartbeats = interval(HEARTBEAT_INTERVAL);
+    let mut heartbeats = interval(ROOMS_HEARTBEAT);
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -37,7 +38,7 @@ pub(crate) async fn serve(node: Arc<NodeRooms>) {
                 cluster.wire.snapshots.forget_expired();
                 cluster.guest.forget_old_failures();
             }
-            Some((envelope, _counted)) = inbox.recv() => host.handle_envelope(&envelope),
+            Some(envelope) = inbox.recv() => host.handle_envelope(&envelope),
         }
     }
 }

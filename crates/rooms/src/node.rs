@@ -13,7 +13,7 @@ use wingbeat_transport::{TaskGuard, WorkerId, Workers};
 
 use crate::alarms::Alarms;
 use crate::cluster::RoomCluster;
-use crate::cluster::lease::RoomOwnership;
+use crate::cluster::claims::RoomOwnership;
 use crate::instance::RoomKind;
 use crate::refused::ServerRefusal;
 use crate::request::RoomRequest;
@@ -143,7 +143,7 @@ impl NodeRooms {
     /// Tells the broker that this node no longer owns a room.
     pub(crate) fn release(&self, slot: &RoomSlot, tenure: &RoomOwnership, guard: &TaskGuard) {
         let Some((cluster, workers)) = self.cluster.get().zip(self.endpoint.workers()) else { return };
-        let release = cluster.keeper.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
+        let release = cluster.claims.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
         let guard = guard.clone();
         // If the worker has ended, the broker frees the topic when the lease ends.
         let _ = hooks::post_job(workers, slot.worker, move |_| guard.spawn(release));

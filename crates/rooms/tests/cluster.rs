@@ -129,6 +129,28 @@ fn a_node_is_ready_after_its_first_lease_and_reports_when_it_has_none() {
 }
 
 #[test]
+fn rooms_and_online_reports_ask_the_adapter_for_its_leases_once() {
+    use wingbeat_channels::online::{Change, Reporter, Retry};
+
+    struct Ignore;
+
+    impl Reporter for Ignore {
+        async fn report(&self, _: &Change) -> Result<(), Retry> {
+            Ok(())
+        }
+    }
+
+    run(async {
+        let link = Link::new(&Hub::new(), "one");
+        let endpoint = crate::app::endpoint(&Store::default(), &RoomOptions::new());
+        let node = Node::start(endpoint.with_online(SECOND, Ignore).with_adapter(link.clone()));
+        sleep(3 * SECOND).await;
+        assert!(node.0.handle().is_ready());
+        assert_eq!(link.traffic().calls_for_leases, 1);
+    });
+}
+
+#[test]
 fn a_lost_last_broadcast_ends_the_members_of_a_quiet_room() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         let ((_, here), (_, there)) = (owner.join().await, guest.join().await);

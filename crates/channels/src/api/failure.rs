@@ -63,6 +63,11 @@ impl ApiFailure {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, "key_reused", why).at(idempotency::HEADER)
     }
 
+    pub(super) fn no_online_reports() -> Self {
+        let why = "this server does not track who is online; start it with --webhook, or call Endpoint::with_online";
+        Self::new(StatusCode::NOT_FOUND, "not_found", why).at("path")
+    }
+
     fn too_large(field: &str, why: impl std::fmt::Display) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why).at(field)
     }

@@ -1,4 +1,4 @@
-//! The HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences.
+//! The HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences and users.
 //! `docs/openapi.yaml` describes the API, and must change with it.
 //!
 //! The server checks the key, the method and the rate limit of a request before it reads the body. So a caller without
@@ -12,7 +12,7 @@ mod failure;
 mod idempotency;
 mod keys;
 mod options;
-mod presence;
+mod pages;
 mod request;
 #[cfg(test)]
 mod tests;
@@ -27,7 +27,7 @@ use idempotency::{KeyedCall, RecentCalls};
 use keys::ApiKeys;
 pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
-use presence::PageRequest;
+use pages::PageRequest;
 use request::{ApiMessage, InvalidField};
 use wingbeat_phoenix::events;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
@@ -49,15 +49,16 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// All HTTP statuses with which the API can answer. The metrics count the API's calls by these statuses.
-const STATUSES: &[u16] = &[200, 400, 401, 405, 408, 413, 415, 422, 429, 503, 504];
+const STATUSES: &[u16] = &[200, 400, 401, 404, 405, 408, 413, 415, 422, 429, 503, 504];
 
-const ROUTES: [(&str, ApiRoute); 6] = [
+const ROUTES: [(&str, ApiRoute); 7] = [
     ("broadcast", ApiRoute::Broadcast),
     ("batch", ApiRoute::Batch),
     ("disconnect", ApiRoute::Disconnect),
     ("revoke", ApiRoute::Revoke),
     ("kick", ApiRoute::Kick),
     ("presence", ApiRoute::Presence),
+    ("online", ApiRoute::Online),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,6 +69,7 @@ enum ApiRoute {
     Revoke,
     Kick,
     Presence,
+    Online,
 }
 
 /// A request to the API that has been parsed and checked, with its arguments.
@@ -76,7 +78,7 @@ enum ApiCall {
     Disconnect(String),
     Revoke(String),
     Kick(String, String),
-    Presence(PageRequest),
+    List(PageRequest),
 }
 
 /// Answers the requests for one route.
@@ -121,6 +123,7 @@ pub(crate) fn mounts(
         server_warnings: LogThrottle::new(WARN_EVERY),
     });
     let routes = ROUTES.into_iter().filter(|(_, route)| *route != ApiRoute::Revoke || options.revocations.is_some());
+    let routes = routes.filter(|(_, route)| *route != ApiRoute::Online || options.has_online_list);
     Ok(routes.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).collect())
 }
 
@@ -144,7 +147,7 @@ impl HttpMount for ApiMount {
 impl Api {
     async fn answer(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<String, ApiFailure> {
         self.keys.check(&request.head.headers).map_err(ApiFailure::unauthorized)?;
-        let method = if route == ApiRoute::Presence { Method::GET } else { Method::POST };
+        let method = if matches!(route, ApiRoute::Presence | ApiRoute::Online) { Method::GET } else { Method::POST };
         if request.head.method != method {
             return Err(ApiFailure::wrong_method(&method));
         }
@@ -172,14 +175,7 @@ impl Api {
                 self.send(messages, keyed).await?;
                 return Ok(format!(r#"{{"sent":{sent}}}"#));
             }
-            ApiCall::Presence(_) if !self.handle.pubsub().is_connected() => {
-                return Err(ApiFailure::unavailable(
-                    "the broker is away, so other nodes' presences are unknown".into(),
-                ));
-            }
-            ApiCall::Presence(page) => {
-                return Ok(serde_json::to_string(&page.list(&self.handle).await).expect("strings, numbers and JSON"));
-            }
+            ApiCall::List(page) => return Box::pin(page.list(&self.handle)).await,
             ApiCall::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
             ApiCall::Revoke(id) => Box::pin(self.revoke(&id)).await.map(|()| None)?,
             ApiCall::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
@@ -284,7 +280,8 @@ impl ApiCall {
             ApiRoute::Disconnect => return request::disconnect(body).map(Self::Disconnect),
             ApiRoute::Revoke => return request::disconnect(body).map(Self::Revoke),
             ApiRoute::Kick => return request::kick(body).map(|(id, topic)| Self::Kick(id, topic)),
-            ApiRoute::Presence => return PageRequest::parse(request.query().unwrap_or_default()).map(Self::Presence),
+            ApiRoute::Presence => return PageRequest::parse(request.query().unwrap_or_default(), true).map(Self::List),
+            ApiRoute::Online => return PageRequest::parse(request.query().unwrap_or_default(), false).map(Self::List),
         };
         let convert = |ApiMessage { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
         let messages: Vec<_> = messages.into_iter().map(convert).collect();

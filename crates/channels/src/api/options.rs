@@ -14,13 +14,20 @@ pub struct ApiOptions {
     pub(super) max_body_bytes: usize,
     /// How long a revocation lasts; `None` if the API has no route `/revoke`.
     pub(crate) revocations: Option<Duration>,
+    pub(super) has_online_list: bool,
 }
 
 impl ApiOptions {
     /// The default options: no key, the path `/api`, and bodies of up to 512 KiB.
     #[must_use]
     pub fn new() -> Self {
-        Self { keys: Vec::new(), path: "/api".into(), max_body_bytes: 512 << 10, revocations: None }
+        Self {
+            keys: Vec::new(),
+            path: "/api".into(),
+            max_body_bytes: 512 << 10,
+            revocations: None,
+            has_online_list: false,
+        }
     }
 
     /// The defaults, with the keys in `WINGBEAT_API_KEY`: one, or several with commas between them.
@@ -64,6 +71,13 @@ impl ApiOptions {
     pub fn with_revocations(self, lasting: Duration) -> Self {
         Self { revocations: Some(lasting), ..self }
     }
+
+    /// Adds the route `/online`, which lists the users who are online on all nodes. It answers 404 unless the endpoint
+    /// has [online reports](crate::Endpoint::with_online). Default: no such route, so an application can have its own.
+    #[must_use]
+    pub fn with_online_list(self) -> Self {
+        Self { has_online_list: true, ..self }
+    }
 }
 
 impl Default for ApiOptions {
@@ -80,6 +94,7 @@ impl std::fmt::Debug for ApiOptions {
             .field("path", &self.path)
             .field("max_body_bytes", &self.max_body_bytes)
             .field("revocations", &self.revocations)
+            .field("has_online_list", &self.has_online_list)
             .finish()
     }
 }

@@ -12,9 +12,9 @@ use wingbeat_phoenix::Payload;
 use super::nodes::{Announcement, Nodes};
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
+use crate::times::ANNOUNCEMENT_INTERVAL;
 
 const TICK: Duration = Duration::from_secs(1);
-const TICKS_PER_ANNOUNCEMENT: u32 = 10;
 
 /// How long the other nodes may take to answer this node's first announcement (its `Hello`). A new node with a shared
 /// log is not ready before that.
@@ -66,7 +66,7 @@ impl Cluster {
                     if nodes.is_known.load(Ordering::Relaxed) {
                         nodes.handle_tick();
                     }
-                    count = (count + 1) % TICKS_PER_ANNOUNCEMENT;
+                    count = (count + 1) % ANNOUNCEMENT_INTERVAL.as_secs();
                     count == 0
                 }
             };

@@ -1,52 +1,71 @@
-//! A future that runs on a thread of its own.
+//! Runs the work of a subsystem in the background.
+//!
+//! | work | runs on | ends | why |
+//! |---|---|---|---|
+//! | a lease, online reports | a thread | with the workers | busy clients must not delay a renewal |
+//! | the shared log | a thread | with the adapter | the last broadcasts leave after the workers have ended |
+//! | announcements, surveys | the first worker | by itself | a delay of seconds does no harm |
+//!
+//! The testing kit runs leases and online reports on its worker, because its clock may be paused.
 
+use std::cell::RefCell;
+use std::io;
+use std::sync::mpsc::{SendError, sync_channel};
 use std::thread::{Builder, JoinHandle};
 
 use tokio::sync::oneshot;
+use wingbeat_transport::Workers;
 
-/// A future that runs on its own thread. Dropping this handle cancels the future, and waits until the thread has
-/// dropped it.
-#[derive(Debug)]
-pub struct Background(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
+use super::adapter::BoxFuture;
+use crate::worker::post;
 
-impl Background {
-    /// Runs `future` on a new thread. Returns `None`, and logs the error, if the thread or its runtime cannot be
-    /// created.
-    pub fn start(name: &str, future: impl Future<Output = ()> + Send + 'static) -> Option<Self> {
-        let (stop, stopped) = oneshot::channel();
-        let run = async {
-            tokio::select! {
-                _ = stopped => {}
-                () = future => {}
-            }
-        };
-        let (send_outcome, outcome) = std::sync::mpsc::channel();
-        let thread =
-            Builder::new().name(name.into()).spawn(move || {
-                match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-                    Ok(runtime) => {
-                        let _ = send_outcome.send(Ok(()));
-                        runtime.block_on(run);
-                    }
-                    Err(error) => drop(send_outcome.send(Err(error))),
-                }
-            });
-        match thread.and_then(|thread| outcome.recv().unwrap_or(Ok(())).map(|()| thread)) {
-            Ok(thread) => Some(Self(Some((stop, thread)))),
-            Err(error) => {
-                tracing::warn!(%error, name, "a lease has no thread of its own; a busy worker can delay it");
-                None
-            }
-        }
+type Thread = JoinHandle<io::Result<()>>;
+
+/// Runs `work` until it ends: on a thread with this name, or else on the first worker. Returns the thread, which the
+/// caller need not keep.
+pub(crate) fn start(workers: &Workers, thread: Option<&str>, mut work: BoxFuture<'static, ()>) -> Option<Thread> {
+    if let Some(name) = thread {
+        // If the thread or its runtime cannot be created, this channel gives the work back.
+        let (sender, receiver) = sync_channel(0);
+        let thread = Builder::new().name(name.into()).spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            receiver.into_iter().for_each(|work| runtime.block_on(work));
+            Ok(())
+        });
+        let Err(SendError(returned)) = sender.send(work) else { return thread.ok() };
+        let error = thread.and_then(|thread| thread.join().unwrap_or(Ok(()))).err().map(tracing::field::display);
+        tracing::warn!(error, name, "cannot start a thread; a worker does its work, and busy clients can delay that");
+        work = returned;
     }
+    post::task(workers, post::first(workers), work);
+    None
 }
 
-impl Drop for Background {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.0.take() {
-            drop(stop);
-            // Ignore a panic of the thread: the panic hook has already printed its message.
-            let _ = thread.join();
+/// As [`start`], but cancels `work` when the workers end.
+pub(crate) fn start_with_workers(workers: &Workers, thread: Option<&str>, work: BoxFuture<'static, ()>) {
+    let (stop, stopped) = oneshot::channel();
+    let work = Box::pin(async {
+        tokio::select! {
+            biased;
+            _ = stopped => {}
+            () = work => {}
         }
+    });
+    let guard = WorkGuard { stop: Some(stop), thread: start(workers, thread, work) };
+    // A worker that has ended drops the guard.
+    let _ = post::job(workers, post::first(workers), |turn| turn.local::<RefCell<Vec<_>>>().borrow_mut().push(guard));
+}
+
+/// Cancels the work when it is dropped, and waits until its thread has ended.
+struct WorkGuard {
+    stop: Option<oneshot::Sender<()>>,
+    thread: Option<Thread>,
+}
+
+impl Drop for WorkGuard {
+    fn drop(&mut self) {
+        self.stop = None;
+        // Ignore a panic of the thread: the panic hook has already printed its message.
+        let _ = self.thread.take().map(JoinHandle::join);
     }
 }

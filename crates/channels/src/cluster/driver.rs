@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep_until, timeout, timeout_at};
-use wingbeat_base::{LogThrottle, random_bytes, warn_throttled};
+use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
 use wingbeat_phoenix::Topic;
 
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
+use super::health::Health;
 use super::nodes::Nodes;
 use super::outage::{SharedLogCall, SharedLogOutage};
 use super::outbound::Cluster;
@@ -104,13 +105,13 @@ impl SharedLogDriver {
         cluster: &Cluster,
         min_age: Duration,
         telemetry: Arc<Telemetry>,
-    ) -> Option<Self> {
+    ) -> Option<Arc<Self>> {
         let (adapter, nodes, filled) = (cluster.adapter(), cluster.nodes().clone(), Arc::<Notify>::default());
         let log = adapter.log(feed.log_limits(now()))?;
         log.set_limits(None);
         nodes.set_log(feed.clone(), filled.clone());
         let max_age = feed.patterns().max_age().max(min_age);
-        Some(Self {
+        let driver = Arc::new(Self {
             log,
             feed,
             adapter: Arc::downgrade(adapter),
@@ -127,50 +128,26 @@ impl SharedLogDriver {
             has_read: AtomicBool::new(false),
             is_live: watch::Sender::new(false),
             has_been_live: AtomicBool::new(false),
-        })
+        });
+        cluster.watch_health(&driver);
+        Some(driver)
     }
 
-    /// Starts a thread that appends and reads until the adapter is closed. The workers cannot do this, because the last
-    /// broadcasts must still be sent after they have ended.
-    pub(crate) fn start(self: Arc<Self>, destination: impl Destination) {
-        let drive = move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(async {
-                tokio::select! {
-                    biased;
-                    _ = self.send() => {}
-                    () = self.read(&destination) => {}
-                    () = self.maintain() => {}
-                }
-            });
-            self.outbox.lock().take();
-            self.settled.notify_waiters();
-            Ok::<_, std::io::Error>(())
-        };
-        let log_failure = move || {
-            if let Err(error) = drive() {
-                tracing::error!(%error, "cannot start the thread for the shared log");
-            }
-        };
-        if let Err(error) = std::thread::Builder::new().name("wingbeat-log".into()).spawn(log_failure) {
-            tracing::error!(%error, "cannot start the thread for the shared log");
+    /// Appends and reads until the adapter is closed.
+    pub(crate) async fn run(self: Arc<Self>, destination: impl Destination) {
+        tokio::select! {
+            biased;
+            _ = self.send() => {}
+            () = self.read(&destination) => {}
+            () = self.maintain() => {}
         }
-    }
-
-    /// Whether the node has ever finished reading the old entries of the log. Unlike [`is_live`](Self::is_live), this
-    /// stays `true` while the node reads a replaced log from the start.
-    pub(crate) fn has_been_live(&self) -> bool {
-        self.has_been_live.load(Ordering::Relaxed)
+        self.outbox.lock().take();
+        self.settled.notify_waiters();
     }
 
     /// Whether the node has read the old entries of the log, and no longer waits for a checkpoint.
     pub(crate) fn is_live(&self) -> bool {
         *self.is_live.borrow()
-    }
-
-    /// Whether the broker refuses to append or to read.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.outage.lock().is_refused()
     }
 
     /// Waits until the node has read the old entries of the log.
@@ -277,7 +254,7 @@ impl SharedLogDriver {
             let step = self.with_outbox(|outbox, now| {
                 outbox.set_max_entry_bytes(max_entry_bytes);
                 outbox.hold_broadcasts(holds_broadcasts);
-                outbox.poll_step(now, random)
+                outbox.poll_step(now, random_u64)
             });
             match step? {
                 SendStep::Wait(until) => {
@@ -376,7 +353,7 @@ impl SharedLogDriver {
         let look_at = self.feed.handle_time(Instant::now());
         // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
         if self.with_outbox(|outbox, _| outbox.takes_note())?
-            && let Some(note) = self.feed.poll_note(self.max_entry_bytes(), now(), random)
+            && let Some(note) = self.feed.poll_note(self.max_entry_bytes(), now(), random_u64)
         {
             self.with_outbox(|outbox, _| outbox.push_note(note))?;
         }
@@ -459,7 +436,7 @@ impl SharedLogDriver {
                     continue;
                 }
                 ReadStep::Fill => {
-                    match feed.first_note(self.max_entry_bytes(), now(), random()) {
+                    match feed.first_note(self.max_entry_bytes(), now(), random_u64()) {
                         Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
                         None => self.with_outbox(Outbox::request_entry),
                     };
@@ -508,11 +485,18 @@ impl SharedLogDriver {
     }
 }
 
+impl Health for SharedLogDriver {
+    /// Unlike [`is_live`](Self::is_live), this stays `true` while the node reads a replaced log from the start.
+    fn has_been_ready(&self) -> bool {
+        self.has_been_live.load(Ordering::Relaxed)
+    }
+
+    fn is_refused(&self) -> bool {
+        self.outage.lock().is_refused()
+    }
+}
+
 async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdapterError>>) -> Result<T, AdapterError> {
     let no_answer = |_| Err(AdapterError::Engine(format!("no answer within {limit:?}").into()));
     timeout(limit, call).await.unwrap_or_else(no_answer)
-}
-
-fn random() -> u64 {
-    u64::from_be_bytes(random_bytes())
 }

@@ -20,7 +20,7 @@ use crate::worker::{LocalDelivery, Removal};
 #[derive(Clone)]
 pub struct Inbound {
     pub(super) local: Arc<LocalDelivery>,
-    pub(super) inboxes: Arc<SubsystemHandlers>,
+    pub(super) handlers: Arc<SubsystemHandlers>,
     pub(super) nodes: Arc<Nodes>,
     pub(super) node: Arc<str>,
     pub(super) max_bytes: usize,
@@ -94,7 +94,7 @@ impl Inbound {
             return Ok(());
         }
         if let Some(subsystem) = Subsystem::of(envelope.event()) {
-            self.inboxes.deliver(subsystem, envelope);
+            self.handlers.deliver(subsystem, envelope);
             return Ok(());
         }
         let payload: Payload = envelope.payload().clone();

@@ -8,18 +8,20 @@
 //! An [`Adapter`] carries envelopes. A node never waits for its adapter, and does no work for other nodes if it has no
 //! adapter. An adapter may also offer a [`SharedLog`] for histories, [`Leases`] for rooms, and a [`Bridge`] to Phoenix
 //! nodes. Presence, surveys, rooms, online reports and the announcements of nodes have messages of their own, each as a
-//! [`Subsystem`].
+//! [`Subsystem`]. `docs/internals/cluster.md` compares their protocols, and lists what they share.
 
 mod adapter;
 mod announcer;
-mod background;
+pub(crate) mod background;
 mod bridge;
 pub(crate) mod bundle;
 mod catch_up;
 mod driver;
 mod extension;
+mod health;
 mod hub;
 mod inbound;
+mod inbox;
 mod leases;
 mod nodes;
 mod outage;
@@ -29,14 +31,16 @@ mod subsystem;
 mod survey;
 
 pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES};
-pub use background::Background;
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 pub(crate) use bundle::BatchMessage;
 pub(crate) use driver::{AppendError, ConfirmReceiver, Destination, SharedLogDriver};
 pub use extension::Extension;
+pub(crate) use health::Health;
 pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};
-pub use leases::{Claim, LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, Leases, lease_request};
+pub use inbox::Inbox;
+pub(crate) use inbox::InboxSender;
+pub use leases::{Claim, Lease, LeaseKeeper, LeaseState, Leases};
 pub(crate) use outbound::Cluster;
 pub use shared_log::SharedLog;
 pub(crate) use subsystem::Subsystem;

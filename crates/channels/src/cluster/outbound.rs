@@ -1,36 +1,42 @@
 //! This node's side of a cluster: it puts messages into envelopes, and gives them to the adapter.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::PayloadRef;
 
 use super::adapter::{Adapter, AdapterError};
 use super::bridge;
+use super::health::Health;
 use super::inbound::{COPY_ORIGIN, Inbound};
-use super::leases::{ConnectedLeases, LEASE_DURATION, Leases};
+use super::inbox::{Inbox, InboxSender};
+use super::leases::{LeaseKeeper, Leases};
 use super::nodes::{Nodes, Profile};
 use super::subsystem::{Subsystem, SubsystemHandlers};
 use crate::delivery::{Confirmation, TopicBroker};
 use crate::envelope::{Envelope, TooLarge};
+use crate::times::LEASE_DURATION;
 use crate::worker::LocalDelivery;
 
 /// This node's access to the other nodes. Only an endpoint with an adapter has a `Cluster`.
 pub(crate) struct Cluster {
     adapter: Arc<dyn Adapter>,
     local: Arc<LocalDelivery>,
-    inboxes: Arc<SubsystemHandlers>,
+    handlers: Arc<SubsystemHandlers>,
     nodes: Arc<Nodes>,
     leases: OnceLock<Option<Arc<dyn Leases>>>,
+    pub(super) health: Mutex<Vec<Weak<dyn Health>>>,
 }
 
 impl Cluster {
     pub(crate) fn new(adapter: Arc<dyn Adapter>, local: Arc<LocalDelivery>) -> Self {
         let nodes = Arc::new(Nodes::new(local.clone()));
-        let cluster = Self { adapter, local, inboxes: Arc::default(), nodes: nodes.clone(), leases: OnceLock::new() };
-        cluster.register(Subsystem::Nodes, move |envelope| nodes.handle_envelope(&envelope));
-        cluster
+        let handlers = Arc::<SubsystemHandlers>::default();
+        let receiver = nodes.clone();
+        handlers.register(Subsystem::Nodes, Box::new(move |envelope| receiver.handle_envelope(&envelope)));
+        Self { adapter, local, handlers, nodes, leases: OnceLock::new(), health: Mutex::default() }
     }
 
     pub(crate) fn nodes(&self) -> &Arc<Nodes> {
@@ -41,11 +47,13 @@ impl Cluster {
         &self.adapter
     }
 
-    /// The adapter's interface for leases. The first call fetches it from the adapter, and must come before the adapter
-    /// starts.
-    pub(crate) fn leases(&self) -> Option<Arc<dyn Leases>> {
-        let connected = |leases| Arc::new(ConnectedLeases { adapter: self.adapter.clone(), leases }) as Arc<dyn Leases>;
-        self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION).map(connected)).clone()
+    /// Creates the keeper of a lease, without which the node is not ready; `None` if the adapter has no leases. Call
+    /// this before the adapter starts. `purpose` names what needs the lease, such as "rooms".
+    pub(crate) fn lease_keeper(&self, purpose: &'static str) -> Option<Arc<LeaseKeeper>> {
+        let leases = self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION)).clone()?;
+        let keeper = Arc::new(LeaseKeeper::new(purpose, self.adapter.clone(), leases));
+        self.watch_health(&keeper);
+        Some(keeper)
     }
 
     /// Starts the adapter, which then passes the envelopes of other nodes to this node. `secret` is the fingerprint of
@@ -63,16 +71,24 @@ impl Cluster {
         });
         self.adapter.start(Inbound {
             local: self.local.clone(),
-            inboxes: self.inboxes.clone(),
+            handlers: self.handlers.clone(),
             nodes: self.nodes.clone(),
             node: self.adapter.node_name().into(),
             max_bytes: self.adapter.max_envelope_bytes(),
         })
     }
 
-    /// Passes the envelopes of `subsystem` to `inbox`, which must not block. Called once for each subsystem.
-    pub(crate) fn register(&self, subsystem: Subsystem, inbox: impl Fn(Envelope) + Send + Sync + 'static) {
-        self.inboxes.register(subsystem, Box::new(inbox));
+    /// Passes the envelopes of `subsystem` to `handler`, which must not block. Called once for each subsystem.
+    pub(crate) fn register(&self, subsystem: Subsystem, handler: impl Fn(Envelope) + Send + Sync + 'static) {
+        self.handlers.register(subsystem, Box::new(handler));
+    }
+
+    /// As [`register`](Self::register), for a subsystem with one task that handles its envelopes.
+    pub(crate) fn open_inbox(&self, subsystem: Subsystem) -> Inbox {
+        let mut sender = InboxSender::new(subsystem);
+        let inbox = sender.add_inbox();
+        self.register(subsystem, move |envelope| _ = sender.send(0, envelope));
+        inbox
     }
 
     /// Encodes a message of this node.

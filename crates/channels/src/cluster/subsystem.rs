@@ -49,14 +49,14 @@ pub(super) struct SubsystemHandlers([OnceLock<SubsystemHandler>; Subsystem::ALL.
 impl SubsystemHandlers {
     /// # Panics
     /// If `subsystem` has a handler already.
-    pub(super) fn register(&self, subsystem: Subsystem, inbox: SubsystemHandler) {
-        assert!(self.0[subsystem as usize].set(inbox).is_ok(), "an endpoint starts once");
+    pub(super) fn register(&self, subsystem: Subsystem, handler: SubsystemHandler) {
+        assert!(self.0[subsystem as usize].set(handler).is_ok(), "an endpoint starts once");
     }
 
     /// Drops the envelope if this node does not run `subsystem`, or has not started it yet.
     pub(super) fn deliver(&self, subsystem: Subsystem, envelope: Envelope) {
-        if let Some(inbox) = self.0[subsystem as usize].get() {
-            inbox(envelope);
+        if let Some(handler) = self.0[subsystem as usize].get() {
+            handler(envelope);
         }
     }
 }

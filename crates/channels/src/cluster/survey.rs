@@ -13,10 +13,11 @@ use wingbeat_base::{random_bytes, warn_throttled};
 use wingbeat_phoenix::Payload;
 
 use super::adapter::AdapterError;
+use super::background;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
-use crate::worker::{LocalDelivery, TopicCount, add_up, count_topics, post};
+use crate::worker::{LocalDelivery, TopicCount, add_up, count_topics};
 
 /// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
@@ -115,7 +116,7 @@ impl Surveys {
                 warn_throttled!(node, %error, "cannot tell another node its topics");
             }
         };
-        let _ = post::job(&workers, post::first(&workers), move |_| drop(tokio::spawn(answer)));
+        background::start(&workers, None, Box::pin(answer));
     }
 
     fn send(&self, to: Option<&str>, question: &str, message: &SurveyMessage) -> Result<(), AdapterError> {

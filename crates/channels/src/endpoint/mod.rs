@@ -330,7 +330,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// If there is an adapter already.
     #[must_use]
     pub fn with_adapter(self, adapter: impl Adapter) -> Self {
-        self.shared.handle.pubsub().set_adapter(Box::new(adapter));
+        let cluster = self.shared.handle.pubsub().set_adapter(Box::new(adapter));
+        cluster.watch_health(self.shared.handle.presence_service());
         self
     }
 
@@ -483,7 +484,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if self.extension.as_ref().is_some_and(|rooms| !pubsub.set_extension(rooms)) {
             return Err(Error::RoomsWithoutLeases);
         }
-        if self.shared.handle.online().is_some() && pubsub.cluster().is_some_and(|cluster| cluster.leases().is_none()) {
+        if self.shared.handle.online().zip(pubsub.cluster()).is_some_and(|(online, cluster)| !online.connect(cluster)) {
             return Err(Error::OnlineWithoutLeases);
         }
         if pubsub.cluster().is_some() {

@@ -1,6 +1,6 @@
-//! Closes all clients of a node that has [fallen behind](crate::history::Loss::Behind) the shared log, or may have
-//! missed a logout in another way. The node cannot know which clients are affected, so each client must log in and load
-//! its state again.
+//! Closes clients if the node has [fallen behind](crate::history::Loss::Behind) the shared log, or may have missed a
+//! logout in another way. The node cannot know whom the [missed messages](crate::worker::Missed) were for, so each
+//! client that they could concern must log in and load its state again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use wingbeat_transport::{ConnectionId, WorkerId, Workers};
 use super::EndpointHandle;
 use super::listing::SocketLister;
 use crate::delivery::SocketCommand;
-use crate::worker::post;
+use crate::worker::{MissCounts, post};
 
 /// How many clients a worker closes in each `BATCH_INTERVAL`. It closes them in batches so that they do not all
 /// reconnect at once.
@@ -26,8 +26,7 @@ impl EndpointHandle {
         for worker in workers.ids() {
             let clients = WorkerClients { workers: workers.clone(), worker, lists: self.listing().lists() };
             let closing = clients.close_after_each(self.pubsub().local().removals.watch_misses());
-            // An error only means that the worker has ended.
-            let _ = post::job(workers, worker, move |_| drop(tokio::spawn(closing)));
+            post::task(workers, worker, closing);
         }
     }
 }
@@ -40,27 +39,29 @@ struct WorkerClients {
 }
 
 impl WorkerClients {
-    /// Closes all clients of the worker, in batches, each time that the node may have missed a logout. If that happens
+    /// Closes clients of the worker, in batches, each time that the node may have missed something. If that happens
     /// again during the batches, one more round follows, for the clients that have reconnected meanwhile.
-    async fn close_after_each(self, mut misses: watch::Receiver<u64>) {
-        let mut handled = 0;
+    async fn close_after_each(self, mut misses: watch::Receiver<MissCounts>) {
+        let mut handled = MissCounts::default();
         while let Ok(newest) = misses.wait_for(|count| *count != handled).await.map(|count| *count) {
+            let is_for_all = newest.of_broadcasts != handled.of_broadcasts;
             handled = newest;
-            for batch in self.connections().await.chunks(BATCH_SIZE) {
+            for batch in self.connections(is_for_all).await.chunks(BATCH_SIZE) {
                 batch.iter().for_each(|id| post::report(&self.workers.handle(*id), SocketCommand::FallenBehind));
                 sleep(BATCH_INTERVAL).await;
             }
         }
     }
 
-    /// Lists the connections of the worker. Unlike [`EndpointHandle::list_sockets`], this gets an answer even if the
-    /// worker's inbox is full.
-    async fn connections(&self) -> Vec<ConnectionId> {
+    /// Lists all connections of the worker, or those with a socket id. Unlike [`EndpointHandle::list_sockets`], this
+    /// gets an answer even if the worker's inbox is full.
+    async fn connections(&self, is_for_all: bool) -> Vec<ConnectionId> {
         let (lists, (answer, connections)) = (self.lists.clone(), oneshot::channel());
         // A worker that has ended drops the job, and has no clients.
         let _ = post::job_between_callbacks(&self.workers, self.worker, move |turn| {
             let sockets = lists.iter().flat_map(|list| list(turn, None));
-            let _ = answer.send(sockets.map(|(socket, _)| socket.connection).collect());
+            let concerned = sockets.filter(|(socket, _)| is_for_all || socket.id.is_some());
+            let _ = answer.send(concerned.map(|(socket, _)| socket.connection).collect());
         });
         connections.await.unwrap_or_default()
     }

@@ -141,7 +141,7 @@ impl EndpointHandle {
         self.0.presence.flush_at_shutdown(workers);
         self.0.presence.start_replication();
         if let Some(online) = self.online() {
-            online.start(self.pubsub().cluster(), self.0.presence.replica(), workers, has_threads);
+            online.clone().start(self.telemetry().clone(), self.0.presence.replica(), workers, has_threads);
         }
         if let Some(extension) = self.pubsub().extension() {
             extension.start(workers, has_threads);
@@ -264,10 +264,8 @@ impl EndpointHandle {
     /// }
     /// ```
     pub fn is_ready(&self) -> bool {
-        self.pubsub().is_ready()
-            && self.0.presence.has_greeted()
-            && self.online().is_none_or(|online| online.is_ready())
-            && self.is_alive()
+        let has_started = self.pubsub().cluster().is_none_or(|cluster| cluster.is_ready());
+        has_started && !self.telemetry().is_draining() && self.is_alive()
     }
 
     /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or
@@ -288,11 +286,11 @@ impl EndpointHandle {
 
     /// Whether broadcasts can reach other nodes at the moment. This is `false` while the adapter is disconnected. It is
     /// also `false` while the broker refuses the shared log of [histories](crate::Endpoint::with_history), or the lease
-    /// for rooms. Without an adapter, it is `true`.
+    /// for rooms or online reports. Without an adapter, it is `true`.
     ///
     /// Use it for alerts, not for a load balancer: all nodes lose their broker at the same time.
     pub fn is_broker_available(&self) -> bool {
-        self.pubsub().is_broker_available()
+        self.pubsub().cluster().is_none_or(|cluster| cluster.is_broker_available())
     }
 
     /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Stops waiting, with a warning,

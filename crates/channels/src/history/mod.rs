@@ -56,7 +56,6 @@ mod unkept;
 mod unread;
 mod upkeep;
 
-pub(crate) use self::unkept::KEPT_FOR;
 pub(crate) use carrier::LogShare;
 pub(crate) use clock::now;
 pub(crate) use entry::LogMessage;
@@ -65,6 +64,7 @@ pub(crate) use feed::{Feed, FeedSource, KeptBroadcast};
 #[cfg(feature = "testing")]
 pub use fuzzing::read_notes;
 pub use log::{LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry};
+pub(crate) use moment::Moment;
 pub use options::History;
 pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, MemberSink, WorkerProgress};

@@ -29,9 +29,9 @@ use super::former::FormerLog;
 use super::log::{LogBounds, LogEntry};
 use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
-use super::unkept::KEPT_FOR;
 use super::unread::UnreadEntries;
 use crate::delivery::Broadcast;
+use crate::times::MAX_OUTAGE;
 
 /// How often the reader checks whether a worker with a full queue has caught up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -119,9 +119,9 @@ pub(crate) enum Loss {
     /// The log has dropped entries before this node has read them. Reported only if the log has messages that [no
     /// history keeps](super::unkept), because no gap tells clients of their loss.
     #[error(
-        "this node has fallen behind the shared log, and has missed broadcasts or logouts: it closes all its clients \
-         with 1013, so that they log in and load their state again. Check whether the node is overloaded, or was cut \
-         off from the broker"
+        "this node has fallen behind the shared log, and has missed broadcasts or logouts: it closes the clients \
+         that they could concern with 1013, so that those log in and load their state again. Check whether the node \
+         is overloaded, or was cut off from the broker"
     )]
     Behind,
 }
@@ -238,7 +238,7 @@ impl SharedLogReader {
                     if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept()) {
                         let oldest =
                             entry.iter().flat_map(|entry| &entry.messages).find(|message| !message.is_notice());
-                        if oldest.map_or(now.instant > started_at + KEPT_FOR, |it| feed.is_new_unkept(it.sent_at)) {
+                        if oldest.map_or(now.instant > started_at + MAX_OUTAGE, |it| feed.is_new_unkept(it.sent_at)) {
                             self.losses.push(Loss::Behind);
                         }
                     }
@@ -349,11 +349,11 @@ mod tests {
     fn a_node_is_behind_if_the_log_has_turned_over_before_the_node_first_reached_it() {
         let (start, second) = (Moment { instant: Instant::now(), wall: SystemTime::now() }, Duration::from_secs(1));
         for (offset, sent_at, waited, expected) in [
-            (5, Some(start.wall - second), 2 * KEPT_FOR, "[]"),
-            (1, Some(start.wall + second), 2 * KEPT_FOR, "[]"),
+            (5, Some(start.wall - second), 2 * MAX_OUTAGE, "[]"),
+            (1, Some(start.wall + second), 2 * MAX_OUTAGE, "[]"),
             (5, Some(start.wall + second), second, "[Behind]"),
             (5, None, second, "[]"),
-            (5, None, 2 * KEPT_FOR, "[Behind]"),
+            (5, None, 2 * MAX_OUTAGE, "[Behind]"),
         ] {
             let source = FeedSource::Shared(LogShare::without_minimum());
             let feed = Feed::new(Patterns::new(Vec::new()), source, Arc::default(), start.instant);

@@ -3,12 +3,9 @@
 //! A node that reads the log from its start delivers no message of a history, and sends its clients a gap instead. No
 //! gap covers the messages that no history keeps. So the node delivers such a message if it is newer than the last one
 //! that the node had read. If the log has dropped some of them, the node has [fallen behind](super::Loss::Behind), and
-//! closes its clients.
+//! closes the clients that they could concern.
 
-use std::time::{Duration, SystemTime};
-
-/// How long the log keeps the messages that belong to no history, unless the log is full.
-pub(crate) const KEPT_FOR: Duration = Duration::from_secs(300);
+use std::time::SystemTime;
 
 /// Decides by their time which of the log's messages without a history are new to this node; see the [module](self).
 #[derive(Debug)]

@@ -115,7 +115,7 @@ impl SocketState {
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, cx)));
         let online = mounted.endpoint.online().and_then(|online| {
             let _client = client_span(peer, id.as_deref()).entered();
-            online.count_socket(id.as_deref()?)
+            online.sockets.count(id.as_deref()?)
         });
         let (id, logged_out) = (id.map(Into::into), false.into());
         let checked = mounted.removals.up_to_now();

@@ -1,29 +1,18 @@
-//! Calls the reporter with the oldest queued change of each user, and retries the calls that fail.
+//! Decides when the reporter gets the oldest queued change of each user, and when a failed call is repeated. This file
+//! does no IO.
 //!
 //! First attempts and retries have separate queues, so that users whose reports always fail cannot occupy all
 //! concurrent calls. A queue slows down when many of its calls fail in a row. The first successful call ends the
 //! slowdown of both queues.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::pin::pin;
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
-use wingbeat_base::{backoff, random_fraction, warn_throttled};
+use wingbeat_base::{SeededRandom, backoff};
 
 use super::ledger::ReportLedger;
-use super::{Change, Reporter, Retry};
-use crate::callback::catch;
-use crate::cluster::BoxFuture;
+use super::{Change, Retry};
 use crate::presence::PresenceKey;
-
-/// The bounds of [`Reporter::max_calls`]. Retries get at most half of the calls, and need at least one.
-const MIN_CALLS: usize = 2;
-pub(super) const MAX_CALLS: usize = 64;
-
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest delay before the first retry of a change, and the longest delay before any retry.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
@@ -34,40 +23,24 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 const SLOW_AFTER_FAILURES: u32 = 16;
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A reporter of any type.
-pub(super) trait AnyReporter: Send + Sync {
-    fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>>;
-    fn max_calls(&self) -> usize;
-}
-
-impl<T: Reporter> AnyReporter for T {
-    fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>> {
-        // Call `report` inside the future, so that a panic is also caught if `report` panics before it returns its own
-        // future.
-        Box::pin(async move { self.report(change).await })
-    }
-
-    fn max_calls(&self) -> usize {
-        Reporter::max_calls(self).clamp(MIN_CALLS, MAX_CALLS)
-    }
-}
-
-/// The running and waiting calls of the application's [`Reporter`]; see the [module](self). Dropping this cancels the
-/// calls.
+/// The running and waiting calls of the application's reporter; see the [module](self).
+#[derive(Default)]
 pub(super) struct ReporterCalls {
-    reporter: Arc<dyn AnyReporter>,
     fresh: VecDeque<PresenceKey>,
     /// Whether the latest user that was taken from `fresh`, the queue of first attempts, was the newest in that queue.
     took_newest: bool,
     retries: BTreeSet<(Instant, ReportAttempt)>,
     fresh_pace: CallPace,
     retry_pace: CallPace,
-    running: JoinSet<(ReportAttempt, Result<(), Retry>)>,
+    running: usize,
     running_retries: usize,
 }
 
+/// A change for the reporter, and what identifies the result of that call.
+pub(super) type ReportCall = (ReportAttempt, Change);
+
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct ReportAttempt {
+pub(super) struct ReportAttempt {
     id: PresenceKey,
     /// How often reporting the user's oldest change has failed.
     failures: u32,
@@ -80,39 +53,33 @@ struct CallPace {
 }
 
 impl ReporterCalls {
-    pub(super) fn new(reporter: Arc<dyn AnyReporter>) -> Self {
-        let (fresh, retries, fresh_pace, retry_pace, running) = Default::default();
-        Self { reporter, fresh, retries, fresh_pace, retry_pace, running, running_retries: 0, took_newest: false }
-    }
-
-    /// Adds users with queued changes. A user may be added again only after [`next_end`](Self::next_end) has returned
-    /// it.
+    /// Adds users with queued changes. A user may be added again only after [`handle_result`](Self::handle_result) has
+    /// returned it.
     pub(super) fn add(&mut self, ids: Vec<PresenceKey>) {
         self.fresh.extend(ids);
     }
 
-    pub(super) fn is_idle(&self) -> bool {
-        self.running.is_empty()
-    }
-
-    /// Starts the calls that are due.
-    pub(super) fn start(&mut self, ledger: &ReportLedger) {
-        let (now, max_calls) = (Instant::now(), self.reporter.max_calls());
-        while self.running.len() < max_calls
-            && let Some(attempt) = self.take_due(max_calls / 2, now)
-        {
+    /// Returns a call that is due. It counts as running until its result is handled.
+    pub(super) fn poll_call(&mut self, ledger: &ReportLedger, max_calls: usize, now: Instant) -> Option<ReportCall> {
+        while self.running < max_calls {
+            let attempt = self.take_due(max_calls / 2, now)?;
             let Some(change) = ledger.queued(&attempt.id).first() else { continue };
-            let (reporter, change) = (self.reporter.clone(), Change(change.clone()));
+            self.running += 1;
             self.running_retries += usize::from(attempt.failures > 0);
-            self.running.spawn(async move { (attempt, call(&*reporter, &change).await) });
+            return Some((attempt, Change(change.clone())));
         }
+        None
     }
 
-    /// Waits until a call ends, and returns its user if it has succeeded. Cancel-safe.
-    pub(super) async fn next_end(&mut self) -> Option<PresenceKey> {
-        let Some(ended) = self.running.join_next().await else { return std::future::pending().await };
-        // Panics are caught, so an error means that the runtime shuts down.
-        let (ReportAttempt { id, failures }, result) = ended.ok()?;
+    /// Returns the user of the call if it has succeeded. `random` determines the delay of a retry.
+    pub(super) fn handle_result(
+        &mut self,
+        ReportAttempt { id, failures }: ReportAttempt,
+        result: Result<(), Retry>,
+        random: u64,
+        now: Instant,
+    ) -> Option<PresenceKey> {
+        self.running -= 1;
         self.running_retries -= usize::from(failures > 0);
         let Err(Retry { after }) = result else {
             (self.fresh_pace, self.retry_pace) = Default::default();
@@ -120,13 +87,13 @@ impl ReporterCalls {
         };
         let pace = if failures == 0 { &mut self.fresh_pace } else { &mut self.retry_pace };
         pace.failures = pace.failures.saturating_add(1);
-        let (now, failures) = (Instant::now(), failures.saturating_add(1));
+        let failures = failures.saturating_add(1);
         // If the calls for many different users have failed, the delay that the reporter asks for applies to all first
         // attempts.
         if self.fresh_pace.is_slow() {
             self.fresh_pace.pause(now + after.min(MAX_DELAY));
         }
-        let delay = backoff::delay(FIRST_DELAY, MAX_DELAY, failures, random_fraction());
+        let delay = backoff::delay(FIRST_DELAY, MAX_DELAY, failures, SeededRandom::new(random).fraction());
         self.retries.insert((now + delay.max(after), ReportAttempt { id, failures }));
         None
     }
@@ -163,15 +130,4 @@ impl CallPace {
         }
         is_admitted
     }
-}
-
-async fn call(reporter: &dyn AnyReporter, change: &Change) -> Result<(), Retry> {
-    match timeout(CALL_TIMEOUT, catch(pin!(Some(reporter.call(change))))).await {
-        Ok(Some(result)) => return result,
-        Ok(None) => tracing::error!(id = change.id(), "an online report panicked; trying again"),
-        Err(_) => {
-            warn_throttled!(id = change.id(), limit = ?CALL_TIMEOUT, "an online report took too long; trying again");
-        }
-    }
-    Err(Retry::new())
 }

@@ -1,9 +1,8 @@
-//! One report: a user has come online, or has gone offline.
+//! One report: a user has come online, or has gone offline. This file does no IO.
 
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
-use wingbeat_base::random_bytes;
 
 /// A user has come online, or has gone offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,8 +42,8 @@ impl Change {
 }
 
 impl ChangeRecord {
-    pub(super) fn new(id: &str, is_online: bool) -> Self {
-        let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-        Self { id: id.into(), is_online, micros, key: format!("{:032x}", u128::from_be_bytes(random_bytes())).into() }
+    pub(super) fn new(id: &str, is_online: bool, time: SystemTime, random: fn() -> u64) -> Self {
+        let micros = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
+        Self { id: id.into(), is_online, micros, key: format!("{:016x}{:016x}", random(), random()).into() }
     }
 }

@@ -1,17 +1,16 @@
 //! The users who have a socket on any node. Nodes replicate this set with the code for presences, but in a separate
-//! state that no client or presence tracker can read.
+//! state that no client or presence tracker can read. This file does no IO.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::time::Duration;
 
-use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{PayloadRef, Topic};
+use wingbeat_phoenix::{Payload, Topic};
 
-use super::link::{DOWN_AFTER, OnlineLink, TICK};
-use super::sockets::Sockets;
+use super::output::OnlineOutput;
 use crate::presence::{
     PresenceKey, PresenceSet, Replica, Replication, ReplicationOptions, ReplicationOutput, ShardDiff, WireMeta,
 };
+use crate::times::{ONLINE_GONE_AFTER, ONLINE_TICK};
 
 /// Each online user is stored as a presence. All of them are in one topic of one `PresenceSet`, and a node has at most
 /// one presence for each user.
@@ -23,7 +22,10 @@ const OWNER: u64 = 1;
 pub(super) struct ConnectedUsers {
     state: PresenceSet<()>,
     replication: Replication<()>,
-    link: Arc<OnlineLink>,
+    has_cluster: bool,
+    /// The users whose socket has opened and closed within the last tick. They leave only in the next one, so that the
+    /// other nodes see that they were online.
+    visitors: Vec<PresenceKey>,
 }
 
 /// A user has opened or closed a socket on some node. [`ConnectedUsers::has`] says whether the user is connected now.
@@ -45,15 +47,16 @@ impl WireMeta for () {
 }
 
 impl ConnectedUsers {
-    pub(super) fn new(replica: Replica, link: Arc<OnlineLink>) -> Self {
-        let options =
-            ReplicationOptions::new().with_broadcast_period(TICK, 2).with_down_period(DOWN_AFTER, 6 * DOWN_AFTER);
+    pub(super) fn new(replica: Replica, has_cluster: bool) -> Self {
+        let options = ReplicationOptions::new()
+            .with_broadcast_period(ONLINE_TICK, 2)
+            .with_down_period(ONLINE_GONE_AFTER, 6 * ONLINE_GONE_AFTER);
         let mut state = PresenceSet::new(replica.clone());
-        if link.cluster.is_some() {
+        if has_cluster {
             state.replicate(replica, options.max_delta_size);
         }
-        let replication = Replication::new(options, SHARDS, link.max_message_bytes(), 0, Duration::ZERO);
-        Self { state, replication, link }
+        let replication = Replication::new(options, SHARDS, usize::MAX, 0, Duration::ZERO);
+        Self { state, replication, has_cluster, visitors: Vec::new() }
     }
 
     pub(super) fn has(&self, id: &str) -> bool {
@@ -70,48 +73,55 @@ impl ConnectedUsers {
         self.replication.complete_until(&self.state, now)
     }
 
-    /// Takes the changes of this node's sockets, and sends them to the other nodes.
-    pub(super) fn handle_tick(&mut self, sockets: &Sockets, now: Duration) -> Vec<UserMovement> {
-        let (topic, mut movements) = (Topic::from(TOPIC), Vec::new());
-        for id in sockets.take_changed() {
+    /// Sends the other nodes the `changes`: for some users, whether they have a socket on this node now.
+    pub(super) fn handle_tick(
+        &mut self,
+        mut changes: HashMap<PresenceKey, bool>,
+        now: Duration,
+        output: &mut OnlineOutput,
+    ) -> Vec<UserMovement> {
+        let topic = Topic::from(TOPIC);
+        let mut movements = Vec::new();
+        self.visitors.drain(..).for_each(|id| _ = changes.entry(id).or_insert(false));
+        for (id, is_connected) in changes {
             let has_come = self.state.join(&topic, OWNER, &id, ()).is_ok();
-            match (sockets.has(&id), has_come) {
+            match (is_connected, has_come) {
                 (true, _) => {}
-                // The user's socket has opened and closed within one tick. Remove the user only in the next tick, so
-                // that the other nodes see that the user was online.
-                (false, true) => sockets.note_changed(id.clone()),
+                (false, true) => self.visitors.push(id.clone()),
                 (false, false) => _ = self.state.leave(TOPIC, OWNER, &id),
             }
             movements.push(UserMovement { id, has_come });
         }
-        self.replication.set_max_message_bytes(self.link.max_message_bytes());
-        let output = self.replication.handle_timeout(&mut self.state, now);
-        movements.extend(self.send(output));
+        if self.has_cluster {
+            self.replication.set_max_message_bytes(output.max_message_bytes);
+            movements.extend(send(self.replication.handle_timeout(&mut self.state, now), output));
+        }
         movements
     }
 
-    pub(super) fn handle_message(&mut self, message: &[u8], now: Duration) -> Vec<UserMovement> {
-        match self.replication.handle_message(&mut self.state, message, now) {
-            Ok(output) => self.send(output),
-            Err(error) => {
-                warn_throttled!(%error, "ignoring a message of another node about its users");
-                Vec::new()
-            }
-        }
+    /// The error says why the message is ignored.
+    pub(super) fn handle_message(
+        &mut self,
+        message: &[u8],
+        now: Duration,
+        output: &mut OnlineOutput,
+    ) -> Result<Vec<UserMovement>, String> {
+        let result = self.replication.handle_message(&mut self.state, message, now);
+        Ok(send(result.map_err(|error| error.to_string())?, output))
     }
 
-    pub(super) fn say_goodbye(&self) {
-        self.link.send(None, PayloadRef::Binary(&Replication::<()>::goodbye(SHARDS, self.state.replica())));
+    pub(super) fn say_goodbye(&self, output: &mut OnlineOutput) {
+        output.messages.push((None, Payload::Binary(Replication::<()>::goodbye(SHARDS, self.state.replica()))));
     }
+}
 
-    /// Sends the messages of `output` to the other nodes, and returns the users who have come or left according to its
-    /// diff.
-    fn send(&self, output: ReplicationOutput<()>) -> Vec<UserMovement> {
-        for (to, message) in &output.messages {
-            self.link.send(to.node(), PayloadRef::Binary(message));
-        }
-        let ShardDiff { joins, leaves } = output.diff;
-        let joins = joins.into_iter().map(|join| UserMovement { id: join.key, has_come: !join.is_back });
-        joins.chain(leaves.into_iter().map(|leave| UserMovement { id: leave.key, has_come: false })).collect()
+/// Queues the messages of `result` for the other nodes, and returns the users who have come or left according to its
+/// diff.
+fn send(result: ReplicationOutput<()>, output: &mut OnlineOutput) -> Vec<UserMovement> {
+    for (to, message) in result.messages {
+        output.messages.push((to.node().map(Into::into), Payload::Binary(message)));
     }
+    let ShardDiff { joins, leaves } = result.diff;
+    let joins = joins.into_iter().map(|join| UserMovement { id: join.key, has_come: !join.is_back });
+    joins.chain(leaves.into_iter().map(|leave| UserMovement { id: leave.key, has_come: false })).collect()
 }

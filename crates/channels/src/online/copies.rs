@@ -1,20 +1,20 @@
 //! Keeps a copy of the ledger (who is online, and which reports are queued) on every node, so that any node can
-//! continue the reports.
+//! continue the reports. This file does no IO.
 //!
 //! The reporting node sends its new entries to all nodes. Every node announces which version of the ledger it has. A
 //! node that is behind, because it is new or has missed a message, asks for a whole copy.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::iter::Peekable;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
 use super::ledger::{LedgerEntry, ReportLedger};
-use super::link::{DOWN_AFTER, OnlineLink};
+use super::output::{OnlineNotice, OnlineOutput};
 use crate::presence::PresenceKey;
+use crate::times::ONLINE_GONE_AFTER;
 
 /// A node that is behind requests a copy of the [`ReportLedger`]. If the next part of the copy does not arrive within
 /// this time, the node asks again.
@@ -25,15 +25,16 @@ const HEAD_BYTES: usize = 256;
 
 /// This node's copy of the ledger: who is reported online, and which reports are queued. It is kept equal to the copies
 /// of the other nodes; see the [module](self).
+#[derive(Default)]
 pub(super) struct LedgerReplica {
     ledger: ReportLedger,
     version: LedgerVersion,
     /// Entries that this node has applied to `ledger` but not sent to the other nodes. `version` does not include them
     /// yet.
     unsent: Vec<LedgerEntry>,
-    peers: HashMap<Box<str>, LedgerPeer>,
+    peers: BTreeMap<Box<str>, LedgerPeer>,
     asks_from: Duration,
-    link: Arc<OnlineLink>,
+    has_cluster: bool,
 }
 
 /// The version of a [`ReportLedger`]. If the copies of two nodes differ, the one with the greater version replaces the
@@ -94,9 +95,8 @@ pub(super) enum LedgerEffect {
 }
 
 impl LedgerReplica {
-    pub(super) fn new(link: Arc<OnlineLink>) -> Self {
-        let (ledger, version, unsent, peers, asks_from) = Default::default();
-        Self { ledger, version, unsent, peers, asks_from, link }
+    pub(super) fn new(has_cluster: bool) -> Self {
+        Self { has_cluster, ..Self::default() }
     }
 
     pub(super) fn ledger(&self) -> &ReportLedger {
@@ -122,41 +122,42 @@ impl LedgerReplica {
     }
 
     /// Call this when this node begins to report who is online. `generation` is the number that the broker has given to
-    /// its election.
-    pub(super) fn begin(&mut self, generation: u64) {
+    /// its election. Returns a number that is greater than that of each earlier call.
+    pub(super) fn begin(&mut self, generation: u64, random: u64, output: &mut OnlineOutput) -> u64 {
         let generation = generation.max(self.version.generation.saturating_add(1));
-        let ledger_id = if self.has_begun() { self.version.ledger_id } else { random_u64() };
-        self.send_update(LedgerVersion { generation, updates: 0, ledger_id }, Vec::new());
+        let ledger_id = if self.has_begun() { self.version.ledger_id } else { random };
+        self.send_update(LedgerVersion { generation, updates: 0, ledger_id }, Vec::new(), output);
+        generation
     }
 
     /// Applies `entry` to this node's [`ReportLedger`], and queues it for the other nodes. Only the node that reports
     /// who is online may call this.
     pub(super) fn write(&mut self, entry: LedgerEntry) {
-        if self.link.cluster.is_some() {
+        if self.has_cluster {
             self.unsent.push(entry.clone());
         }
         self.ledger.apply(entry);
     }
 
     /// Sends the other nodes the entries that [`write`](Self::write) has queued.
-    pub(super) fn flush(&mut self) {
+    pub(super) fn flush(&mut self, output: &mut OnlineOutput) {
         let mut unsent = std::mem::take(&mut self.unsent).into_iter().peekable();
         while unsent.peek().is_some() {
-            let entries = self.take_part(&mut unsent);
-            self.send_update(LedgerVersion { updates: self.version.updates + 1, ..self.version }, entries);
+            let entries = output.take_part(&mut unsent);
+            self.send_update(LedgerVersion { updates: self.version.updates + 1, ..self.version }, entries, output);
         }
     }
 
-    pub(super) fn handle_tick(&mut self, is_reporting: bool, now: Duration) {
-        self.flush();
-        self.send(None, &LedgerMessage::Status { version: self.version, is_reporting });
-        self.peers.retain(|_, peer| now <= peer.heard_at + DOWN_AFTER);
+    pub(super) fn handle_tick(&mut self, is_reporting: bool, now: Duration, output: &mut OnlineOutput) {
+        self.flush(output);
+        output.send(None, &LedgerMessage::Status { version: self.version, is_reporting });
+        self.peers.retain(|_, peer| now <= peer.heard_at + ONLINE_GONE_AFTER);
         // Prefer to ask the reporting node for a copy of the ledger, because its next update applies to the version of
         // that copy.
         let ahead = self.peers.iter().filter(|(_, peer)| peer.version > self.version);
         match ahead.max_by_key(|(_, peer)| (peer.is_reporting, peer.version, peer.heard_at)) {
             Some((node, _)) if now >= self.asks_from => {
-                self.send(Some(node), &LedgerMessage::Ask(()));
+                output.send(Some(node), &LedgerMessage::Ask(()));
                 self.asks_from = now + ASK_AGAIN_AFTER;
             }
             Some(_) => {}
@@ -164,22 +165,28 @@ impl LedgerReplica {
         }
     }
 
-    pub(super) fn handle_message(&mut self, node: &str, message: LedgerMessage, now: Duration) -> LedgerEffect {
-        self.flush();
+    pub(super) fn handle_message(
+        &mut self,
+        node: &str,
+        message: LedgerMessage,
+        now: Duration,
+        output: &mut OnlineOutput,
+    ) -> LedgerEffect {
+        self.flush(output);
         let peer = self.peers.entry(node.into()).or_default();
         peer.heard_at = now;
         match message {
             LedgerMessage::Status { version, is_reporting } => {
                 (peer.version, peer.is_reporting) = (version, is_reporting);
             }
-            LedgerMessage::Update { from, to, entries } if from == self.version => {
+            LedgerMessage::Update { from, to, entries } if from == self.version || planted!(IgnoresLostUpdate) => {
                 let effect = LedgerEffect::Updated(entries.iter().filter_map(LedgerEntry::online_id).collect());
                 entries.into_iter().for_each(|entry| self.ledger.apply(entry));
                 self.version = to;
                 return effect;
             }
             LedgerMessage::Update { to, .. } => peer.version = to,
-            LedgerMessage::Ask(()) => self.send_copy(Some(node)),
+            LedgerMessage::Ask(()) => self.send_copy(Some(node), output),
             LedgerMessage::Copy { version, part, is_last, entries } => {
                 if part == 0 {
                     peer.incoming = Some(PartialCopy { ledger: ReportLedger::default(), version, next_part: 0 });
@@ -189,7 +196,7 @@ impl LedgerReplica {
                 let Some(mut copy) = copy else { return LedgerEffect::None };
                 entries.into_iter().for_each(|entry| copy.ledger.apply(entry));
                 if is_last {
-                    return self.replace(copy.ledger, version);
+                    return self.replace(copy.ledger, version, output);
                 }
                 peer.incoming = Some(PartialCopy { next_part: part + 1, ..copy });
                 self.asks_from = now + ASK_AGAIN_AFTER;
@@ -206,59 +213,62 @@ impl LedgerReplica {
     /// Announces that this node shuts down. Before that, sends all nodes a copy of the [`ReportLedger`], and the
     /// `arrivals`: users who have come online and have no queued report yet. Both are sent even if no other node is
     /// known, because a node may have just started, and have neither.
-    pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = PresenceKey>) {
-        self.flush();
-        if self.link.cluster.is_some() {
-            self.send_copy(None);
-            self.send_arrivals(Some(self.version), arrivals);
-            self.send(None, &LedgerMessage::Goodbye(()));
+    pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = PresenceKey>, output: &mut OnlineOutput) {
+        self.flush(output);
+        if self.has_cluster {
+            self.send_copy(None, output);
+            output.send_arrivals(Some(self.version), arrivals);
+            output.send(None, &LedgerMessage::Goodbye(()));
         }
     }
 
     /// Replaces the [`ReportLedger`] with a copy from another node. If the copy has another `ledger_id`, it was begun
     /// without the old ledger. All nodes then treat the users that only the old ledger has as newly online, so that
     /// those who have left are reported offline afterwards.
-    fn replace(&mut self, ledger: ReportLedger, version: LedgerVersion) -> LedgerEffect {
-        let (is_first, mut missing) = (!self.has_begun(), Vec::new());
+    fn replace(&mut self, ledger: ReportLedger, version: LedgerVersion, output: &mut OnlineOutput) -> LedgerEffect {
+        let is_first = !self.has_begun();
+        let mut missing = Vec::new();
         if !is_first && version.ledger_id != self.version.ledger_id {
             let leaving = self.ledger.waiting().filter(|id| !self.ledger.is_online(id));
-            missing.extend(self.ledger.online().chain(leaving).filter(|id| !ledger.is_online(id)).cloned());
-            tracing::warn!(
-                users = missing.len(),
-                "another node has begun to report without this node's list: its users are reported online again"
-            );
-            self.send_arrivals(None, missing.iter().cloned());
+            missing.extend(self.ledger.online().iter().chain(leaving).filter(|id| !ledger.is_online(id)).cloned());
+            output.notices.push(OnlineNotice::OtherLedger(missing.len()));
+            output.send_arrivals(None, missing.iter().cloned());
         }
         (self.ledger, self.version) = (ledger, version);
         LedgerEffect::Replaced { is_first, missing }
     }
 
-    fn send_arrivals(&self, version: Option<LedgerVersion>, ids: impl Iterator<Item = PresenceKey>) {
+    fn send_update(&mut self, to: LedgerVersion, entries: Vec<LedgerEntry>, output: &mut OnlineOutput) {
+        let from = std::mem::replace(&mut self.version, to);
+        output.send(None, &LedgerMessage::Update { from, to, entries });
+    }
+
+    fn send_copy(&self, to: Option<&str>, output: &mut OnlineOutput) {
+        let mut rest = self.ledger.entries().peekable();
+        for part in 0.. {
+            let entries = output.take_part(&mut rest);
+            let is_last = rest.peek().is_none();
+            output.send(to, &LedgerMessage::Copy { version: self.version, part, is_last, entries });
+            if is_last {
+                return;
+            }
+        }
+    }
+}
+
+impl OnlineOutput {
+    fn send_arrivals(&mut self, version: Option<LedgerVersion>, ids: impl Iterator<Item = PresenceKey>) {
         let mut rest = ids.map(|id| LedgerEntry::Online((*id).into())).peekable();
         while rest.peek().is_some() {
             self.send(None, &LedgerMessage::Arrivals { version, entries: self.take_part(&mut rest) });
         }
     }
 
-    fn send_update(&mut self, to: LedgerVersion, entries: Vec<LedgerEntry>) {
-        let from = std::mem::replace(&mut self.version, to);
-        self.send(None, &LedgerMessage::Update { from, to, entries });
-    }
-
-    fn send_copy(&self, to: Option<&str>) {
-        let mut rest = self.ledger.entries().peekable();
-        for part in 0.. {
-            let (entries, is_last) = (self.take_part(&mut rest), rest.peek().is_none());
-            self.send(to, &LedgerMessage::Copy { version: self.version, part, is_last, entries });
-            if is_last {
-                return;
-            }
-        }
-    }
-
     /// Takes as many entries as fit into a message, but at least one.
-    fn take_part(&self, entries: &mut std::iter::Peekable<impl Iterator<Item = LedgerEntry>>) -> Vec<LedgerEntry> {
-        let (mut part, mut bytes, max) = (Vec::new(), HEAD_BYTES, self.link.max_message_bytes());
+    fn take_part(&self, entries: &mut Peekable<impl Iterator<Item = LedgerEntry>>) -> Vec<LedgerEntry> {
+        let max = self.max_message_bytes;
+        let mut part = Vec::new();
+        let mut bytes = HEAD_BYTES;
         while let Some(entry) = entries.next_if(|entry| part.is_empty() || bytes + entry.max_json_bytes() <= max) {
             bytes += entry.max_json_bytes();
             part.push(entry);
@@ -266,8 +276,8 @@ impl LedgerReplica {
         part
     }
 
-    fn send(&self, to: Option<&str>, message: &LedgerMessage) {
-        self.link.send(to, Payload::json(message).expect("strings and numbers").borrow());
+    fn send(&mut self, to: Option<&str>, message: &LedgerMessage) {
+        self.messages.push((to.map(Into::into), Payload::json(message).expect("strings and numbers")));
     }
 }
 

@@ -1,7 +1,7 @@
 //! The changes that wait to be reported, and the users whose latest change says that they are online. Nodes that apply
 //! the same entries have the same ledger. This file does no IO.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,9 +17,9 @@ const MAX_CHANGES_PER_USER: usize = 16;
 /// The record of who is reported online, and of the changes that still wait to be passed to the `Reporter`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ReportLedger {
-    online: HashSet<PresenceKey>,
+    online: BTreeSet<PresenceKey>,
     /// The changes that wait to be reported, by user, the oldest first.
-    queued: HashMap<PresenceKey, Vec<ChangeRecord>>,
+    queued: BTreeMap<PresenceKey, Vec<ChangeRecord>>,
     queued_bytes: usize,
 }
 
@@ -39,8 +39,8 @@ impl ReportLedger {
         self.online.contains(id)
     }
 
-    pub(super) fn online(&self) -> impl Iterator<Item = &PresenceKey> {
-        self.online.iter()
+    pub(super) fn online(&self) -> &BTreeSet<PresenceKey> {
+        &self.online
     }
 
     /// The users with queued changes.
@@ -76,9 +76,6 @@ impl ReportLedger {
                 self.queued_bytes -= change_bytes(&id);
                 if changes.is_empty() {
                     self.queued.remove(&*id);
-                }
-                if self.queued.is_empty() {
-                    self.queued.shrink_to_fit();
                 }
             }
         }
@@ -116,6 +113,8 @@ fn change_bytes(id: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use super::*;
 
     #[test]
@@ -124,7 +123,7 @@ mod tests {
             (ReportLedger::default(), ReportLedger::default(), |user| format!("{user:0896}"));
         for user in 0..20_000 {
             if ledger.has_space_for(&id(user)) {
-                ledger.apply(LedgerEntry::Queued(ChangeRecord::new(&id(user), user % 2 == 0)));
+                ledger.apply(LedgerEntry::Queued(ChangeRecord::new(&id(user), user % 2 == 0, SystemTime::now(), || 0)));
             }
         }
         assert_eq!(ledger.waiting().len(), MAX_QUEUE_BYTES / 2_048);
@@ -137,7 +136,7 @@ mod tests {
     fn no_entry_is_longer_than_it_says() {
         let id = "\0".repeat(100);
         for entry in [
-            LedgerEntry::Queued(ChangeRecord::new(&id, false)),
+            LedgerEntry::Queued(ChangeRecord::new(&id, false, SystemTime::now(), || 0)),
             LedgerEntry::Reported((*id).into()),
             LedgerEntry::Online(id.into()),
         ] {

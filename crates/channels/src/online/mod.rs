@@ -24,20 +24,38 @@
 // Every node knows two things: who is `connected`, and what has been reported or is queued (the `ledger`). The node
 // that wins the `election` turns their `differences` into changes, and makes the `calls`.
 //
-// sockets ─► connected ─► differences ─► ledger ─► calls ─► Reporter
+// sockets ─► connected ─► differences ─► ledger ─► calls ─► reporter
 //                ▲                         ▲
 //                └── link: other nodes ── copies
+//
+// `node` joins the parts that do no IO. The `driver` runs it in a server, and the `simulation` in tests.
+
+/// Whether the simulation has switched on this deliberate bug. Always `false` outside of tests.
+macro_rules! planted {
+    ($bug:ident) => {{
+        #[cfg(test)]
+        let is_planted = super::simulation::OnlineBug::$bug.is_planted();
+        #[cfg(not(test))]
+        let is_planted = false;
+        is_planted
+    }};
+}
 
 mod calls;
 mod change;
 mod connected;
 mod copies;
 mod differences;
+mod driver;
 mod election;
 mod ledger;
 mod link;
 mod node;
+mod output;
+mod reporter;
 mod service;
+#[cfg(test)]
+mod simulation;
 mod sockets;
 
 use std::time::Duration;
@@ -66,7 +84,7 @@ pub trait Reporter: Send + Sync + 'static {
     /// that a reporter can reduce the load on a slow backend. Changes that wait because of this limit do not count as
     /// failures.
     fn max_calls(&self) -> usize {
-        calls::MAX_CALLS
+        reporter::MAX_CALLS
     }
 }
 

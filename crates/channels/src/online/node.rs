@@ -1,4 +1,5 @@
-//! The loop of one node. It receives the changes of the other nodes, and reports while it has won the election.
+//! The state machine of one node. It receives the changes of the other nodes, and reports while it has won the
+//! election. This file does no IO.
 //!
 //! - **A user is offline only if every running node has sent a message after the user's `offline_after` has passed.**
 //!   The user may have moved to a node whose messages are late.
@@ -6,25 +7,24 @@
 //!   the same key.
 //! - **Time is counted in ticks.** If this process is paused, the other nodes do not seem silent.
 
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::{MissedTickBehavior, interval, timeout};
-use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Payload;
-use wingbeat_transport::Workers;
 
-use super::calls::{AnyReporter, ReporterCalls};
+use super::Retry;
+use super::calls::{ReportAttempt, ReportCall, ReporterCalls};
+use super::change::ChangeRecord;
 use super::connected::{ConnectedUsers, UserMovement};
 use super::copies::{LedgerEffect, LedgerReplica};
 use super::differences::Differences;
-use super::election::Election;
 use super::ledger::LedgerEntry;
-use super::link::{OnlineLink, TICK};
-use super::sockets::Sockets;
-use crate::cluster::LEASE_DURATION;
+use super::output::{OnlineNotice, OnlineOutput};
+use crate::history::Moment;
 use crate::presence::{PresenceKey, Replica};
+use crate::times::{LEASE_DURATION, ONLINE_TICK};
 
 /// How long a new node waits before it may report who is online, so that it has received a message from every other
 /// node.
@@ -38,21 +38,23 @@ const LISTEN_WITHOUT_LEDGER: Duration = Duration::from_secs(2);
 /// duration of a lease, instead of `LISTEN_FOR`, before it may report who is online.
 const START_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long a shutdown waits for calls of the reporter, and then for the broker.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
+/// What the broker grants to a node at the moment.
+#[derive(Clone, Copy)]
+pub(super) struct Standing {
+    /// The id of the node's lease, while the broker is available.
+    pub(super) lease: Option<u64>,
+    /// The generation of the election, while the node has won it.
+    pub(super) generation: Option<u64>,
+}
 
-/// Divides the time that a shutdown has left. The wait for the reporter and the wait for the broker each get at most
-/// one share.
-const LEAVE_SHARES: u32 = 3;
-
-/// The loop that tracks who is online on all nodes, and calls the reporter while this node is elected; see the
-/// [module](self).
-pub(super) struct OnlineLoop {
-    reporter: Arc<dyn AnyReporter>,
-    sockets: Arc<Sockets>,
-    is_ready: Arc<AtomicBool>,
-    link: Arc<OnlineLink>,
-    election: Arc<Election>,
+/// Tracks who is online on all nodes, and decides what to report; see the [module](self).
+pub(super) struct OnlineNode {
+    pub(super) output: OnlineOutput,
+    /// Whether this node has been able to take over from the node that reports.
+    pub(super) is_ready: bool,
+    random: fn() -> u64,
+    /// [`Standing::lease`] at the last tick.
+    lease: Option<u64>,
     connected: ConnectedUsers,
     copies: LedgerReplica,
     differences: Differences,
@@ -71,137 +73,141 @@ enum ReportingRole {
 }
 
 struct Reporting {
+    term: u64,
     calls: ReporterCalls,
     /// The users whose next call of the reporter waits until the broker has received their queued change. Another node
     /// can then repeat the call if this node crashes.
     unconfirmed: Vec<PresenceKey>,
 }
 
-impl OnlineLoop {
-    pub(super) fn new(
-        offline_after: Duration,
-        reporter: Arc<dyn AnyReporter>,
-        sockets: Arc<Sockets>,
-        is_ready: Arc<AtomicBool>,
-        replica: Replica,
-        link: Arc<OnlineLink>,
-    ) -> Self {
+impl OnlineNode {
+    pub(super) fn new(replica: Replica, offline_after: Duration, has_cluster: bool, random: fn() -> u64) -> Self {
         Self {
-            reporter,
-            sockets,
-            is_ready,
-            election: Arc::new(Election::new(link.clone())),
-            connected: ConnectedUsers::new(replica, link.clone()),
-            copies: LedgerReplica::new(link.clone()),
+            output: OnlineOutput::default(),
+            is_ready: false,
+            random,
+            lease: None,
+            connected: ConnectedUsers::new(replica, has_cluster),
+            copies: LedgerReplica::new(has_cluster),
             differences: Differences::new(offline_after),
-            link,
             role: ReportingRole::Following,
             now: Duration::ZERO,
             settled_from: LISTEN_FOR,
         }
     }
 
-    /// Runs until a shutdown has closed all connections, and then hands over to the other nodes.
-    pub(super) async fn run(mut self, workers: &Workers) {
-        let election = self.election.clone();
-        tokio::select! {
-            biased;
-            () = workers.closed() => {}
-            never = election.run() => match never {},
-            never = self.serve(workers) => match never {},
-        }
-        let patience = LEAVE_PATIENCE.min(workers.time_left() / LEAVE_SHARES);
-        self.handle_tick();
-        let _ = timeout(patience, self.finish_calls()).await;
-        self.role = ReportingRole::Following;
-        // Another node that shuts down may have sent its queued reports meanwhile, which this node must pass on.
-        self.receive();
-        let users = self.copies.ledger().waiting().len();
-        if users > 0 && self.copies.is_alone() {
-            tracing::warn!(users, "the last node shuts down: the online reports that still wait are lost");
-        }
-        self.copies.say_goodbye(self.differences.arrivals());
-        self.connected.say_goodbye();
-        let _ = timeout(patience, election.resign()).await;
+    pub(super) fn is_alone(&self) -> bool {
+        self.copies.is_alone()
     }
 
-    async fn serve(&mut self, workers: &Workers) -> std::convert::Infallible {
-        let mut ticks = interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                biased;
-                _ = ticks.tick() => {
-                    self.handle_tick();
-                    self.confirm().await;
+    /// Identifies the period in which this node reports. When it changes, the driver must cancel the running calls.
+    pub(super) fn term(&self) -> Option<u64> {
+        if let ReportingRole::Reporting(reporting) = &self.role { Some(reporting.term) } else { None }
+    }
+
+    /// The lease with which this node runs for election, if it does.
+    pub(super) fn candidate(&self) -> Option<u64> {
+        let wait = if self.copies.has_begun() { Duration::ZERO } else { LISTEN_WITHOUT_LEDGER };
+        self.lease.filter(|_| self.now >= self.settled_from + wait && !self.copies.is_another_reporting())
+    }
+
+    /// The first `count` users after the id `after` who are online, in the order of their bytes. `None` while this node
+    /// may lack some.
+    ///
+    /// A user stays in the list until the "offline" is queued, because a user who returns before that causes no report.
+    /// So a backend that copies the list gets a report for each later change.
+    pub(super) fn list(&self, after: Option<&str>, count: usize) -> Option<Vec<PresenceKey>> {
+        let has_heard = self.now >= self.settled_from || self.term().is_some() || self.copies.is_another_reporting();
+        if self.lease.is_none() || !has_heard || self.copies.is_behind() {
+            return None;
+        }
+        let later = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let reported = self.copies.ledger().online().range::<str, _>(later).take(count);
+        let arrived = self.differences.arrivals.range::<str, _>(later).map(|(id, _)| id).take(count);
+        Some(reported.chain(arrived).collect::<BTreeSet<_>>().into_iter().take(count).cloned().collect())
+    }
+
+    /// Call this for the waiting messages right before a tick: they may have arrived as early as the last one. The
+    /// error says why the message is ignored.
+    pub(super) fn handle_message(&mut self, node: &str, message: &Payload) -> Result<(), String> {
+        if let Payload::Binary(message) = message {
+            let movements = self.connected.handle_message(message, self.now, &mut self.output)?;
+            self.note_movements(movements);
+            return Ok(());
+        }
+        let message = message.parse().map_err(|error| error.to_string())?;
+        match self.copies.handle_message(node, message, self.now, &mut self.output) {
+            LedgerEffect::None => {}
+            LedgerEffect::Arrived(ids) => self.note_arrivals(ids),
+            effect => {
+                self.differences.handle_effect(&effect);
+                if let LedgerEffect::Replaced { missing, .. } = effect {
+                    self.note_arrivals(missing);
                 }
-                () = self.end_call() => {}
-            }
-            // Near the end of a drain, only the last node starts calls. The shutdown might not wait the whole
-            // `LEAVE_PATIENCE` for a call, and the next reporting node would repeat a call that is cancelled.
-            if self.copies.is_alone() || !workers.must_end_within(LEAVE_SHARES * LEAVE_PATIENCE) {
-                self.start_calls();
+                self.role = ReportingRole::Following;
             }
         }
+        Ok(())
     }
 
-    /// Waits for the running calls of the reporter, so that the next reporting node does not repeat them. The last node
-    /// of the cluster also starts the calls that are due.
-    async fn finish_calls(&mut self) {
-        loop {
-            if self.copies.is_alone() {
-                self.confirm().await;
-                self.start_calls();
-            }
-            match &self.role {
-                ReportingRole::Reporting(reporting) if !reporting.calls.is_idle() => self.end_call().await,
-                _ => return,
-            }
-        }
-    }
-
-    fn handle_tick(&mut self) {
-        // Receive before `now` advances, because the messages may have arrived as early as the last tick.
-        self.receive();
-        self.now += TICK;
-        let movements = self.connected.handle_tick(&self.sockets, self.now);
+    /// Call this once in each [`ONLINE_TICK`]. `changes` says for some users whether they have a socket on this node.
+    pub(super) fn handle_tick(&mut self, changes: HashMap<PresenceKey, bool>, standing: Standing, moment: Moment) {
+        self.now += ONLINE_TICK;
+        let movements = self.connected.handle_tick(changes, self.now, &mut self.output);
         self.note_movements(movements);
         self.differences.prune(&self.connected, self.copies.ledger(), self.now);
-        let is_available = self.watch_broker();
-        let complete_until = self.connected.complete_until(self.now).filter(|_| is_available);
-        self.update_role(complete_until);
+        self.watch_broker(standing.lease);
+        let complete_until = self.lease.and(self.connected.complete_until(self.now));
+        let complete_until = if planted!(IgnoresLateNodes) { Some(self.now) } else { complete_until };
+        self.update_role(standing.generation, complete_until);
         if let (ReportingRole::Reporting(reporting), Some(complete_until)) = (&mut self.role, complete_until) {
             let due = if self.now >= self.settled_from { complete_until } else { Duration::ZERO };
-            reporting.unconfirmed.extend(self.differences.queue(&mut self.copies, due));
+            let change = |id: &str, is_online| ChangeRecord::new(id, is_online, moment.wall, self.random);
+            reporting.unconfirmed.extend(self.differences.queue(&mut self.copies, due, change, &mut self.output));
         }
-        self.copies.handle_tick(matches!(self.role, ReportingRole::Reporting(_)), self.now);
+        self.copies.handle_tick(self.term().is_some(), self.now, &mut self.output);
     }
 
-    fn receive(&mut self) {
-        for envelope in self.link.take_received() {
-            if let Payload::Binary(message) = envelope.payload() {
-                let movements = self.connected.handle_message(message, self.now);
-                self.note_movements(movements);
-                continue;
-            }
-            let node = envelope.origin();
-            match envelope.payload().parse().map(|message| self.copies.handle_message(node, message, self.now)) {
-                Ok(LedgerEffect::None) => {}
-                Ok(LedgerEffect::Arrived(ids)) => self.note_arrivals(ids),
-                Ok(effect) => {
-                    self.differences.handle_effect(&effect);
-                    if let LedgerEffect::Replaced { missing, .. } = effect {
-                        self.note_arrivals(missing);
-                    }
-                    self.role = ReportingRole::Following;
-                }
-                Err(error) => warn_throttled!(
-                    node,
-                    error = error.to_string(),
-                    "ignoring a malformed message about online reports"
-                ),
-            }
+    pub(super) fn take_messages(&mut self) -> Vec<(Option<Arc<str>>, Payload)> {
+        self.copies.flush(&mut self.output);
+        std::mem::take(&mut self.output.messages)
+    }
+
+    /// Whether calls of the reporter wait for [`handle_confirmed`](Self::handle_confirmed).
+    pub(super) fn awaits_confirmation(&self) -> bool {
+        matches!(&self.role, ReportingRole::Reporting(reporting) if !reporting.unconfirmed.is_empty())
+    }
+
+    /// The broker has all messages of this node, which has got no input since they were taken.
+    pub(super) fn handle_confirmed(&mut self) {
+        if let ReportingRole::Reporting(reporting) = &mut self.role {
+            reporting.calls.add(std::mem::take(&mut reporting.unconfirmed));
         }
+    }
+
+    /// Returns a call of the reporter that must start now.
+    pub(super) fn poll_call(&mut self, standing: Standing, max_calls: usize, moment: Moment) -> Option<ReportCall> {
+        let ReportingRole::Reporting(reporting) = &mut self.role else { return None };
+        standing.lease.and(standing.generation)?;
+        reporting.calls.poll_call(self.copies.ledger(), max_calls, moment.instant)
+    }
+
+    /// A call of this [term](Self::term) has ended. If it has succeeded, records that its change is reported.
+    pub(super) fn handle_result(&mut self, attempt: ReportAttempt, result: Result<(), Retry>, moment: Moment) {
+        let ReportingRole::Reporting(reporting) = &mut self.role else { return };
+        let Some(id) = reporting.calls.handle_result(attempt, result, (self.random)(), moment.instant) else { return };
+        self.copies.write(LedgerEntry::Reported((*id).into()));
+        if !self.copies.ledger().queued(&id).is_empty() {
+            reporting.unconfirmed.push(id);
+        }
+    }
+
+    /// Hands over to the other nodes. Call this last, when no call runs any more.
+    pub(super) fn say_goodbye(&mut self) {
+        let users = self.copies.ledger().waiting().len();
+        self.output.notices.extend((users > 0 && self.is_alone()).then_some(OnlineNotice::QueueLost(users)));
+        self.copies.say_goodbye(self.differences.arrivals.keys().cloned(), &mut self.output);
+        self.connected.say_goodbye(&mut self.output);
     }
 
     fn note_arrivals(&mut self, ids: Vec<PresenceKey>) {
@@ -214,22 +220,19 @@ impl OnlineLoop {
         }
     }
 
-    /// Returns whether the broker is available.
-    fn watch_broker(&mut self) -> bool {
-        let is_available = self.election.is_broker_available();
-        if !is_available {
-            let is_starting = self.now < START_WITHIN && !self.is_ready.load(Ordering::Relaxed);
+    fn watch_broker(&mut self, lease: Option<u64>) {
+        // Another lease than at the last tick means that there was an outage in between.
+        self.lease = lease.filter(|lease| self.lease.is_none_or(|last| last == *lease));
+        if self.lease.is_none() {
+            let is_starting = (self.now < START_WITHIN && !self.is_ready) || planted!(HurriesAfterOutage);
             self.settled_from = self.now + if is_starting { LISTEN_FOR } else { LEASE_DURATION };
         } else if (self.copies.has_begun() || self.now >= self.settled_from) && !self.copies.is_behind() {
-            self.is_ready.store(true, Ordering::Relaxed);
+            self.is_ready = true;
         }
-        is_available
     }
 
-    fn update_role(&mut self, complete_until: Option<Duration>) {
-        let wait = if self.copies.has_begun() { Duration::ZERO } else { LISTEN_WITHOUT_LEDGER };
-        self.election.set_candidate(self.now >= self.settled_from + wait && !self.copies.is_another_reporting());
-        let Some(generation) = self.election.won().filter(|_| !self.copies.is_behind()) else {
+    fn update_role(&mut self, generation: Option<u64>, complete_until: Option<Duration>) {
+        let Some(generation) = generation.filter(|_| !self.copies.is_behind()) else {
             self.role = ReportingRole::Following;
             return;
         };
@@ -237,45 +240,19 @@ impl OnlineLoop {
             self.role = ReportingRole::Elected(self.now);
         }
         if matches!(self.role, ReportingRole::Elected(at) if complete_until >= Some(at)) {
-            tracing::info!("this node now reports who is online");
-            self.copies.begin(generation);
+            self.output.notices.push(OnlineNotice::Reporting);
+            let term = self.copies.begin(generation, (self.random)(), &mut self.output);
             self.differences.find_all(&self.connected, self.copies.ledger(), self.now);
             let unconfirmed = self.copies.ledger().waiting().cloned().collect();
-            self.role = ReportingRole::Reporting(Box::new(Reporting {
-                calls: ReporterCalls::new(self.reporter.clone()),
-                unconfirmed,
-            }));
+            self.role = ReportingRole::Reporting(Box::new(Reporting { term, calls: Default::default(), unconfirmed }));
         }
     }
+}
 
-    /// Sends the other nodes the new entries of the `ReportLedger`, such as queued changes. Once the broker has them,
-    /// allows the calls of the reporter that waited for that. Cancel-safe.
-    async fn confirm(&mut self) {
-        self.copies.flush();
-        if let ReportingRole::Reporting(reporting) = &mut self.role
-            && !reporting.unconfirmed.is_empty()
-            && self.link.confirm_sent().await
-        {
-            reporting.calls.add(std::mem::take(&mut reporting.unconfirmed));
-        }
-    }
-
-    fn start_calls(&mut self) {
-        if let ReportingRole::Reporting(reporting) = &mut self.role
-            && self.election.won().is_some()
-            && self.election.is_broker_available()
-        {
-            reporting.calls.start(self.copies.ledger());
-        }
-    }
-
-    /// Waits until a call of the reporter ends. If it has succeeded, records that its change is reported. Cancel-safe.
-    async fn end_call(&mut self) {
-        let ReportingRole::Reporting(reporting) = &mut self.role else { return std::future::pending().await };
-        let Some(id) = reporting.calls.next_end().await else { return };
-        self.copies.write(LedgerEntry::Reported((*id).into()));
-        if !self.copies.ledger().queued(&id).is_empty() {
-            reporting.unconfirmed.push(id);
-        }
+#[cfg(test)]
+impl OnlineNode {
+    /// Whether no report is queued, and this node has all changes of the other nodes.
+    pub(super) fn is_settled(&self) -> bool {
+        self.copies.ledger().waiting().len() == 0 && self.connected.complete_until(self.now).is_some()
     }
 }

@@ -1,72 +1,76 @@
-//! Holds the state for the online reports of an endpoint, and starts the loop that makes them.
+//! Holds the state for the online reports of an endpoint, and starts the driver that makes them.
 
-use std::cell::OnceCell;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
+use tokio::sync::{mpsc, oneshot};
+use wingbeat_base::random_u64;
 use wingbeat_transport::Workers;
 
 use super::Reporter;
-use super::calls::AnyReporter;
+use super::driver::{ListRequest, OnlineDriver};
 use super::link::OnlineLink;
-use super::node::OnlineLoop;
-use super::sockets::{OnlineSocket, Sockets};
-use crate::cluster::{Background, Cluster};
-use crate::presence::Replica;
+use super::node::OnlineNode;
+use super::reporter::AnyReporter;
+use super::sockets::Sockets;
+use crate::cluster::{Cluster, Health, background};
+use crate::presence::{PresenceKey, Replica};
+use crate::telemetry::Telemetry;
 use crate::worker::post;
 
 /// The settings and the shared state with which an endpoint reports who is online.
 pub(crate) struct OnlineService {
     offline_after: Duration,
-    reporter: Arc<dyn AnyReporter>,
-    sockets: Arc<Sockets>,
-    is_ready: Arc<AtomicBool>,
-}
-
-/// Keeps the [`OnlineLoop`] running for as long as the first worker exists. The loop has its own thread, so that busy
-/// clients delay neither its lease nor its messages. In the testing kit, it runs as a task.
-struct OnlineLoopGuard {
-    _thread: Option<Background>,
-    _task: JoinSet<()>,
+    pub(super) reporter: Box<dyn AnyReporter>,
+    pub(crate) sockets: Arc<Sockets>,
+    pub(super) link: OnceLock<OnlineLink>,
+    /// Whether this node could take over from the node that reports who is online.
+    pub(super) is_ready: AtomicBool,
+    list_requests: OnceLock<mpsc::Sender<ListRequest>>,
 }
 
 impl OnlineService {
     pub(crate) fn new(offline_after: Duration, reporter: impl Reporter) -> Self {
-        Self { offline_after, reporter: Arc::new(reporter), sockets: Arc::default(), is_ready: Arc::default() }
+        let reporter = Box::new(reporter);
+        let sockets = Arc::default();
+        let is_ready = AtomicBool::new(false);
+        Self { offline_after, reporter, sockets, link: OnceLock::new(), is_ready, list_requests: OnceLock::new() }
     }
 
-    /// Keeps the user `id` online until the result is dropped.
-    pub(crate) fn count_socket(&self, id: &str) -> Option<OnlineSocket> {
-        self.sockets.count(id)
+    /// Call this before the adapter starts. Returns `false` if the adapter has no leases.
+    pub(crate) fn connect(self: &Arc<Self>, cluster: &Arc<Cluster>) -> bool {
+        cluster.watch_health(self);
+        OnlineLink::new(cluster.clone()).is_some_and(|link| self.link.set(link).is_ok())
     }
 
-    /// Whether this node could take over from the node that reports who is online. Once `true`, it stays `true`.
-    pub(crate) fn is_ready(&self) -> bool {
+    pub(crate) fn start(
+        self: Arc<Self>,
+        telemetry: Arc<Telemetry>,
+        replica: Replica,
+        workers: &Workers,
+        has_threads: bool,
+    ) {
+        let (sender, requests) = mpsc::channel(1);
+        self.list_requests.get_or_init(|| sender);
+        let node = OnlineNode::new(replica, self.offline_after, self.link.get().is_some(), random_u64);
+        let guard = workers.task_guard(post::first(workers));
+        let run = OnlineDriver::new(self, node, telemetry).run(requests, workers.clone(), guard);
+        background::start_with_workers(workers, has_threads.then_some("wingbeat-online"), Box::pin(run));
+    }
+
+    /// See [`OnlineNode::list`]. Also returns `None` before the start, and at the end of a shutdown.
+    pub(crate) async fn list(&self, after: Option<String>, count: usize) -> Option<Vec<PresenceKey>> {
+        let (answer, users) = oneshot::channel();
+        self.list_requests.get()?.send(ListRequest { after, count, answer }).await.ok()?;
+        users.await.ok()?
+    }
+}
+
+impl Health for OnlineService {
+    fn has_been_ready(&self) -> bool {
         self.is_ready.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn start(&self, cluster: Option<&Arc<Cluster>>, replica: Replica, workers: &Workers, has_threads: bool) {
-        self.is_ready.store(cluster.is_none(), Ordering::Relaxed);
-        let (link, worker) = (Arc::new(OnlineLink::new(cluster.cloned())), post::first(workers));
-        let run = || {
-            let (reporter, sockets, is_ready) = (self.reporter.clone(), self.sockets.clone(), self.is_ready.clone());
-            let node = OnlineLoop::new(self.offline_after, reporter, sockets, is_ready, replica.clone(), link.clone());
-            let (guard, workers) = (workers.task_guard(worker), workers.clone());
-            async move {
-                node.run(&workers).await;
-                drop(guard);
-            }
-        };
-        let thread = if has_threads { Background::start("wingbeat-online", run()) } else { None };
-        let task = thread.is_none().then(run);
-        // An error only means that the worker has ended.
-        let _ = post::job(workers, worker, move |turn| {
-            turn.local::<OnceCell<OnlineLoopGuard>>()
-                .get_or_init(|| OnlineLoopGuard { _thread: thread, _task: task.into_iter().collect() });
-        });
     }
 }
 

@@ -1,6 +1,6 @@
 //! Counts the sockets of each user on this node. This is all that workers do for online reports.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -13,13 +13,13 @@ const MAX_ID_BYTES: usize = 1_024;
 
 /// The number of open sockets of each user on this node.
 #[derive(Default)]
-pub(super) struct Sockets(Mutex<Counts>);
+pub(crate) struct Sockets(Mutex<Counts>);
 
 #[derive(Default)]
 struct Counts {
     open: HashMap<PresenceKey, usize>,
-    /// The users whose first socket has opened, or whose last one has closed, since the changes were last taken.
-    changed: HashSet<PresenceKey>,
+    /// The users whose first socket has opened (`true`), or whose last one has closed, since this was last taken.
+    changes: HashMap<PresenceKey, bool>,
 }
 
 /// A guard that counts one socket of a user until it is dropped. It is boxed, so that its field takes little space in
@@ -28,28 +28,21 @@ pub(crate) struct OnlineSocket(Box<(Arc<Sockets>, PresenceKey)>);
 
 impl Sockets {
     /// Counts a socket of the user `id` until the result is dropped. `None` if the id is too long.
-    pub(super) fn count(self: &Arc<Self>, id: &str) -> Option<OnlineSocket> {
+    pub(crate) fn count(self: &Arc<Self>, id: &str) -> Option<OnlineSocket> {
         if id.len() > MAX_ID_BYTES {
             warn_throttled!(bytes = id.len(), max = MAX_ID_BYTES, "a socket's id is too long for online reports");
             return None;
         }
-        let (id, mut counts) = (PresenceKey::from(id), self.0.lock());
+        let id = PresenceKey::from(id);
+        let mut counts = self.0.lock();
         if *counts.open.entry(id.clone()).and_modify(|count| *count += 1).or_insert(1) == 1 {
-            counts.changed.insert(id.clone());
+            counts.changes.insert(id.clone(), true);
         }
         Some(OnlineSocket(Box::new((self.clone(), id))))
     }
 
-    pub(super) fn take_changed(&self) -> HashSet<PresenceKey> {
-        std::mem::take(&mut self.0.lock().changed)
-    }
-
-    pub(super) fn has(&self, id: &str) -> bool {
-        self.0.lock().open.contains_key(id)
-    }
-
-    pub(super) fn note_changed(&self, id: PresenceKey) {
-        self.0.lock().changed.insert(id);
+    pub(super) fn take_changes(&self) -> HashMap<PresenceKey, bool> {
+        std::mem::take(&mut self.0.lock().changes)
     }
 }
 
@@ -61,7 +54,7 @@ impl Drop for OnlineSocket {
             *count -= 1;
         } else {
             counts.open.remove(id);
-            counts.changed.insert(id.clone());
+            counts.changes.insert(id.clone(), false);
         }
     }
 }

@@ -10,17 +10,16 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use wingbeat_base::{LogThrottle, random_bytes, warn_throttled};
+use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
 use wingbeat_phoenix::{Payload, PayloadRef};
 
 use super::meta::Meta;
 use super::publishing::CallSite;
 use super::replication::{MessageTarget, Replication, ReplicationOptions, ReplicationOutput, WireMeta};
 use super::service::PresenceService;
-use crate::cluster::{Cluster, Subsystem};
+use crate::cluster::{Cluster, Envelope, Health, Inbox, InboxSender, Subsystem};
 use crate::pubsub::PubSub;
 
 /// Presence messages between nodes have this prefix as their topic, followed by the number of the shard.
@@ -28,10 +27,6 @@ const TOPIC_PREFIX: &str = "phx_presence:";
 
 /// The time between two warnings of the same kind about other nodes.
 const WARN_EVERY: Duration = Duration::from_secs(60);
-
-/// The number of messages of other nodes that may wait for one shard. Further ones are dropped, as if the network had
-/// lost them, and their changes are requested later.
-const MAX_WAITING: usize = 1_000;
 
 /// How often a starting node checks whether it is connected to the broker, and whether it has received the presences of
 /// the other nodes.
@@ -47,15 +42,17 @@ impl WireMeta for Meta {
     }
 }
 
-impl PresenceService {
+impl Health for PresenceService {
     /// Whether this node has connected to the broker, and has received the presences of the other nodes or given up
-    /// waiting for them. Once `true`, the result stays `true`.
-    pub(crate) fn has_greeted(&self) -> bool {
-        self.pubsub.cluster().is_none() || *self.greeting_shards.borrow() == Some(0)
+    /// waiting for them.
+    fn has_been_ready(&self) -> bool {
+        *self.greeting_shards.borrow() == Some(0)
     }
+}
 
-    /// Waits until [`has_greeted`](Self::has_greeted) is `true`: the first exchange of presences with the other nodes
-    /// is over. Call this only on a node with an adapter.
+impl PresenceService {
+    /// Waits until the first exchange of presences with the other nodes is over. Call this only on a node with an
+    /// adapter.
     pub(crate) async fn greeted(&self) {
         // This cannot fail: `self` keeps the sender.
         let _ = self.greeting_shards.subscribe().wait_for(|shards| *shards == Some(0)).await;
@@ -68,26 +65,25 @@ impl PresenceService {
         let Some(cluster) = self.pubsub.cluster() else { return };
         let max_bytes = max_message_bytes(cluster, shards);
         let replica = self.replica();
-        let (mut inboxes, ignored_log) = (Vec::new(), Arc::new(LogThrottle::new(WARN_EVERY)));
+        let mut inboxes = InboxSender::new(Subsystem::Presence);
+        let ignored_log = Arc::new(LogThrottle::new(WARN_EVERY));
         let mut nodes = Vec::new();
         self.greeting_shards.send_replace(Some(shards));
         for index in 0..shards {
             self.lock(index).state.replicate(replica.clone(), options.max_delta_size);
-            let (sender, inbox) = mpsc::channel(MAX_WAITING);
-            inboxes.push(sender);
-            let (begun, random) = (Instant::now(), u64::from_be_bytes(random_bytes()));
+            let begun = Instant::now();
             let node = ReplicationTask {
                 service: Arc::downgrade(self),
                 pubsub: self.pubsub.clone(),
                 index,
-                inbox,
+                inbox: inboxes.add_inbox(),
                 alive: self.alive.subscribe(),
                 begun,
                 greet_at: Some(begun),
                 ignored_log: ignored_log.clone(),
                 says_goodbye: options.permdown_on_shutdown,
                 goodbye: Replication::<Meta>::goodbye(shards, &replica),
-                replication: Replication::new(options.clone(), shards, max_bytes, random, Duration::ZERO),
+                replication: Replication::new(options.clone(), shards, max_bytes, random_u64(), Duration::ZERO),
             };
             nodes.push(node);
         }
@@ -107,40 +103,26 @@ impl PresenceService {
     }
 
     /// Passes the messages of other nodes to the inboxes of their shards.
-    fn receive(&self, cluster: &Cluster, inboxes: Vec<mpsc::Sender<Bytes>>) {
+    fn receive(&self, cluster: &Cluster, inboxes: InboxSender) {
         let telemetry = self.pubsub.telemetry().clone();
-        let (too_many_shards, too_much) = (LogThrottle::new(WARN_EVERY), LogThrottle::new(WARN_EVERY));
+        let shards = self.shard_count();
+        let too_many_shards = LogThrottle::new(WARN_EVERY);
         cluster.register(Subsystem::Presence, move |envelope| {
             let shard = envelope.topic().strip_prefix(TOPIC_PREFIX).and_then(|shard| shard.parse::<usize>().ok());
-            let (Some(shard), Payload::Binary(message)) = (shard, envelope.payload()) else {
+            let (Some(shard), Payload::Binary(_)) = (shard, envelope.payload()) else {
                 return warn_throttled!(
                     node = envelope.origin(),
                     "ignoring a malformed presence message from another node"
                 );
             };
-            let Some(inbox) = inboxes.get(shard) else {
+            if shard >= shards
+                && let Some(suppressed) = too_many_shards.admit()
+            {
+                let text = "ignoring presence messages: another node has more presence shards than this one";
+                tracing::warn!(shard, shards, times = suppressed + 1, "{text}");
+            }
+            if shard >= shards || !inboxes.send(shard, envelope) {
                 telemetry.shared_tally().presences_unheard.increment();
-                if let Some(suppressed) = too_many_shards.admit() {
-                    let (shards, times) = (inboxes.len(), suppressed + 1);
-                    tracing::warn!(
-                        shard,
-                        shards,
-                        times,
-                        "ignoring presence messages: another node has more presence shards than this one"
-                    );
-                }
-                return;
-            };
-            if let Err(TrySendError::Full(_)) = inbox.try_send(message.clone()) {
-                telemetry.shared_tally().presences_unheard.increment();
-                if let Some(suppressed) = too_much.admit() {
-                    let times = suppressed + 1;
-                    tracing::warn!(
-                        shard,
-                        times,
-                        "dropping presence messages from other nodes: they arrive faster than this node handles them"
-                    );
-                }
             }
         });
     }
@@ -156,7 +138,7 @@ struct ReplicationTask {
     service: Weak<PresenceService>,
     pubsub: Arc<PubSub>,
     index: usize,
-    inbox: mpsc::Receiver<Bytes>,
+    inbox: Inbox,
     /// Reports when the service ends the replication, or is dropped.
     alive: watch::Receiver<()>,
     /// The start of the task. The times that `replication` gets and returns count from this instant.
@@ -180,20 +162,20 @@ impl ReplicationTask {
             let timeout = self.greet_at.map_or(timeout, |at| at.min(timeout));
             // The timeout has priority over received messages: a flood of them must not keep this node from sending its
             // heartbeats to the other nodes.
-            let message = tokio::select! {
+            let envelope = tokio::select! {
                 biased;
                 _ = self.alive.changed() => return,
                 () = sleep_until(timeout) => None,
-                message = self.inbox.recv() => match message {
-                    Some(message) => Some(message),
-                    None => return,
-                },
+                Some(envelope) = self.inbox.recv() => Some(envelope),
             };
             let Some(service) = self.service.upgrade() else { return };
             if let Some(cluster) = self.pubsub.cluster() {
                 self.replication.set_max_message_bytes(max_message_bytes(cluster, service.shard_count()));
             }
-            self.handle(&service, message.as_deref());
+            self.handle(
+                &service,
+                envelope.as_ref().map(Envelope::payload).and_then(Payload::as_binary).map(|it| &it[..]),
+            );
             if self.greet_at.is_some_and(|at| at <= Instant::now()) {
                 self.greet(&service);
             }

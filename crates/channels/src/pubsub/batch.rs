@@ -14,7 +14,9 @@ use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use wingbeat_transport::SendError;
 
 use super::{Histories, PubSub};
-use crate::cluster::{AdapterError, BatchMessage, Cluster, ConfirmReceiver, SharedLogDriver, TooLarge, bundle};
+use crate::cluster::{
+    AdapterError, BatchMessage, Cluster, ConfirmReceiver, Health as _, SharedLogDriver, TooLarge, bundle,
+};
 use crate::history::{KeptBroadcast, LogMessage};
 use crate::worker::post;
 

@@ -10,14 +10,13 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{Payload, Topic, TopicPattern, events};
-use wingbeat_transport::SendError;
+use wingbeat_transport::{SendError, Workers};
 
-use crate::cluster::{Cluster, Destination, SharedLogDriver};
+use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{
-    Feed, FeedSource, History, KEPT_FOR, KeptBroadcast, LogLimits, LogMessage, LogShare, Patterns, now,
-};
-use crate::worker::{LocalDelivery, Removal};
+use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogLimits, LogMessage, LogShare, Patterns, now};
+use crate::times::MAX_OUTAGE;
+use crate::worker::{LocalDelivery, Missed, Removal};
 
 /// The space in the log for messages that the broker appends itself, such as broadcasts from SQL. They need it until
 /// all nodes have read them, even if no history keeps them.
@@ -28,6 +27,8 @@ pub(crate) struct Histories {
     feed: Arc<Feed>,
     local: Arc<LocalDelivery>,
     driver: Option<Arc<SharedLogDriver>>,
+    /// What the node misses if it falls behind the shared log, apart from the messages for which clients get a gap.
+    missed_if_behind: Missed,
 }
 
 /// The adapter has no shared log, which topics with history need: otherwise each node would keep different messages.
@@ -46,7 +47,7 @@ impl Histories {
         let has_logouts = histories.iter().any(|(_, history)| history.has_revocations);
         let broker_appends = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
         let has_unkept = broker_appends || (has_logouts && cluster.is_some());
-        let min_age = if has_unkept { KEPT_FOR } else { Duration::ZERO };
+        let min_age = if has_unkept { MAX_OUTAGE } else { Duration::ZERO };
         let of_unkept = LogLimits::new(min_age, if broker_appends { BROKER_BYTES } else { 0 });
         let source = match cluster {
             Some(_) => FeedSource::Shared(LogShare::new(log_bytes, of_unkept)),
@@ -58,14 +59,15 @@ impl Histories {
         let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
         let open =
             |cluster: &Cluster| SharedLogDriver::open(feed.clone(), cluster, min_age, local.context.telemetry.clone());
-        let driver = cluster.map(|cluster| open(cluster).map(Arc::new).ok_or(NoSharedLog)).transpose()?;
-        Ok(Self { feed, local, driver })
+        let driver = cluster.map(|cluster| open(cluster).ok_or(NoSharedLog)).transpose()?;
+        let missed_if_behind = if broker_appends { Missed::Broadcasts } else { Missed::Removals };
+        Ok(Self { feed, local, driver, missed_if_behind })
     }
 
     /// Begins to read and write the shared log, if there is one. Called once, after the workers have their queues.
-    pub(crate) fn start(self: &Arc<Self>) {
+    pub(crate) fn start(self: &Arc<Self>, workers: &Workers) {
         if let Some(driver) = self.driver.clone() {
-            driver.start(self.clone());
+            background::start(workers, Some("wingbeat-log"), Box::pin(driver.run(self.clone())));
         }
     }
 
@@ -117,11 +119,11 @@ impl Destination for Arc<Histories> {
     }
 
     fn handle_fallen_behind(&self) {
-        self.local.removals.note_missed();
+        self.local.removals.note_missed(self.missed_if_behind);
     }
 
     fn log_out(&self, id: Topic) {
-        // After an error, either the worker has ended, or the node closes all its clients.
+        // After an error, either the worker has ended, or the node closes all sockets with an id.
         let _ = self.local.deliver(&self.local.broadcast(id, events::DISCONNECT, Payload::empty(), None));
     }
 }

@@ -33,7 +33,7 @@ pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
     Inbound, InboundError, Leases, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
 };
-use crate::cluster::{Cluster, Extension, Subsystem, Surveys};
+use crate::cluster::{Cluster, Extension, Subsystem, Surveys, background};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
 use crate::delivery::{BroadcastContext, Interest, MemberId, Metadata, TopicBroker};
 use crate::history::History;
@@ -77,11 +77,12 @@ impl PubSub {
 
     /// # Panics
     /// If there is an adapter already.
-    pub(crate) fn set_adapter(&self, adapter: Box<dyn Adapter>) {
+    pub(crate) fn set_adapter(&self, adapter: Box<dyn Adapter>) -> Arc<Cluster> {
         let cluster = Arc::new(Cluster::new(adapter.into(), self.local.clone()));
         assert!(self.cluster.set(cluster.clone()).is_ok(), "an endpoint has one adapter, and this one has it already");
         self.surveys.get_or_init(|| Surveys::new(cluster.clone(), self.local.clone()));
-        self.local.subscribers.set_broker(&(cluster as Arc<dyn TopicBroker>));
+        self.local.subscribers.set_broker(&(cluster.clone() as Arc<dyn TopicBroker>));
+        cluster
     }
 
     /// Sets up a history for each of these topic patterns. Called once, before the adapter starts.
@@ -99,16 +100,13 @@ impl PubSub {
     }
 
     /// Sets the extension that runs rooms. Called once, before the adapter starts. Returns `false` if there is an
-    /// adapter, and [`Extension::connect`] finds that it lacks what the extension needs.
+    /// adapter without leases.
     pub(crate) fn set_extension(&self, extension: &Arc<dyn Extension>) -> bool {
-        let weak = self.extension.get_or_init(|| Arc::downgrade(extension)).clone();
+        self.extension.get_or_init(|| Arc::downgrade(extension));
         let Some(cluster) = self.cluster() else { return true };
-        cluster.register(Subsystem::Rooms, move |envelope| {
-            if let Some(extension) = weak.upgrade() {
-                extension.receive(envelope);
-            }
-        });
-        extension.connect(cluster.adapter())
+        let Some(keeper) = cluster.lease_keeper("rooms") else { return false };
+        extension.connect(cluster.adapter(), keeper, cluster.open_inbox(Subsystem::Rooms));
+        true
     }
 
     /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint
@@ -132,11 +130,10 @@ impl PubSub {
     pub(crate) fn start(&self, workers: &Workers) {
         let histories = self.histories();
         if self.local.start(workers, histories.map(|histories| &**histories.feed())) {
-            histories.inspect(|histories| histories.start());
+            histories.inspect(|histories| histories.start(workers));
             if let Some(cluster) = self.cluster() {
                 let announcing = Cluster::keep_announcing(Arc::downgrade(cluster), cluster.nodes().clone());
-                // An error only means that the worker has ended.
-                let _ = post::job(workers, post::first(workers), move |_| drop(tokio::spawn(announcing)));
+                background::start(workers, None, Box::pin(announcing));
             }
         }
         if self.telemetry().start(workers) {

@@ -1,17 +1,9 @@
-//! The state of a node's broker: whether the node has read the shared log, whether the broker works, and whether the
-//! broker has received all broadcasts of the node.
+//! Waits for a node's broker: until the node has read the shared log, or the broker has all broadcasts of the node.
 
 use super::PubSub;
 use crate::cluster::SharedLogDriver;
 
 impl PubSub {
-    /// Whether the node has read the shared log once, has had a lease for its rooms, and is not draining.
-    pub(crate) fn is_ready(&self) -> bool {
-        !self.telemetry().is_draining()
-            && self.driver().is_none_or(SharedLogDriver::has_been_live)
-            && self.extension().is_none_or(|rooms| rooms.has_been_live())
-    }
-
     /// Waits until the node has read the old entries in the shared log. Returns `false` if the node uses no shared log.
     pub(crate) async fn ready(&self) -> bool {
         let Some(driver) = self.driver() else { return false };
@@ -22,13 +14,6 @@ impl PubSub {
     /// Whether the adapter is connected; `true` if there is none.
     pub(crate) fn is_connected(&self) -> bool {
         self.cluster().is_none_or(|cluster| cluster.adapter().is_connected())
-    }
-
-    /// Whether the adapter is connected, and the broker refuses neither the shared log nor a lease.
-    pub(crate) fn is_broker_available(&self) -> bool {
-        self.is_connected()
-            && !self.driver().is_some_and(SharedLogDriver::is_refused)
-            && !self.extension().is_some_and(|rooms| rooms.is_refused())
     }
 
     /// Waits until the broker has all broadcasts of this node, or does not answer.

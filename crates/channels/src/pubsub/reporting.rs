@@ -33,8 +33,7 @@ impl PubSub {
                     tokio::time::sleep(INTERVAL).await;
                 }
             };
-            // An error only means that the worker has ended.
-            let _ = post::job(workers, post::first(workers), move |_| drop(tokio::spawn(keep_reporting)));
+            post::task(workers, post::first(workers), keep_reporting);
         }
     }
 }
@@ -42,6 +41,6 @@ impl PubSub {
 /// Publishes the metrics. Returns `false` if the endpoint no longer exists.
 fn report(pubsub: &Weak<PubSub>) -> bool {
     let Some(pubsub) = pubsub.upgrade() else { return false };
-    pubsub.telemetry().publish_with_broker(pubsub.cluster().map(|_| !pubsub.is_broker_available()));
+    pubsub.telemetry().publish_with_broker(pubsub.cluster().map(|cluster| !cluster.is_broker_available()));
     true
 }

@@ -9,7 +9,7 @@ use wingbeat_transport::{EncodedMessage, SendError, Workers};
 
 use super::event::{PostedRemoval, WorkerEvent};
 use super::post::Poster;
-use super::removals::{Removal, Removals};
+use super::removals::{Missed, Removal, Removals};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
 
@@ -94,8 +94,8 @@ impl LocalDelivery {
         let time = self.removals.note(&removal);
         let bytes = u32::try_from(broadcast.len() + REMOVAL_OVERHEAD_BYTES).unwrap_or(u32::MAX);
         let Ok(bytes) = self.removal_bytes.clone().try_acquire_many_owned(bytes) else {
-            warn_throttled!("too many logouts and kicks wait for a worker: all clients of this node must log in again");
-            self.removals.note_missed();
+            warn_throttled!("too many logouts and kicks wait for a worker: all users of this node must log in again");
+            self.removals.note_missed(Missed::Removals);
             return Err(SendError::Busy);
         };
         let posted =

@@ -27,6 +27,6 @@ pub(crate) use deliveries::Deliveries;
 pub(crate) use local::LocalDelivery;
 pub use recipient::Recipient;
 pub(crate) use recipient::deliver_change;
-pub(crate) use removals::{CheckedUpTo, Removal, Removals, StaleLogin};
+pub(crate) use removals::{CheckedUpTo, MissCounts, Missed, Removal, Removals, StaleLogin};
 pub use topic_count::TopicCount;
 pub(crate) use topic_count::{add_up, count_topics};

@@ -193,6 +193,11 @@ pub fn job(workers: &Workers, worker: WorkerId, job: impl FnOnce(&mut Turn) + Se
     workers.run_always(worker, job)
 }
 
+/// Starts a task on `worker`, as a [`job`]. A worker that has ended drops the task.
+pub(crate) fn task(workers: &Workers, worker: WorkerId, task: impl Future<Output = ()> + Send + 'static) {
+    let _ = job(workers, worker, move |_| drop(tokio::spawn(task)));
+}
+
 /// As [`job`], but the job never runs inside a callback. So it may take the locks that callbacks take, and can access
 /// the handler of every connection.
 pub(crate) fn job_between_callbacks(

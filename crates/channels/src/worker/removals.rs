@@ -102,8 +102,23 @@ pub(crate) struct Removals {
     /// take no lock.
     changed_at: AtomicU64,
     changed: Notify,
-    /// How often the node has noticed that it may have missed a removal.
-    misses: watch::Sender<u64>,
+    misses: watch::Sender<MissCounts>,
+}
+
+/// What a node may have missed, without knowing whom it concerns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Missed {
+    /// Logouts or kicks. They name an id, so they cannot concern a socket without one.
+    Removals,
+    /// Also broadcasts from SQL. They can concern any client, and the end of its connection is its only notice.
+    Broadcasts,
+}
+
+/// How often a node has noticed that it may have [missed](Missed) something.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct MissCounts {
+    all: u64,
+    pub(crate) of_broadcasts: u64,
 }
 
 /// The recent removals. Their keys are stored as hashes, so that the memory does not depend on the length of ids and
@@ -144,14 +159,17 @@ impl Removals {
         })
     }
 
-    /// The node may have missed a removal of any id, so all its clients must log in again.
-    pub(crate) fn note_missed(&self) {
+    /// The node may have missed a removal of any id, so all sockets with an id must log in again.
+    pub(crate) fn note_missed(&self, missed: Missed) {
         self.change(|recent, time| recent.unknown_until = time);
-        self.misses.send_modify(|misses| *misses += 1);
+        self.misses.send_modify(|counts| {
+            counts.all += 1;
+            counts.of_broadcasts += u64::from(missed == Missed::Broadcasts);
+        });
     }
 
-    /// A receiver that changes with each call of [`note_missed`](Self::note_missed), and holds the number of calls.
-    pub(crate) fn watch_misses(&self) -> watch::Receiver<u64> {
+    /// A receiver that changes with each call of [`note_missed`](Self::note_missed).
+    pub(crate) fn watch_misses(&self) -> watch::Receiver<MissCounts> {
         self.misses.subscribe()
     }
 

@@ -1,7 +1,7 @@
 //! Tests a node whose log drops entries before the node has read them.
 
 use tokio::sync::Barrier;
-use wingbeat_channels::{LongPollOptions, MountOptions};
+use wingbeat_channels::{ApiOptions, LongPollOptions, MountOptions};
 use wingbeat_testkit::{block_on, eventually};
 
 use super::outages::{expect_gap, ready_node};
@@ -27,6 +27,22 @@ impl Socket for SlowLogin {
 
     fn id(&self) -> Option<String> {
         Some("users:1".into())
+    }
+}
+
+struct Known;
+
+impl Socket for Known {
+    type State = ();
+
+    fn channels(_: &mut Routes<Self>) {}
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("users:2".into())
     }
 }
 
@@ -97,6 +113,25 @@ fn clients_stay_and_are_told_of_a_gap_if_the_log_carries_only_histories() {
     expect_gap(&mut client);
     server.say(1);
     assert_eq!(said(&mut client).1, 1);
+}
+
+#[test]
+fn a_missed_revocation_closes_the_users_and_gives_anonymous_clients_a_gap() {
+    let broker = Broker::default();
+    let api = ApiOptions::new().with_revocations(std::time::Duration::from_secs(60));
+    let endpoint = endpoint().socket::<Known>("/known").with_api(api).with_adapter(broker.clone());
+    let handle = endpoint.handle();
+    let server = TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle };
+    block_on(server.handle.ready());
+    let mut anonymous = server.connect("2.0.0");
+    join(&mut anonymous, &json!({}));
+    let mut user = Client::connect(server.running.local_addr(), "/known/websocket?vsn=2.0.0");
+    user.expect_silence();
+    overtake(&broker);
+    expect_close(&mut user);
+    expect_gap(&mut anonymous);
+    server.say(1);
+    assert_eq!(said(&mut anonymous).1, 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! The connection of a node to a hub, which a test can cut.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ pub(super) struct Cable {
 #[derive(Default)]
 pub(super) struct State {
     inbound: OnceLock<Inbound>,
-    is_cut: AtomicBool,
+    /// Set alone, only the connection for messages counts as down, and the leases work.
+    pub(super) is_cut: AtomicBool,
     /// The node seems connected, but all that it sends is lost, and a flush waits.
     pub(super) is_mute: AtomicBool,
-    pub(super) calls_for_leases: AtomicUsize,
 }
 
 impl Cable {
@@ -65,7 +65,6 @@ impl Adapter for Cable {
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        self.state.calls_for_leases.fetch_add(1, Relaxed);
         self.node.leases(duration)
     }
 

@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use wingbeat_channels::online::Retry;
-use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, Error, hooks};
+use wingbeat_channels::{Adapter as _, Config, DrainOptions, Drainer, Endpoint, Error};
 use wingbeat_transport::Drain;
 
-use super::world::{Caller, OFFLINE_AFTER, World};
+use super::world::{Caller, Node, OFFLINE_AFTER, World};
 use crate::support::broker::Broker;
 
 /// Node 0 is the one that reports, and has the users `ann` and `amy`. Node 1 has `bob` and `ben`.
@@ -206,10 +206,28 @@ async fn a_restart_of_all_nodes_repeats_online_and_loses_offline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_and_reports_ask_the_adapter_for_its_leases_once() {
+async fn a_node_that_others_cannot_reach_keeps_no_lease() {
+    let world = two_nodes().await;
+    world.nodes[&0].cable.state.is_cut.store(true, Relaxed);
+    assert_eq!(world.reports_after(30.0).await, "-amy -ann");
+    assert_eq!(world.backend().caller, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_stays_ready_but_names_its_broker_unavailable_without_a_lease_or_a_connection() {
     let world = World::of(1).await;
-    assert!(hooks::leases(world.nodes[&0].endpoint.handle()).is_some());
-    assert_eq!(world.nodes[&0].cable.state.calls_for_leases.load(Relaxed), 1);
+    let Node { endpoint, cable, .. } = &world.nodes[&0];
+    let health_after = async |seconds| {
+        world.pass(seconds).await;
+        (endpoint.handle().is_ready(), endpoint.handle().is_broker_available())
+    };
+    // The hub refuses the node, whose cable still seems connected.
+    cable.shutdown();
+    assert_eq!(health_after(10.0).await, (true, false));
+    cable.cut();
+    assert_eq!(health_after(400.0).await, (true, false));
+    cable.mend();
+    assert_eq!(health_after(1.0).await, (true, true));
 }
 
 #[test]

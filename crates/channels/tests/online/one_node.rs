@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_channels::online::Retry;
-use wingbeat_channels::{Config, Endpoint, LongPollOptions, MountOptions, not_found};
+use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, LongPollOptions, MountOptions, not_found};
 use wingbeat_testkit::eventually;
 
 use super::world::{Caller, User, World};
@@ -132,4 +132,19 @@ async fn the_last_node_reports_its_queue_but_waits_at_most_two_seconds() {
         world.drain(0).await;
         assert_eq!((begun.elapsed().as_secs(), &*world.reports_after(20.0).await), (expected, "+ann"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_without_a_broker_does_not_report_the_users_that_it_sends_to_the_next_server() {
+    let mut world = World::default();
+    // The drain closes one connection at once, and the second only after half of its time.
+    world.drainer = Drainer::new(DrainOptions::default().with_batches(1, Duration::from_secs(60)));
+    world.start_with(|endpoint, _| endpoint);
+    for id in ["ann", "amy", "bob"] {
+        world.connect(0, id).await;
+    }
+    world.close(0, "bob").await;
+    assert_eq!(world.reports_after(1.0).await, "+amy +ann +bob");
+    world.drain(0).await;
+    assert_eq!(world.reports_after(0.0).await, "-bob");
 }

@@ -1,5 +1,6 @@
 //! Random connects, deploys, crashes, outages and failing reports. The backend must get exactly the visits of each user.
-//! A seed chooses the events, but not the delays of retries.
+//! A seed chooses the events, but not the delays of retries. Unlike the simulation in `src/online`, this runs whole
+//! endpoints, so it can afford only a few seeds.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -136,8 +137,7 @@ async fn run(seed: u64) {
 
 #[test]
 fn the_backend_gets_each_visit_once_and_in_order() {
-    let seeds = std::env::var("ONLINE_SCHEDULES").map_or(SEEDS, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in 0..SEEDS {
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .start_paused(true)

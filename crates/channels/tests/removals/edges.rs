@@ -35,7 +35,7 @@ impl Socket for User {
     }
 
     fn id(&self) -> Option<String> {
-        Some(self.0.clone())
+        Some(self.0.clone()).filter(|name| name != "anonymous")
     }
 
     fn expires_at(&self) -> Option<SystemTime> {
@@ -168,13 +168,15 @@ async fn a_full_inbox_takes_the_removals_of_each_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_clients_log_in_again_if_too_many_removals_wait_for_a_worker() {
+async fn all_users_log_in_again_if_too_many_removals_wait_for_a_worker() {
     let endpoint = TestEndpoint::start(endpoint(&Notes::default()));
     let (_ada, bob) = (enter(&endpoint, "ada").await, enter(&endpoint, "bob").await);
+    let anonymous = enter(&endpoint, "anonymous").await;
     let large = Payload::Binary(vec![0; 1 << 20].into());
     let taken = (0..200).take_while(|_| endpoint.handle().broadcast("ada", "disconnect", large.clone()).is_ok());
     assert_eq!(taken.count(), 127);
     assert_eq!(bob.closed().await.value(), 1013);
+    anonymous.heartbeat().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -191,11 +193,12 @@ async fn a_connection_closes_when_the_worker_cannot_remember_more_of_its_kicks()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_clients_after_a_longer_cut() {
+async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_users_after_a_longer_cut() {
     for (seconds, crowd, code_of_eve) in [(299, 50_000, None), (303, 0, Some(1013))] {
         let notes = Notes::default();
         let ([near, far], is_cut) = two_nodes(&notes);
         let (ada, _bob, eve) = (enter(&far, "ada").await, enter(&far, "bob").await, enter(&far, "eve").await);
+        let anonymous = enter(&far, "anonymous").await;
         is_cut.store(true, Ordering::Relaxed);
         (0..crowd).for_each(|other| near.handle().disconnect(&other.to_string()).expect("it is taken"));
         near.handle().kick("bob", "room").and(near.handle().disconnect("ada")).expect("it is taken");
@@ -207,6 +210,7 @@ async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_clie
         assert!(returned_at.elapsed() <= SECOND);
         near.run(far.run(sleep(100 * SECOND))).await;
         assert_eq!(eve.close_code().map(CloseCode::value), code_of_eve);
+        anonymous.heartbeat().await;
         assert!(code_of_eve.is_some() || *notes.lock() == ["kicked", "closed"], "{notes:?}");
     }
 }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use wingbeat_base::LogThrottle;
-use wingbeat_channels::hooks::EXTENSION_EVENT;
+use wingbeat_channels::hooks::{EXTENSION_EVENT, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
@@ -27,11 +27,6 @@ use super::session::{Pacing, WireSession};
 use super::snapshots::Snapshots;
 use super::window::SendWindow;
 use crate::random_id;
-
-pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A session that is silent for this long ends. The lease of a dead node is over by then.
-const MAX_SILENCE: Duration = Duration::from_secs(11);
 
 /// The largest part of a split body, in bytes. After each part, another room may send.
 const MAX_PART_BYTES: usize = 32 << 10;
@@ -316,11 +311,11 @@ impl Wire {
         }
     }
 
-    /// Sends one heartbeat for all sessions. Ends the sessions whose other node has been silent for `MAX_SILENCE`, and
+    /// Sends one heartbeat for all sessions. Ends the sessions whose other node has been silent for too long, and
     /// returns their ids.
     pub(crate) fn beat(&self) -> Vec<SessionId> {
         let mut sessions = self.sessions.lock();
-        let silent = sessions.iter().filter(|(_, session)| session.received_at.elapsed() > MAX_SILENCE);
+        let silent = sessions.iter().filter(|(_, session)| session.received_at.elapsed() > ROOMS_GONE_AFTER);
         let ended: Vec<_> = silent.map(|(id, _)| *id).collect();
         for id in &ended {
             if let Some(session) = sessions.remove(id) {
@@ -333,7 +328,7 @@ impl Wire {
             // node has restarted under the same name, that node answers with a `Reset`, while it ignores the heartbeat
             // to all nodes.
             let ack = session.pacing.as_ref().is_some_and(|it| it.window.awaits_ack());
-            if ack || session.received_at.elapsed() > HEARTBEAT_INTERVAL * 3 / 2 {
+            if ack || session.received_at.elapsed() > ROOMS_HEARTBEAT * 3 / 2 {
                 let head = WireHead { ack, ..WireHead::new(vec![(*id, session.sent)], &WireMessage::Heartbeat) };
                 self.transmit(EnvelopeTarget::Node(&session.node), &head, &[]);
             }

@@ -10,7 +10,7 @@ use wingbeat_base::Sentence;
 use wingbeat_channels::{Refusal, hooks};
 
 use super::{RoomEnd, Runner, RunnerPhase, callback, now};
-use crate::cluster::keeper::NotGranted;
+use crate::cluster::claims::NotGranted;
 use crate::cluster::message::Dismissal;
 use crate::metrics;
 use crate::refused::{NOT_LOADED, ServerRefusal};
@@ -103,7 +103,7 @@ impl Runner {
             matches!(first, Work::Request(first) if !first.is_abandoned()) || slot.has_request(RoomRequest::has_caller)
         };
         let tenure =
-            cluster.keeper.claim(&self.slot.topic, is_wanted).await.map_err(|not_granted| match not_granted {
+            cluster.claims.claim(&self.slot.topic, is_wanted).await.map_err(|not_granted| match not_granted {
                 NotGranted::Held(owner) => NotOpened::Elsewhere(Some(owner)),
                 NotGranted::NotYet => NotOpened::Elsewhere(None),
                 NotGranted::BrokerAway => ServerRefusal::Unavailable.into(),

@@ -18,7 +18,7 @@ use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_transport::TaskGuard;
 
 use crate::audience::Audience;
-use crate::cluster::lease::RoomOwnership;
+use crate::cluster::claims::RoomOwnership;
 use crate::instance::Instance;
 use crate::node::NodeRooms;
 use crate::request::{CallOrigin, RoomReply, RoomRequest, WaitingCaller};

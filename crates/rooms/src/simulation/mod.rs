@@ -77,7 +77,7 @@ const CASES: &[&str] = &[
 /// A mistake that `planted!` switches on in the server's code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlantedBug {
-    /// A node treats its lease as valid until the broker reports that it has expired.
+    /// A node relies on its lease for longer than the broker keeps it.
     ServesPastLease,
     /// A node claims rooms right after the broker has lost its data.
     IgnoresEpoch,

@@ -62,6 +62,7 @@ impl Adapter for FaultyAdapter {
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        let duration = if planted!(ServesPastLease) { duration / 2 } else { duration };
         Some(Arc::new(BrokerClient { node: self.node, duration: duration.as_millis() as u64 }))
     }
 }

@@ -41,6 +41,7 @@ pub(crate) struct Traffic {
     pub(crate) forgets_lease: bool,
     /// The time that each claim takes.
     pub(crate) claim_time: Duration,
+    pub(crate) calls_for_leases: usize,
     pub(crate) claims: usize,
     pub(crate) most_claims_at_once: usize,
     /// The destinations to which broadcasts were sent: `all`, `topic` or the name of a node.
@@ -166,6 +167,7 @@ impl Adapter for Link {
     }
 
     fn leases(&self, _: Duration) -> Option<Arc<dyn Leases>> {
+        self.traffic().calls_for_leases += 1;
         self.leases.as_ref().map(|_| Arc::new(self.clone()) as _)
     }
 }

@@ -116,7 +116,7 @@ impl Options {
         let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| *text != "off");
         let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
         let gate = self.gate(revoke_for)?;
-        let api = api_keys.iter().fold(ApiOptions::new(), ApiOptions::with_key);
+        let api = api_keys.iter().fold(ApiOptions::new().with_online_list(), ApiOptions::with_key);
         let api = gate.revoke_for.into_iter().fold(api, ApiOptions::with_revocations);
         let (origins, webhook) = (self.origins()?, self.webhook()?);
         let histories = self.histories().map_err(named("history"))?;

@@ -5,7 +5,7 @@ use super::message::NodeRunId;
 use super::series::Time;
 
 /// The longest time without a broker after which a node still fetches the removals that it has missed, in milliseconds.
-pub(super) const MAX_CUT: Time = 5 * 60_000;
+pub(super) const MAX_CUT: Time = crate::times::MAX_OUTAGE.as_millis() as Time;
 
 /// How long nodes may need to notice a dead connection to the broker, and then to fetch the removals that they have
 /// missed, in milliseconds.

@@ -36,7 +36,7 @@ const ASK_EVERY: u32 = 3;
 const STARTING_FOR: u32 = 3;
 
 /// Another node process counts as alive for this many seconds after its last `Status` message.
-const ALIVE_FOR: u32 = 45;
+const ALIVE_FOR: u32 = crate::times::REMOVALS_GONE_AFTER.as_secs() as u32;
 
 /// Why a node may have missed logouts or kicks that it can no longer fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -223,7 +223,7 @@ impl Journal {
         messages
     }
 
-    /// Returns the cause if the node may have missed removals. The caller must then make all clients log in again.
+    /// Returns the cause if the node may have missed removals. The caller must then make its users log in again.
     pub(super) fn take_miss(&mut self, now: Time) -> Option<MissCause> {
         self.miss.take().inspect(|_| self.logins_since = now)
     }

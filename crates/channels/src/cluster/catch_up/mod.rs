@@ -10,7 +10,7 @@
 //!
 //! Each node numbers its removals, and keeps the recent ones of all nodes. So any node can answer, also for a node that
 //! has stopped. A node sends a `Status` after each of its announcements, and after each second in which it has made a
-//! removal. A node that cannot fetch the removals that it lacks makes all its clients log in again.
+//! removal. A node that cannot fetch the removals that it lacks makes all its users log in again.
 //!
 //! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a
 //! broker that restarts may lose it just when nodes need it.
@@ -40,7 +40,7 @@ use super::adapter::AdapterError;
 use super::nodes::Announcement;
 use super::outbound::Cluster;
 use crate::envelope::{Envelope, TooLarge};
-use crate::worker::{LocalDelivery, Removal};
+use crate::worker::{LocalDelivery, Missed, Removal};
 
 /// The most bytes of removals in one answer to another node. The limit is lower if the adapter's envelopes are small.
 const MAX_ANSWER_BYTES: usize = 128 << 10;
@@ -99,7 +99,7 @@ impl CatchUp {
         }
         for removal in self.change(|journal, now| journal.handle_message(node, message, now)) {
             let broadcast = self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None);
-            // Ignore an error: it means that the workers have ended, or are closing all their clients anyway.
+            // Ignore an error: it means that the workers have ended, or are closing all sockets with an id anyway.
             let _ = self.local.deliver(&broadcast);
         }
         self.has_messages.notify_one();
@@ -128,8 +128,8 @@ impl CatchUp {
         let now = millis(self.started_at.elapsed());
         let result = change(&mut journal, now);
         if let Some(cause) = journal.take_miss(now) {
-            warn_throttled!(%cause, "this node may have missed logouts or kicks: all its clients must log in again");
-            self.local.removals.note_missed();
+            warn_throttled!(%cause, "this node may have missed logouts or kicks: all its users must log in again");
+            self.local.removals.note_missed(Missed::Removals);
         }
         result
     }

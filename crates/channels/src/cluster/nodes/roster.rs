@@ -4,10 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::profile::Profile;
 use crate::history::HistorySummary;
-
-/// A node is forgotten after this many seconds without an announcement. By then, three of its announcements are
-/// missing.
-const MAX_SILENT_TICKS: u32 = 35;
+use crate::times::NODE_GONE_AFTER;
 
 /// The number of nodes that are remembered. Further ones count as unknown.
 const MAX_NODES: usize = 4_096;
@@ -17,7 +14,7 @@ const MAX_NODES: usize = 4_096;
 pub(super) struct NodeRoster {
     own: Profile,
     /// The settings of each node, and the number of seconds since its last announcement.
-    nodes: HashMap<String, (Profile, u32)>,
+    nodes: HashMap<String, (Profile, u64)>,
     /// The warnings about settings in which the current nodes differ from this node. Each is logged once, however many
     /// nodes it applies to.
     differences: HashSet<String>,
@@ -80,7 +77,7 @@ impl NodeRoster {
 
     pub(super) fn handle_tick(&mut self) {
         self.nodes.values_mut().for_each(|(_, silent_ticks)| *silent_ticks += 1);
-        if self.nodes.extract_if(|_, (_, silent_ticks)| *silent_ticks > MAX_SILENT_TICKS).count() > 0 {
+        if self.nodes.extract_if(|_, (_, silent_ticks)| *silent_ticks > NODE_GONE_AFTER.as_secs()).count() > 0 {
             self.find_differences();
         }
     }
@@ -116,7 +113,7 @@ mod tests {
     fn a_silent_node_is_forgotten() {
         let mut roster = NodeRoster::new(Profile::default());
         roster.handle_announcement("silent", Profile { version: "9".into(), ..Profile::default() });
-        for tick in 0..=MAX_SILENT_TICKS {
+        for tick in 0..=NODE_GONE_AFTER.as_secs() {
             assert_eq!(roster.count(), if tick == 0 { 2 } else { 3 });
             roster.handle_announcement("alive", Profile::default());
             roster.handle_tick();

@@ -10,7 +10,7 @@ use super::{CheckpointKeeper, CheckpointedHistory, STALL};
 use crate::history::log::LogLimits;
 use crate::history::note::Note;
 use crate::history::revocations::MAX_REVOCATION_BYTES;
-use crate::history::unkept::KEPT_FOR;
+use crate::times::MAX_OUTAGE;
 
 /// Checkpoints are due when they let the nodes trim this many times their own size.
 const GAIN: u64 = 2;
@@ -196,7 +196,7 @@ impl CheckpointKeeper {
         }
         let has_space = self.share_bytes() >= self.needed().max_bytes;
         let bytes = if has_space { quarter.max(self.share.of_unkept.max_bytes as u64) } else { quarter };
-        self.extent.before_newest(KEPT_FOR, bytes, now).min(self.extent.before_newest(BURST, 3 * quarter, now))
+        self.extent.before_newest(MAX_OUTAGE, bytes, now).min(self.extent.before_newest(BURST, 3 * quarter, now))
     }
 
     /// The fewest bytes that are worth a call to trim: 64 KiB, outside tests.

@@ -11,14 +11,11 @@ use super::has_all_of;
 use super::share::WINDOWS_IN_LOG;
 use crate::history::log::{LogLimits, max_quiet};
 use crate::history::summary::HistorySummary;
+use crate::times::HISTORY_GONE_AFTER;
 
 /// The time between two heartbeats of a client, whose replies give it a new position. The log keeps its entries this
 /// much longer, because a client's position can be that old already when its connection ends.
 const HEARTBEAT: Duration = Duration::from_secs(60);
-
-/// After the last announcement of a history, the log still keeps space for it for its age limit plus this time, because
-/// the nodes that have the history may come back.
-const GRACE: Duration = Duration::from_secs(30 * 60);
 
 /// The number of different histories that are remembered.
 const MAX_HISTORIES: usize = 1_024;
@@ -79,7 +76,7 @@ impl LogNeeds {
 
     /// Records that a node has announced `history` in the log. `age` is the age of that announcement.
     pub(super) fn add(&mut self, history: &HistorySummary, age: Duration, now: Instant) {
-        let until = now.checked_add(history.max_age().saturating_add(GRACE).saturating_sub(age));
+        let until = now.checked_add(history.max_age().saturating_add(HISTORY_GONE_AFTER).saturating_sub(age));
         if let Some(known) = self.histories.iter_mut().find(|known| known.history == *history) {
             known.until = known.until.zip(until).map(|(known, until)| known.max(until));
         } else if self.histories.len() < MAX_HISTORIES {

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use crate::times::{PRESENCE_GONE_AFTER, PRESENCE_PERIOD, PRESENCE_SILENT_PERIODS};
+
 /// How nodes exchange their presences, and when a silent node counts as down. All nodes should have the same options.
 ///
 /// The presences of a node that crashes leave after [`down_period`](Self::down_period). A node that shuts down notifies
@@ -38,9 +40,9 @@ pub struct ReplicationOptions {
 impl Default for ReplicationOptions {
     fn default() -> Self {
         Self {
-            broadcast_period: Duration::from_millis(1_500),
-            max_silent_periods: 10,
-            down_period: Duration::from_secs(30),
+            broadcast_period: PRESENCE_PERIOD,
+            max_silent_periods: PRESENCE_SILENT_PERIODS,
+            down_period: PRESENCE_GONE_AFTER,
             permdown_period: Duration::from_secs(20 * 60),
             clock_sample_periods: 2,
             max_delta_size: 10_000,

@@ -5,54 +5,50 @@
 //! This holds even if the node is paused or cut off, or if its clock is a little slow. Only saves may continue, because
 //! the store refuses an outdated generation.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
-use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_SERVES};
 
-/// From this long after the last renewal, rooms save their changes without their usual delay.
-const DOUBT: Duration = Duration::from_millis(2500);
+use crate::times::{LEASE_DURATION, LEASE_IN_DOUBT, LEASE_SERVES};
 
 /// One lease, from its beginning until all its rooms have ended.
-pub(crate) struct Lease {
+#[derive(Debug)]
+pub struct Lease {
     pub(crate) id: u64,
-    /// The node must not claim a room before this time. If the broker has lost its data, other nodes may not have
+    /// The node must not claim a topic before this time. If the broker has lost its data, other nodes may not have
     /// noticed yet, and may serve their rooms until this time.
-    pub(crate) claims_from: Instant,
+    claims_from: Instant,
     begun_at: Instant,
     /// When the last successful renewal was sent, in milliseconds after `begun_at`.
     renewed_after: AtomicU64,
     is_given_up: AtomicBool,
     /// The number of successful saves of all rooms under this lease.
-    pub(crate) saves: AtomicU64,
+    pub saves: AtomicU64,
     /// Counts the rooms under this lease: each room holds one receiver of this channel.
     rooms: watch::Sender<()>,
 }
 
-/// This node's ownership of one room.
-pub(crate) struct RoomOwnership {
-    pub(crate) lease: Arc<Lease>,
-    pub(crate) generation: u64,
-    pub(super) _counted: watch::Receiver<()>,
-}
-
 impl Lease {
     pub(super) fn new(id: u64, begun_at: Instant, claims_from: Instant) -> Self {
-        let (renewed_after, is_given_up, saves) = Default::default();
-        Self { id, claims_from, begun_at, renewed_after, is_given_up, saves, rooms: watch::Sender::new(()) }
+        let rooms = watch::Sender::new(());
+        Self { id, claims_from, begun_at, renewed_after: 0.into(), is_given_up: false.into(), saves: 0.into(), rooms }
     }
 
-    /// Whether rooms may answer and broadcast.
-    pub(crate) fn serves(&self) -> bool {
+    /// Whether the node may rely on the lease: rooms answer and broadcast, and the elected node reports who is online.
+    pub fn serves(&self) -> bool {
         !self.is_given_up.load(Ordering::SeqCst) && Instant::now() < self.serves_until()
     }
 
-    /// Waits until rooms may no longer answer and broadcast. `give_up` does not wake this future, which then returns at
+    /// Whether the node may claim a topic now.
+    pub fn may_claim(&self) -> bool {
+        self.serves() && Instant::now() >= self.claims_from
+    }
+
+    /// Waits until the node may no longer rely on the lease. `give_up` does not wake this future, which then returns at
     /// the time at which the lease would have run out.
-    pub(crate) async fn lost(&self) {
+    pub async fn lost(&self) {
         while self.serves() {
             tokio::time::sleep_until(self.serves_until()).await;
         }
@@ -63,16 +59,16 @@ impl Lease {
     }
 
     /// Whether renewals fail or are late, so that the lease may be lost.
-    pub(crate) fn is_in_doubt(&self) -> bool {
+    pub fn is_in_doubt(&self) -> bool {
         Instant::now() >= self.in_doubt_from()
     }
 
     pub(super) fn in_doubt_from(&self) -> Instant {
-        self.renewed_at() + DOUBT
+        self.renewed_at() + LEASE_IN_DOUBT
     }
 
     /// Whether the broker has ended the lease by now, so that other nodes may have its rooms.
-    pub(crate) fn is_over(&self) -> bool {
+    pub fn is_over(&self) -> bool {
         Instant::now() >= self.over_at()
     }
 
@@ -90,12 +86,8 @@ impl Lease {
     }
 
     /// Counts one more room as running under this lease, until the returned receiver is dropped.
-    pub(super) fn count_room(&self) -> watch::Receiver<()> {
+    pub fn count_room(&self) -> watch::Receiver<()> {
         self.rooms.subscribe()
-    }
-
-    pub(super) fn rooms(&self) -> usize {
-        self.rooms.receiver_count()
     }
 
     /// Waits until all rooms under this lease have ended.
@@ -104,9 +96,6 @@ impl Lease {
     }
 
     fn renewed_at(&self) -> Instant {
-        if planted!(ServesPastLease) {
-            return Instant::now();
-        }
         self.begun_at + Duration::from_millis(self.renewed_after.load(Ordering::Relaxed))
     }
 }

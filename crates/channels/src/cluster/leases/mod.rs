@@ -1,23 +1,13 @@
 //! The interface with which a broker decides which node owns a room. Applications can implement it for their own
 //! brokers, so a new method needs a default.
 
-use std::sync::Arc;
-use std::time::Duration;
+mod keeper;
+mod lease;
 
-use tokio::time::timeout;
+pub use keeper::{LeaseKeeper, LeaseState};
+pub use lease::Lease;
 
-use super::adapter::{Adapter, AdapterError, BoxFuture};
-
-/// How long the broker keeps a lease after its last renewal. Nodes of different releases must agree on it.
-pub const LEASE_DURATION: Duration = Duration::from_secs(10);
-
-/// How long a node relies on a lease after it has sent the last successful renewal.
-pub const LEASE_SERVES: Duration = Duration::from_secs(8);
-
-/// The time between two renewals of a lease.
-pub const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+use super::adapter::{AdapterError, BoxFuture};
 
 /// The leases of all nodes, and the topics that they own, in a broker. A node renews one lease for its rooms, and one
 /// for [online reports](crate::online). It owns its topics for as long as their lease lasts, so a topic needs no renewal.
@@ -80,57 +70,4 @@ pub enum Claim {
     },
     /// The lease that was passed to `claim` has ended, or was begun in another epoch: before the broker lost its data.
     NoLease,
-}
-
-/// Wraps the leases of an adapter, so that they can be begun and renewed only while the adapter [is
-/// connected](Adapter::is_connected). The leases may use a separate connection to the broker, but a node that other
-/// nodes cannot reach must neither keep its rooms nor report who is online.
-pub(super) struct ConnectedLeases {
-    pub(super) adapter: Arc<dyn Adapter>,
-    pub(super) leases: Arc<dyn Leases>,
-}
-
-impl ConnectedLeases {
-    fn if_connected<'a, T: 'a>(
-        &self,
-        request: impl FnOnce() -> BoxFuture<'a, Result<T, AdapterError>>,
-    ) -> BoxFuture<'a, Result<T, AdapterError>> {
-        if self.adapter.is_connected() {
-            return request();
-        }
-        Box::pin(async { Err(AdapterError::Engine("the broker cannot be reached".into())) })
-    }
-}
-
-impl Leases for ConnectedLeases {
-    fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
-        self.if_connected(|| self.leases.begin(lease))
-    }
-
-    fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        self.if_connected(|| self.leases.renew(lease))
-    }
-
-    fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
-        self.leases.end(lease)
-    }
-
-    fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
-        self.if_connected(|| self.leases.claim(lease, topic))
-    }
-
-    fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
-        self.leases.release(topic, generation)
-    }
-}
-
-/// Waits for the answer to a method of [`Leases`].
-///
-/// # Errors
-/// The broker has failed, or has not answered in time. The text is for the log.
-pub async fn lease_request<T>(request: BoxFuture<'_, Result<T, AdapterError>>) -> Result<T, String> {
-    match timeout(REQUEST_TIMEOUT, request).await {
-        Ok(answer) => answer.map_err(|error| format!("{error:?}")),
-        Err(_) => Err(format!("no answer within {REQUEST_TIMEOUT:?}")),
-    }
 }

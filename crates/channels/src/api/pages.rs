@@ -1,29 +1,38 @@
-//! Lists the presences of a topic in pages, ordered by key.
+//! Lists the presences of a topic, or the users who are online, in pages that are ordered by key.
+
+use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::json;
 use wingbeat_phoenix::{Topic, shorten};
+use wingbeat_transport::timeout;
 
+use super::failure::ApiFailure;
 use super::request::{InvalidField, check_name};
 use crate::handle::EndpointHandle;
 use crate::params::Params;
 use crate::presence::{Listed, PresenceCount, Presences};
 
-/// The largest number of presence keys that one page of the list may have.
+/// The largest number of presence keys or users that one page may have.
 const MAX_KEYS: usize = 1_000;
 
 /// The size limit of a page, in bytes of JSON. Once its entries have this size, further keys are left for the next
 /// page.
 const MAX_BYTES: usize = 1 << 20;
 
+/// How long the thread of the online reports may take to answer. It can be waiting for the broker.
+const ONLINE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The page that a caller asks for.
 pub(super) struct PageRequest {
-    topic: Topic,
+    /// The topic of a list of presences; `None` for the users who are online.
+    topic: Option<Topic>,
     after: Option<String>,
     limit: usize,
 }
 
 #[derive(Serialize)]
-pub(super) struct Page {
+struct Page {
     /// The number of presences in the whole topic, not only on this page.
     count: PresenceCount,
     presences: Presences,
@@ -32,17 +41,20 @@ pub(super) struct Page {
 }
 
 impl PageRequest {
-    /// Reads `topic=..&after=..&limit=..`.
-    pub(super) fn parse(query: &str) -> Result<Self, InvalidField> {
+    /// Reads `after=..&limit=..`, and `topic=..` if the list `has_topic`.
+    pub(super) fn parse(query: &str, has_topic: bool) -> Result<Self, InvalidField> {
         let params = Params::parse(query).map_err(|error| InvalidField::new("query", error.to_string()))?;
         let text = |name| {
             let text =
                 params.param(name).map(|param| param.as_str().ok_or_else(|| InvalidField::new(name, "expected text")));
             text.transpose()
         };
-        let topic =
-            text("topic")?.ok_or_else(|| InvalidField::new("topic", "expected this parameter, found nothing"))?;
-        check_name(topic).map_err(|why| InvalidField::new("topic", why))?;
+        let topic = has_topic.then(|| {
+            let topic =
+                text("topic")?.ok_or_else(|| InvalidField::new("topic", "expected this parameter, found nothing"))?;
+            check_name(topic).map(|()| topic.into()).map_err(|why| InvalidField::new("topic", why))
+        });
+        let topic = topic.transpose()?;
         let limit = text("limit")?.map_or(Ok(MAX_KEYS), |text| {
             let why = || format!("expected a number from 1 to {MAX_KEYS}, found {:?}", shorten(text));
             text.parse()
@@ -50,19 +62,35 @@ impl PageRequest {
                 .filter(|limit| (1..=MAX_KEYS).contains(limit))
                 .ok_or_else(|| InvalidField::new("limit", why()))
         })?;
-        Ok(Self { topic: topic.into(), after: text("after")?.map(str::to_owned), limit })
+        Ok(Self { topic, after: text("after")?.map(str::to_owned), limit })
     }
 
-    pub(super) async fn list(&self, handle: &EndpointHandle) -> Page {
-        let (mut count, mut next) = (PresenceCount::default(), None);
+    /// Returns the page as JSON.
+    pub(super) async fn list(self, handle: &EndpointHandle) -> Result<String, ApiFailure> {
+        let Some(topic) = &self.topic else { return self.list_users(handle).await };
+        if !handle.pubsub().is_connected() {
+            return Err(ApiFailure::unavailable("the broker is away, so other nodes' presences are unknown".into()));
+        }
+        let mut count = PresenceCount::default();
+        let mut next = None;
         let select = |all: &Presences| {
             count = PresenceCount { keys: all.len(), metas: all.iter().map(|listed| listed.metas().len()).sum() };
             let page;
             (page, next) = self.select(all);
             page
         };
-        let presences = handle.presence_service().list_part(&self.topic, select).await;
-        Page { count, presences, next }
+        let presences = handle.presence_service().list_part(topic, select).await;
+        Ok(serde_json::to_string(&Page { count, presences, next }).expect("strings, numbers and JSON"))
+    }
+
+    async fn list_users(self, handle: &EndpointHandle) -> Result<String, ApiFailure> {
+        let online = handle.online().ok_or_else(ApiFailure::no_online_reports)?;
+        let Ok(Some(users)) = timeout(ONLINE_TIMEOUT, online.list(self.after, self.limit + 1)).await else {
+            let why = "this node cannot tell who is online: it starts or stops, or has lost the broker lately";
+            return Err(ApiFailure::unavailable(why.into()));
+        };
+        let page: Vec<&str> = users.iter().take(self.limit).map(|id| &**id).collect();
+        Ok(json!({ "users": page, "next": page.last().filter(|_| users.len() > page.len()) }).to_string())
     }
 
     /// Selects the requested page from `all`. Also returns the page's last key if more keys follow it.

@@ -1,0 +1,233 @@
+//! Keeps one lease for this node: begins it, renews it, and begins a new one whenever it ends.
+//!
+//! Rooms and online reports each have a keeper, because they give up their leases at different moments of a drain.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use wingbeat_base::{OutageCauses, random_u64};
+use wingbeat_transport::Workers;
+
+use super::{Claim, Lease, Leases};
+use crate::cluster::adapter::{Adapter, AdapterError};
+use crate::cluster::background;
+use crate::cluster::health::Health;
+use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_REQUEST_TIMEOUT};
+
+/// The delay after a request for the lease has failed.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// One lease after the other, and the requests to the broker about them. The text of an error is for the log.
+pub struct LeaseKeeper {
+    /// What needs the lease, as a plural for the log.
+    purpose: &'static str,
+    adapter: Arc<dyn Adapter>,
+    leases: Arc<dyn Leases>,
+    state: Mutex<LeaseState>,
+    has_had_lease: AtomicBool,
+}
+
+/// Whether a node has a lease.
+#[derive(Clone, Debug)]
+pub enum LeaseState {
+    /// The broker has not answered the first request yet.
+    Starting,
+    /// The latest lease, which may have just ended.
+    Holding(Arc<Lease>),
+    /// The broker refuses a lease, or does not answer.
+    BrokerAway,
+}
+
+/// Why a lease is no longer valid.
+#[derive(PartialEq, Eq)]
+enum LeaseEnd {
+    /// The lease was not renewed in time, or the node has given it up in a drain.
+    Over,
+    /// The broker has lost the lease before it expired. The broker may have lost the leases of other nodes, too.
+    Forgotten,
+}
+
+impl LeaseKeeper {
+    pub(crate) fn new(purpose: &'static str, adapter: Arc<dyn Adapter>, leases: Arc<dyn Leases>) -> Self {
+        Self { purpose, adapter, leases, state: Mutex::new(LeaseState::Starting), has_had_lease: false.into() }
+    }
+
+    /// Keeps a lease until the workers end. Calls `wake` whenever the lease is in doubt, or has ended.
+    pub fn start(self: Arc<Self>, workers: &Workers, has_threads: bool, wake: Box<dyn Fn(&Lease) + Send + Sync>) {
+        let work = Box::pin(async move { match self.keep(wake).await {} });
+        background::start_with_workers(workers, has_threads.then_some("wingbeat-lease"), work);
+    }
+
+    /// Whether the node has a lease now.
+    pub fn state(&self) -> LeaseState {
+        self.state.lock().clone()
+    }
+
+    /// Asks the broker to give `topic` to `lease`. Check [`Lease::may_claim`] first.
+    ///
+    /// # Errors
+    /// The broker has failed, or has not answered in time.
+    pub async fn claim(&self, lease: &Lease, topic: &str) -> Result<Claim, String> {
+        self.request_if_connected(|| self.leases.claim(lease.id, topic)).await
+    }
+
+    /// Undoes the claim that was granted with this generation.
+    ///
+    /// # Errors
+    /// The broker has failed, or has not answered in time.
+    pub async fn release(&self, topic: &str, generation: u64) -> Result<(), String> {
+        request(self.leases.release(topic, generation)).await
+    }
+
+    /// Ends the lease as soon as nothing uses it, so that other nodes can claim its topics at once. Returns whether
+    /// there was a lease.
+    pub async fn resign(&self) -> bool {
+        let LeaseState::Holding(lease) = self.state() else { return false };
+        lease.unused().await;
+        lease.give_up();
+        self.end(&lease).await;
+        true
+    }
+
+    /// As [`start`](Self::start), for as long as the caller polls it.
+    pub(crate) async fn keep(&self, wake: impl Fn(&Lease)) -> Infallible {
+        let purpose = self.purpose;
+        let mut known_epoch = None;
+        let mut claims_from = Instant::now();
+        let mut has_lost_data = false;
+        // Set while the log's last word is that the node has no lease.
+        let mut outage = None::<OutageCauses>;
+        loop {
+            let id = random_u64();
+            let sent_at = Instant::now();
+            let epoch = match self.request_if_connected(|| self.leases.begin(id)).await {
+                Ok(epoch) => epoch,
+                Err(error) => {
+                    *self.state.lock() = LeaseState::BrokerAway;
+                    // An adapter without a connection logs the cause itself.
+                    if self.adapter.is_connected()
+                        && outage.get_or_insert_default().admit(&error, Instant::now().into())
+                    {
+                        tracing::error!(
+                            error,
+                            "the broker gives this node no lease; {purpose} are unavailable, trying again"
+                        );
+                    }
+                    sleep(RETRY_DELAY).await;
+                    continue;
+                }
+            };
+            has_lost_data |= known_epoch.replace(epoch).is_some_and(|known| known != epoch);
+            if has_lost_data {
+                tracing::warn!(
+                    "the broker may have lost its leases; {purpose} pause for {LEASE_DURATION:?}, until all are over"
+                );
+                claims_from = Instant::now() + LEASE_DURATION;
+            }
+            let lease = Arc::new(Lease::new(id, sent_at, claims_from));
+            *self.state.lock() = LeaseState::Holding(lease.clone());
+            if outage.take().is_some() {
+                tracing::warn!("this node has a lease for {purpose} again");
+            }
+            self.has_had_lease.store(true, Ordering::Relaxed);
+            has_lost_data = tokio::select! {
+                biased;
+                end = self.renew(&lease, &mut outage) => end == LeaseEnd::Forgotten,
+                never = wake_in_doubt(&lease, &wake) => match never {},
+            };
+            lease.give_up();
+            wake(&lease);
+            self.end(&lease).await;
+        }
+    }
+
+    /// Renews `lease` until it is no longer valid. If the renewals have failed, this logs the last error, and records
+    /// it as the first cause of the `outage`.
+    async fn renew(&self, lease: &Lease, outage: &mut Option<OutageCauses>) -> LeaseEnd {
+        let purpose = self.purpose;
+        let mut next = Instant::now() + LEASE_RENEWAL_INTERVAL;
+        let mut error = "this process was paused or blocked".to_owned();
+        loop {
+            sleep_until(next.min(lease.serves_until())).await;
+            if !lease.serves() {
+                break;
+            }
+            let sent_at = Instant::now();
+            match timeout_at(lease.serves_until(), self.request_if_connected(|| self.leases.renew(lease.id))).await {
+                Ok(Ok(true)) => {
+                    lease.note_renewal(sent_at);
+                    next = sent_at + LEASE_RENEWAL_INTERVAL;
+                }
+                Ok(Ok(false)) if !lease.serves() => break,
+                Ok(Ok(false)) => {
+                    tracing::warn!("the broker has lost the lease of this node; its {purpose} end");
+                    return LeaseEnd::Forgotten;
+                }
+                Ok(Err(failure)) => {
+                    next = Instant::now() + RETRY_DELAY;
+                    error = failure;
+                }
+                Err(_) => break,
+            }
+        }
+        if Instant::now() >= lease.serves_until() {
+            tracing::error!(error, "this node has not renewed its lease in time; its {purpose} end");
+            outage.get_or_insert_default().admit(&error, Instant::now().into());
+            *self.state.lock() = LeaseState::BrokerAway;
+        }
+        LeaseEnd::Over
+    }
+
+    /// Ends a lease that was given up, once its rooms are saved.
+    async fn end(&self, lease: &Lease) {
+        let _ = timeout_at(lease.over_at(), lease.unused()).await;
+        // If the request fails, the lease expires at the broker anyway.
+        let _ = request(self.leases.end(lease.id)).await;
+    }
+
+    /// The leases may have a connection of their own. But a node that other nodes cannot reach must neither keep its
+    /// rooms nor report who is online.
+    async fn request_if_connected<T, F>(&self, call: impl FnOnce() -> F) -> Result<T, String>
+    where
+        F: Future<Output = Result<T, AdapterError>>,
+    {
+        if self.adapter.is_connected() { request(call()).await } else { Err("the broker cannot be reached".into()) }
+    }
+}
+
+impl Health for LeaseKeeper {
+    fn has_been_ready(&self) -> bool {
+        self.has_had_lease.load(Ordering::Relaxed)
+    }
+
+    fn is_refused(&self) -> bool {
+        matches!(self.state(), LeaseState::BrokerAway)
+    }
+}
+
+async fn request<T>(call: impl Future<Output = Result<T, AdapterError>>) -> Result<T, String> {
+    match timeout(LEASE_REQUEST_TIMEOUT, call).await {
+        Ok(answer) => answer.map_err(|error| format!("{error:?}")),
+        Err(_) => Err(format!("no answer within {LEASE_REQUEST_TIMEOUT:?}")),
+    }
+}
+
+/// Calls `wake` whenever a renewal is overdue, so that rooms save their changes before the lease expires.
+async fn wake_in_doubt(lease: &Lease, wake: impl Fn(&Lease)) -> Infallible {
+    loop {
+        let from = lease.in_doubt_from();
+        sleep_until(from).await;
+        if lease.is_in_doubt() {
+            wake(lease);
+        }
+        // Waits for the next successful renewal. Polling `is_in_doubt` could miss it: after a slow renewal, that
+        // function is `false` for only a moment.
+        while lease.in_doubt_from() == from {
+            sleep(RETRY_DELAY).await;
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Runs an [`OnlineNode`]: gives it ticks and messages, sends its output, and calls the reporter.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use wingbeat_base::{LogThrottle, warn_throttled};
+use wingbeat_transport::{TaskGuard, Workers};
+
+use super::calls::ReportAttempt;
+use super::link::OnlineLink;
+use super::node::{OnlineNode, Standing};
+use super::output::OnlineNotice;
+use super::{OnlineService, Retry, reporter};
+use crate::history::now;
+use crate::presence::PresenceKey;
+use crate::telemetry::Telemetry;
+use crate::times::ONLINE_TICK;
+
+/// How long a shutdown waits for calls of the reporter, and then for the broker.
+const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// Divides the time that a shutdown has left. The wait for the reporter and the wait for the broker each get at most
+/// one share.
+const LEAVE_SHARES: u32 = 3;
+
+/// The time between two warnings that the queue is full.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// The arguments of [`OnlineNode::list`], and the channel for its result.
+pub(super) struct ListRequest {
+    pub(super) after: Option<String>,
+    pub(super) count: usize,
+    pub(super) answer: oneshot::Sender<Option<Vec<PresenceKey>>>,
+}
+
+/// Does the IO of online reports; see the [module](self).
+pub(super) struct OnlineDriver {
+    service: Arc<OnlineService>,
+    node: OnlineNode,
+    telemetry: Arc<Telemetry>,
+    calls: JoinSet<(ReportAttempt, Result<(), Retry>)>,
+    full_log: LogThrottle,
+}
+
+impl OnlineDriver {
+    pub(super) fn new(service: Arc<OnlineService>, node: OnlineNode, telemetry: Arc<Telemetry>) -> Self {
+        Self { service, node, telemetry, calls: JoinSet::new(), full_log: LogThrottle::new(WARN_EVERY) }
+    }
+
+    /// Runs until a shutdown has closed all connections, and then hands over to the other nodes. The guard makes the
+    /// shutdown wait for that.
+    pub(super) async fn run(mut self, requests: mpsc::Receiver<ListRequest>, workers: Workers, _guard: TaskGuard) {
+        let service = self.service.clone();
+        let elect = async {
+            let Some(OnlineLink { election, .. }) = service.link.get() else { return pending().await };
+            tokio::join!(election.keeper.keep(|_| {}), election.run())
+        };
+        tokio::select! {
+            biased;
+            () = workers.closed() => {}
+            _ = elect => {}
+            _ = self.serve(requests, &workers) => {}
+        }
+        let patience = LEAVE_PATIENCE.min(workers.time_left() / LEAVE_SHARES);
+        self.handle_tick();
+        let _ = timeout(patience, self.finish_calls()).await;
+        self.calls.abort_all();
+        // Another node that shuts down may have sent its queued reports meanwhile, which this node must pass on.
+        self.receive();
+        self.node.say_goodbye();
+        self.send();
+        if let Some(link) = service.link.get().filter(|link| link.is_connected()) {
+            let _ = timeout(patience, link.election.keeper.resign()).await;
+        }
+    }
+
+    async fn serve(&mut self, mut requests: mpsc::Receiver<ListRequest>, workers: &Workers) -> Infallible {
+        let mut ticks = interval(ONLINE_TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                biased;
+                _ = ticks.tick() => {
+                    self.handle_tick();
+                    self.confirm().await;
+                }
+                // Panics are caught, so an error means that the runtime shuts down.
+                Some(Ok((attempt, result))) = self.calls.join_next() => self.node.handle_result(attempt, result, now()),
+                Some(ListRequest { after, count, answer }) = requests.recv() => {
+                    let _ = answer.send(self.node.list(after.as_deref(), count));
+                }
+            }
+            // Near the end of a drain, only the last node starts calls. The shutdown might not wait the whole
+            // `LEAVE_PATIENCE` for a call, and the next reporting node would repeat a call that is cancelled.
+            if self.node.is_alone() || !workers.must_end_within(LEAVE_SHARES * LEAVE_PATIENCE) {
+                self.start_calls();
+            }
+        }
+    }
+
+    /// Waits for the running calls of the reporter, so that the next reporting node does not repeat them. The last node
+    /// of the cluster also starts the calls that are due.
+    async fn finish_calls(&mut self) {
+        loop {
+            if self.node.is_alone() {
+                self.confirm().await;
+                self.start_calls();
+            }
+            let Some(Ok((attempt, result))) = self.calls.join_next().await else { return };
+            self.node.handle_result(attempt, result, now());
+        }
+    }
+
+    fn handle_tick(&mut self) {
+        let term = self.node.term();
+        self.receive();
+        let mut changes = self.service.sockets.take_changes();
+        // A drain sends the users to the next server, which may be running already. Without a broker, this node cannot
+        // see them arrive, and its "offline" would overwrite the "online" of that server.
+        if self.service.link.get().is_none() && self.telemetry.is_draining() {
+            changes.retain(|_, is_connected| *is_connected);
+        }
+        self.node.handle_tick(changes, self.standing(), now());
+        if self.node.term() != term {
+            self.calls = JoinSet::new();
+        }
+        if let Some(link) = self.service.link.get() {
+            *link.election.candidate.lock() = self.node.candidate();
+        }
+        self.service.is_ready.store(self.node.is_ready, Ordering::Relaxed);
+        self.send();
+    }
+
+    fn receive(&mut self) {
+        let Some(link) = self.service.link.get() else { return };
+        self.node.output.max_message_bytes = link.max_message_bytes();
+        for envelope in link.inbox.lock().take_waiting() {
+            if let Err(error) = self.node.handle_message(envelope.origin(), envelope.payload()) {
+                warn_throttled!(node = envelope.origin(), error, "ignoring a message about who is online");
+            }
+        }
+    }
+
+    fn send(&mut self) {
+        for (to, message) in self.node.take_messages() {
+            self.service.link.get().inspect(|link| link.send(to.as_deref(), message.borrow()));
+        }
+        for notice in self.node.output.notices.drain(..) {
+            match notice {
+                OnlineNotice::Reporting => tracing::info!("{notice}"),
+                OnlineNotice::QueueFull(_) if self.full_log.admit().is_none() => {}
+                _ => tracing::warn!("{notice}"),
+            }
+        }
+    }
+
+    /// Allows the calls for the queued changes, once the broker has these changes. Cancel-safe.
+    async fn confirm(&mut self) {
+        self.send();
+        match self.service.link.get() {
+            Some(link) if !self.node.awaits_confirmation() || !link.confirm_sent().await => {}
+            _ => self.node.handle_confirmed(),
+        }
+    }
+
+    fn start_calls(&mut self) {
+        let max_calls = self.service.reporter.max_calls();
+        while let Some((attempt, change)) = self.node.poll_call(self.standing(), max_calls, now()) {
+            let service = self.service.clone();
+            self.calls.spawn(async move { (attempt, reporter::call(&*service.reporter, &change).await) });
+        }
+    }
+
+    /// Without an adapter, this node has always won the election.
+    fn standing(&self) -> Standing {
+        self.service.link.get().map_or(Standing { lease: Some(0), generation: Some(1) }, OnlineLink::standing)
+    }
+}

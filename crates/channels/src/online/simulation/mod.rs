@@ -1,0 +1,85 @@
+//! Runs the state machines of up to four nodes through deploys, crashes and outages, on a network that delays and loses
+//! messages. Users come, go and move meanwhile, and the backend is slow or fails.
+//!
+//! `ONLINE_SEED=n` runs only the schedule with this seed, and `ONLINE_SCHEDULES=n` runs n schedules. Each [`OnlineBug`]
+//! breaks a rule on purpose, and the simulation must notice it.
+
+mod backend;
+mod script;
+mod world;
+
+use std::cell::Cell;
+
+const SCHEDULES: u64 = 200;
+
+/// What the manual promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnlineRule {
+    /// The reports of a user come one at a time, and alternate between online and offline.
+    Order,
+    /// Only a failure repeats a report, which then has the same key.
+    Once,
+    /// A user is reported offline only after `offline_after` without a socket that other nodes could see.
+    Absence,
+    /// Only a failure hides a visit.
+    Visit,
+    /// After each incident, the backend and the list of each node come to have exactly the connected users.
+    Truth,
+}
+
+/// A rule, and how it was broken.
+type Broken = (OnlineRule, String);
+
+/// A mistake that `planted!` switches on in the server's code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnlineBug {
+    /// A node reports a user offline without waiting for the messages of the other nodes.
+    IgnoresLateNodes,
+    /// After an outage, a node does not give the other nodes time to return.
+    HurriesAfterOutage,
+    /// A node applies an update of the ledger although it has missed the one before.
+    IgnoresLostUpdate,
+}
+
+thread_local! {
+    static PLANTED: Cell<Option<OnlineBug>> = const { Cell::new(None) };
+}
+
+impl OnlineBug {
+    pub(super) fn is_planted(self) -> bool {
+        PLANTED.get() == Some(self)
+    }
+}
+
+fn number(variable: &str) -> Option<u64> {
+    Some(std::env::var(variable).ok()?.parse().expect("a number"))
+}
+
+#[test]
+fn no_schedule_breaks_a_rule() {
+    let seeds = number("ONLINE_SEED").map_or(0..number("ONLINE_SCHEDULES").unwrap_or(SCHEDULES), |it| it..it + 1);
+    let failure = |seed| script::run(seed).err().map(|(rule, how)| format!("ONLINE_SEED={seed}: {rule:?}: {how}"));
+    let failures: Vec<_> = seeds.filter_map(failure).collect();
+    assert!(failures.is_empty(), "{} schedules fail:\n{}", failures.len(), failures.join("\n"));
+}
+
+#[test]
+fn each_planted_bug_is_noticed() {
+    for (bug, rule) in [
+        (OnlineBug::IgnoresLateNodes, OnlineRule::Absence),
+        (OnlineBug::HurriesAfterOutage, OnlineRule::Absence),
+        (OnlineBug::IgnoresLostUpdate, OnlineRule::Truth),
+    ] {
+        PLANTED.set(Some(bug));
+        let found = (0..2_000).find(|seed| script::run(*seed).is_err_and(|(broken, _)| broken == rule));
+        PLANTED.set(None);
+        let seed = found.unwrap_or_else(|| panic!("{bug:?} does not break {rule:?} in any schedule"));
+        script::run(seed).expect("the schedule breaks no rule without the bug");
+    }
+}
+
+#[test]
+fn a_schedule_repeats_itself_from_its_seed() {
+    assert!((0..10).all(|seed| script::run(seed) == script::run(seed)));
+    assert_ne!(script::run(0), script::run(1));
+}

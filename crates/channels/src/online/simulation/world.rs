@@ -1,0 +1,287 @@
+//! What surrounds the state machines: the clock, the network, the broker's leases, and the calls of the backend.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use wingbeat_base::SeededRandom;
+use wingbeat_phoenix::Payload;
+
+use super::backend::Backend;
+use super::{Broken, OnlineRule};
+use crate::history::Moment;
+use crate::online::Retry;
+use crate::online::calls::ReportCall;
+use crate::online::link::CONFIRM_TIMEOUT;
+use crate::online::node::{OnlineNode, Standing};
+use crate::online::sockets::{OnlineSocket, Sockets};
+use crate::presence::Replica;
+use crate::times::{LEASE_DURATION, LEASE_IN_DOUBT, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ONLINE_TICK};
+
+pub(super) type Millis = u64;
+
+pub(super) const STEP: Millis = 50;
+pub(super) const OFFLINE_AFTER: Millis = 2_000;
+
+/// So small that a copy of the ledger has several parts.
+const MAX_MESSAGE_BYTES: usize = 600;
+const MAX_CALLS: usize = 4;
+
+thread_local! {
+    static RANDOM: RefCell<SeededRandom> = const { RefCell::new(SeededRandom::new(0)) };
+}
+
+pub(super) fn within(range: Range<u64>) -> u64 {
+    RANDOM.with_borrow_mut(|random| random.within(range))
+}
+
+pub(super) fn chance(percent: u64) -> bool {
+    within(0..100) < percent
+}
+
+fn random() -> u64 {
+    RANDOM.with_borrow_mut(SeededRandom::next_u64)
+}
+
+const fn ms(duration: Duration) -> Millis {
+    duration.as_millis() as Millis
+}
+
+pub(super) struct World {
+    pub(super) now: Millis,
+    pub(super) nodes: Vec<Node>,
+    pub(super) backend: Backend,
+    /// The shares of the backend's calls that fail, and of the messages that are lost, in percent.
+    pub(super) failing_calls: u64,
+    pub(super) lost_messages: u64,
+    /// The lease that has won the election, and when it expires.
+    winner: Option<(u64, Millis)>,
+    begun_at: Instant,
+}
+
+pub(super) struct Node {
+    name: Arc<str>,
+    pub(super) state: OnlineNode,
+    pub(super) sockets: Arc<Sockets>,
+    pub(super) open: Vec<(&'static str, OnlineSocket)>,
+    /// Until then, the node has no connection to the broker.
+    pub(super) cut_until: Millis,
+    /// Until then, its messages wait on their way to the broker, while its lease is renewed.
+    pub(super) stalled_until: Millis,
+    pub(super) phase: Phase,
+    /// Messages with the time at which they reach the broker, or this node.
+    sent: VecDeque<(Millis, Rc<Message>)>,
+    inbox: VecDeque<(Millis, Rc<Message>)>,
+    tick_at: Millis,
+    /// While the node waits for the broker's confirmation: when it gives up.
+    confirms_until: Option<Millis>,
+    calls: Vec<(Millis, ReportCall, Result<(), Retry>)>,
+    lease: Option<HeldLease>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    Serving,
+    /// A drain has closed the connections.
+    Closed,
+    FinishingCalls,
+    /// The goodbye is on its way.
+    Gone,
+}
+
+struct Message {
+    from: Arc<str>,
+    to: Option<Arc<str>>,
+    payload: Payload,
+}
+
+#[derive(Clone, Copy)]
+struct HeldLease {
+    id: u64,
+    renewed_at: Millis,
+    generation: Option<u64>,
+    is_lost: bool,
+}
+
+impl World {
+    pub(super) fn new(seed: u64) -> Self {
+        RANDOM.set(SeededRandom::new(seed));
+        let backend = Backend::default();
+        Self {
+            now: 0,
+            nodes: Vec::new(),
+            backend,
+            failing_calls: 0,
+            lost_messages: 0,
+            winner: None,
+            begun_at: Instant::now(),
+        }
+    }
+
+    pub(super) fn start_node(&mut self) {
+        let replica = Replica::new(&format!("{:x}", random()), self.now);
+        let mut state = OnlineNode::new(replica.clone(), Duration::from_millis(OFFLINE_AFTER), true, random);
+        state.output.max_message_bytes = MAX_MESSAGE_BYTES;
+        self.nodes.push(Node {
+            name: replica.name,
+            state,
+            sockets: Arc::default(),
+            open: Vec::new(),
+            cut_until: 0,
+            stalled_until: 0,
+            phase: Phase::Serving,
+            sent: VecDeque::new(),
+            inbox: VecDeque::new(),
+            tick_at: self.now + within(0..ms(ONLINE_TICK)),
+            confirms_until: None,
+            calls: Vec::new(),
+            lease: None,
+        });
+    }
+
+    pub(super) fn lose_leases(&mut self) {
+        self.winner = None;
+        self.nodes.iter_mut().flat_map(|node| &mut node.lease).for_each(|lease| lease.is_lost = true);
+    }
+
+    /// Advances the time by one [`STEP`].
+    pub(super) fn step(&mut self) -> Result<(), Broken> {
+        self.now += STEP;
+        let time = Duration::from_millis(self.now);
+        let moment = Moment { instant: self.begun_at + time, wall: UNIX_EPOCH + time };
+        for index in 0..self.nodes.len() {
+            self.carry_messages(index);
+            self.serve_lease(index);
+            if self.nodes[index].run(self.now, moment) {
+                self.start_calls(index, moment)?;
+            }
+        }
+        self.nodes.retain(|node| node.phase != Phase::Gone || node.lease.is_some() || !node.sent.is_empty());
+        Ok(())
+    }
+
+    fn carry_messages(&mut self, index: usize) {
+        let now = self.now;
+        while let sender = &mut self.nodes[index]
+            && sender.sent.front().is_some_and(|(at, _)| now >= sender.stalled_until.max(*at))
+        {
+            let (_, message) = sender.sent.pop_front().unwrap();
+            let is_connected = now >= sender.cut_until;
+            for node in &mut self.nodes {
+                let is_receiver = message.to.as_ref().map_or(node.name != message.from, |to| *to == node.name);
+                if is_receiver && is_connected && now >= node.cut_until && !chance(self.lost_messages) {
+                    node.inbox.push_back((now + within(0..60), message.clone()));
+                }
+            }
+        }
+    }
+
+    /// Plays the broker's part in the node's lease and its election.
+    fn serve_lease(&mut self, index: usize) {
+        let now = self.now;
+        let node = &mut self.nodes[index];
+        if node.phase == Phase::Gone {
+            // The end of the lease can overtake the goodbye.
+            let ended = node.lease.take();
+            self.winner.take_if(|(id, _)| ended.is_some_and(|lease| lease.id == *id));
+            return;
+        }
+        if now < node.cut_until || node.lease.is_some_and(|it| now < it.renewed_at + ms(LEASE_RENEWAL_INTERVAL)) {
+            return;
+        }
+        node.lease.take_if(|lease| lease.is_lost || now >= lease.renewed_at + ms(LEASE_SERVES));
+        let lease =
+            node.lease.get_or_insert(HeldLease { id: random(), renewed_at: now, generation: None, is_lost: false });
+        lease.renewed_at = now;
+        if node.state.candidate() == Some(lease.id) && self.winner.is_none_or(|(_, end)| now >= end) {
+            lease.generation = Some(now * 1_000);
+        }
+        if lease.generation.is_some() {
+            self.winner = Some((lease.id, now + ms(LEASE_DURATION)));
+        }
+    }
+
+    fn start_calls(&mut self, index: usize, moment: Moment) -> Result<(), Broken> {
+        let standing = self.nodes[index].standing(self.now);
+        while let Some((attempt, change)) = self.nodes[index].state.poll_call(standing, MAX_CALLS, moment) {
+            if self.nodes.iter().flat_map(|node| &node.calls).any(|(_, (_, other), _)| other.id() == change.id()) {
+                return Err((OnlineRule::Order, format!("{change:?} comes during another call")));
+            }
+            let result =
+                if chance(self.failing_calls) { Err(Retry::new()) } else { Ok(self.backend.accept(&change)?) };
+            self.nodes[index].calls.push((self.now + within(0..600), (attempt, change), result));
+        }
+        Ok(())
+    }
+}
+
+impl Node {
+    fn standing(&self, now: Millis) -> Standing {
+        let renewed_within = |time| self.lease.filter(|lease| now < lease.renewed_at + ms(time));
+        Standing {
+            lease: renewed_within(LEASE_IN_DOUBT).filter(|_| now >= self.cut_until).map(|lease| lease.id),
+            generation: renewed_within(LEASE_SERVES).and_then(|lease| lease.generation),
+        }
+    }
+
+    /// Gives the state machine the input that is due. Returns whether it may start calls.
+    fn run(&mut self, now: Millis, moment: Moment) -> bool {
+        match self.confirms_until {
+            Some(until) if now >= until || now < self.cut_until => {}
+            Some(_) if self.sent.is_empty() => self.state.handle_confirmed(),
+            Some(_) => return false,
+            None => {}
+        }
+        if self.confirms_until.take().is_some() {
+            return self.phase == Phase::Serving;
+        }
+        for (_, (attempt, _), result) in self.calls.extract_if(.., |(end, ..)| now >= *end) {
+            self.state.handle_result(attempt, result, moment);
+        }
+        match self.phase {
+            Phase::Serving if now >= self.tick_at => {
+                self.tick(now, moment);
+                self.confirms_until = self.state.awaits_confirmation().then_some(now + ms(CONFIRM_TIMEOUT));
+            }
+            Phase::Closed => {
+                self.tick(now, moment);
+                self.phase = Phase::FinishingCalls;
+            }
+            Phase::FinishingCalls if self.calls.is_empty() => {
+                self.receive(now);
+                self.state.say_goodbye();
+                self.send(now);
+                self.phase = Phase::Gone;
+            }
+            _ => {}
+        }
+        self.phase == Phase::Serving && self.confirms_until.is_none()
+    }
+
+    fn tick(&mut self, now: Millis, moment: Moment) {
+        let term = self.state.term();
+        self.tick_at = now + ms(ONLINE_TICK);
+        self.receive(now);
+        self.state.handle_tick(self.sockets.take_changes(), self.standing(now), moment);
+        if self.state.term() != term {
+            self.calls.clear();
+        }
+        self.send(now);
+    }
+
+    fn receive(&mut self, now: Millis) {
+        while self.inbox.front().is_some_and(|(at, _)| now >= *at) {
+            let (_, message) = self.inbox.pop_front().unwrap();
+            self.state.handle_message(&message.from, &message.payload).expect("a valid message");
+        }
+    }
+
+    fn send(&mut self, now: Millis) {
+        for (to, payload) in self.state.take_messages().into_iter().filter(|_| now >= self.cut_until) {
+            self.sent.push_back((now + within(0..60), Rc::new(Message { from: self.name.clone(), to, payload })));
+        }
+    }
+}
