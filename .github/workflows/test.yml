@@ -85,7 +85,7 @@ jobs:
           cargo test --locked --no-fail-fast
           -p wingbeat-websocket -p wingbeat-phoenix -p wingbeat-transport -p wingbeat-channels -p wingbeat-client
           -p wingbeat-channels-client -p wingbeat-inspector -p wingbeat-rooms -p wingbeat-supabase -p wingbeat
-          -p wingbeat-base -p wingbeat-jwt -p wingbeat-chat
+          -p wingbeat-base -p wingbeat-token -p wingbeat-jwt -p wingbeat-chat
       - run: cargo test --locked -p wingbeat-cli --bins
       - name: Create a project, and run its tests
         shell: bash

@@ -42,8 +42,8 @@ mod network;
 #[path = "../../crates/transport/src/mount/proxy_protocol.rs"]
 mod proxy_protocol;
 
-// Private files of the channels crate: the requests of the HTTP API, the envelopes between nodes, and the Erlang terms
-// in tokens.
+// Private files of the crates `channels` and `token`: the requests of the HTTP API, the envelopes between nodes, and
+// the Erlang terms in tokens.
 #[rustfmt::skip]
 #[allow(dead_code, unreachable_pub)]
 #[path = "../../crates/channels/src/api/request.rs"]
@@ -54,7 +54,7 @@ mod api_request;
 mod pubsub_envelope;
 #[rustfmt::skip]
 #[allow(dead_code, unused_imports, unreachable_pub)]
-#[path = "../../crates/channels/src/etf/mod.rs"]
+#[path = "../../crates/token/src/etf/mod.rs"]
 mod etf;
 
 // Private files of the Redis adapter and the engine crate: the packets of Phoenix nodes, and the packets of envelopes

@@ -2,8 +2,8 @@
 //! encodes to the same packet. The changes in a message of `Phoenix.Tracker` are in the order that our code relies on.
 
 use serde_json::value::RawValue;
-use wingbeat_channels::etf::Term;
 use wingbeat_phoenix::{Payload, PayloadRef};
+use wingbeat_token::hooks::etf::Term;
 
 use crate::phoenix_format::{BridgeError, PhoenixBroadcast, PhoenixPacket, StructFields, encode_broadcast, open};
 use crate::tracker_message::{TrackerBody, TrackerMessage, TrackerReplica};

@@ -23,6 +23,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "wingbeat-base", imports: &[], never: &["mio", "http", "hyper", "serde", "serde_json"] },
     CrateRules { name: "wingbeat-websocket", imports: &[], never: &["serde", "serde_json", "axum"] },
     CrateRules { name: "wingbeat-phoenix", imports: &[], never: &["http", "httparse", "axum"] },
+    CrateRules { name: "wingbeat-token", imports: &["wingbeat-base"], never: &["mio", "http", "hyper", "axum"] },
     CrateRules {
         name: "wingbeat-transport",
         imports: &["wingbeat-base", "wingbeat-websocket"],
@@ -30,7 +31,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-channels",
-        imports: &["wingbeat-base", "wingbeat-transport", "wingbeat-phoenix", "wingbeat-websocket"],
+        imports: &["wingbeat-base", "wingbeat-token", "wingbeat-transport", "wingbeat-phoenix", "wingbeat-websocket"],
         never: &["mio", "clap"],
     },
     CrateRules {
@@ -60,7 +61,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-redis",
-        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-phoenix"],
+        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-phoenix", "wingbeat-token"],
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
@@ -153,7 +154,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
         "reason.rs",
         "serializers.rs",
     ],
-    &["etf", "long_poll", "over_http", "refusal.rs", "sse", "telemetry", "token"],
+    &["long_poll", "over_http", "refusal.rs", "sse", "telemetry"],
     &["delivery"],
     &["history"],
     &["worker"],

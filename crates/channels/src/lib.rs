@@ -37,7 +37,7 @@
 //! history               broadcasts for clients that were away
 //! delivery              the members of topics on this node
 //! long_poll, sse        the transports without a WebSocket; `over_http` has what they share
-//! telemetry, limits, serializers, token
+//! telemetry, limits, serializers
 //! ```
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -53,8 +53,6 @@ mod delivery;
 mod endpoint;
 mod envelope;
 mod error;
-#[doc(hidden)]
-pub mod etf;
 mod handle;
 mod header_parts;
 mod history;
@@ -80,7 +78,6 @@ mod sse;
 mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;
-pub mod token;
 #[cfg(feature = "typescript")]
 pub mod typescript;
 mod worker;
@@ -117,4 +114,5 @@ pub use telemetry::{
 };
 pub use tracing::Level;
 pub use wingbeat_phoenix::{IntoPayload, Msgpack, Payload, PayloadError, RawEvent, Serializer, Topic, V1Json, V2Json};
+pub use wingbeat_token as token;
 pub use wingbeat_transport::{CheckOrigin, ConnectionId, DeflateConfig, NotFound, OriginPattern, not_found};

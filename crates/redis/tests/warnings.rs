@@ -9,13 +9,13 @@ use std::sync::LazyLock;
 use serde_json::json;
 use tokio::time::timeout;
 use tracing::Level;
-use wingbeat_channels::etf::{self, Term};
 use wingbeat_channels::pubsub::{Adapter as _, BroadcastError};
 use wingbeat_channels::{Config, Endpoint, History, not_found};
 use wingbeat_engine::TopicKey;
 use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_redis::{Phoenix, Redis, Routing};
 use wingbeat_testkit::{LogBuffer, PATIENCE, eventually_async};
+use wingbeat_token::hooks::etf::{self, Term};
 
 use crate::node::{Node, host_and_port, run, says, with_hello};
 

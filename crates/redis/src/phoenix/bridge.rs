@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use redis::aio::ConnectionLike;
-use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedPresences;
 use wingbeat_channels::pubsub::Inbound;
 use wingbeat_engine::{Cluster, Engine, Fault, Link};
 use wingbeat_phoenix::PayloadRef;
+use wingbeat_token::hooks::etf::Term;
 
 use super::Phoenix;
 use super::drops::{DropThrottles, shown};

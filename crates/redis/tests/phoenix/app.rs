@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 use tokio::time::timeout;
-use wingbeat_channels::etf::{self, Term};
 use wingbeat_channels::*;
 use wingbeat_client::{ConnectOptions, Message, OwnedMessage, WebSocket};
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::{Phoenix, Redis};
 use wingbeat_testkit::PATIENCE;
+use wingbeat_token::hooks::etf::{self, Term};
 
 pub(super) const CHANNEL: &str = "phx:Elixir.MyApp.PubSub.Adapter";
 

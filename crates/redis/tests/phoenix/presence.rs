@@ -4,13 +4,13 @@
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use wingbeat_channels::etf::{Term, encode};
 use wingbeat_channels::presence::{PresenceDiff, PresenceOptions, Presences, ReplicationOptions, Tracker};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_client::CloseCode;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::{Phoenix, Redis};
 use wingbeat_testkit::{PATIENCE, eventually_async};
+use wingbeat_token::hooks::etf::{Term, encode};
 
 use super::app::{Wire, unhex};
 

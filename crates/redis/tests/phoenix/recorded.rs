@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
-use wingbeat_channels::etf::Term;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::{Phoenix, Redis};
+use wingbeat_token::hooks::etf::Term;
 
 use super::app::{App, CHANNEL, Client, Wire, adapter, broadcast, dispatched, empty, unhex};
 use crate::node::Node;

@@ -1,8 +1,8 @@
 //! The message of an endpoint's broadcast: the struct `Phoenix.Socket.Broadcast`, with a topic, an event and a payload.
 
 use serde_json::value::RawValue;
-use wingbeat_channels::etf::{Limits, Reader, Term};
 use wingbeat_phoenix::{Payload, PayloadRef, events};
+use wingbeat_token::hooks::etf::{Limits, Reader, Term};
 
 use super::from_json::from_json;
 use super::packet::{self, NAMES, PacketMode, PhoenixPacket};

@@ -1,6 +1,6 @@
 //! Converts numbers of any size between decimal digits and terms.
 
-use wingbeat_channels::etf::Term;
+use wingbeat_token::hooks::etf::Term;
 
 use super::{BridgeError, MAX_DIGITS};
 

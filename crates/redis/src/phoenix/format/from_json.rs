@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
-use wingbeat_channels::etf::Term;
+use wingbeat_token::hooks::etf::Term;
 
 use super::{BridgeError, MAX_DEPTH, digits};
 

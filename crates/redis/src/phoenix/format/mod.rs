@@ -12,7 +12,7 @@ pub(crate) use broadcast::{PhoenixBroadcast, encode_broadcast};
 pub(crate) use from_json::from_json;
 pub(crate) use packet::{PacketMode, PhoenixPacket, encode, open};
 pub(crate) use to_json::{StructFields, to_json};
-use wingbeat_channels::etf::DecodeError;
+use wingbeat_token::hooks::etf::DecodeError;
 
 /// How deep a payload may nest. The conversions are recursive, so the limit protects the stack.
 pub(crate) const MAX_DEPTH: usize = 256;

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use wingbeat_channels::etf::{self, Limits, Reader, Term};
+use wingbeat_token::hooks::etf::{self, Limits, Reader, Term};
 
 use super::BridgeError;
 

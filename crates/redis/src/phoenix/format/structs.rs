@@ -1,6 +1,6 @@
 //! The structs that Jason encodes by itself: dates and times as ISO 8601, decimals as strings, and ordered objects.
 
-use wingbeat_channels::etf::Term;
+use wingbeat_token::hooks::etf::Term;
 
 use super::{BridgeError, MAX_DIGITS, digits};
 

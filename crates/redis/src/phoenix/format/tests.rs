@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use serde_json::value::RawValue;
-use wingbeat_channels::etf::Term;
 use wingbeat_phoenix::{Payload, PayloadRef};
+use wingbeat_token::hooks::etf::Term;
 
 use super::from_json::from_json;
 use super::to_json::to_json;

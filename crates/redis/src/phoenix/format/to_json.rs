@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::io::Write as _;
 
-use wingbeat_channels::etf::Term;
+use wingbeat_token::hooks::etf::Term;
 
 use super::{BridgeError, digits, structs};
 

@@ -1,7 +1,7 @@
 //! The keys of a meta that Phoenix gets as atoms. Erlang never frees an atom, so only the application can choose these
 //! keys. A client never can.
 
-use wingbeat_channels::etf::Term;
+use wingbeat_token::hooks::etf::Term;
 
 use super::convert::{PHX_REF, PHX_REF_PREV};
 use crate::phoenix::drops::shown;

@@ -2,8 +2,8 @@
 //! presences of the same message are still used. This file does no IO.
 
 use serde_json::value::RawValue;
-use wingbeat_channels::etf::{Limits, Reader, Term};
 use wingbeat_channels::hooks::SharedPresence;
+use wingbeat_token::hooks::etf::{Limits, Reader, Term};
 
 use super::message::TrackerEntry;
 use super::{AtomKeys, check_topic};

@@ -4,8 +4,8 @@
 use std::mem::take;
 use std::time::Duration;
 
-use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedChanges;
+use wingbeat_token::hooks::etf::Term;
 
 use super::AtomKeys;
 use super::convert::SkippedPresence;

@@ -4,7 +4,7 @@
 //! A Tracker also repeats the entries and removals of other replicas. The reader skips them: each replica is the only
 //! source of its own entries. The fuzzer compiles this file alone, so it imports nothing else of this crate.
 
-use wingbeat_channels::etf::{Limits, Reader, Term};
+use wingbeat_token::hooks::etf::{Limits, Reader, Term};
 
 /// The Elixir struct in which a Tracker sends a whole state or a delta.
 pub(super) const STATE: &str = "Elixir.Phoenix.Tracker.State";

@@ -20,9 +20,9 @@ use std::sync::mpsc::{self, Receiver, SyncSender, TrySendError};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedPresences;
 use wingbeat_engine::{Engine, Link};
+use wingbeat_token::hooks::etf::Term;
 
 pub(super) use self::atom_keys::AtomKeys;
 use super::format::{BridgeError, PhoenixPacket, StructFields};

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use wingbeat_channels::etf::{Term, encode};
 use wingbeat_channels::hooks::{SharedChanges, SharedPresence};
+use wingbeat_token::hooks::etf::{Term, encode};
 
 use super::AtomKeys;
 use super::convert::{self, SkippedPresence};

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use wingbeat_base::random_u64;
-use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedPresences;
 use wingbeat_engine::{Engine, Link};
+use wingbeat_token::hooks::etf::Term;
 
 use super::convert::SkippedPresence;
 use super::machine::{TrackerDestination, TrackerMachine, TrackerOutput, TrackerWarning};

@@ -1,6 +1,6 @@
 //! The reader and the writer of terms, against a real Erlang.
 
-use wingbeat_channels::etf::{Limits, Reader, Term, encode, open};
+use wingbeat_token::hooks::etf::{Limits, Reader, Term, encode, open};
 
 use super::{assert_decodes, binary, run};
 use crate::phoenix::app::unhex;

@@ -9,8 +9,8 @@ mod schedules;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use wingbeat_channels::etf::{Limits, Reader, Term, encode};
 use wingbeat_channels::hooks::{SharedChanges, SharedPresence};
+use wingbeat_token::hooks::etf::{Limits, Reader, Term, encode};
 
 use super::AtomKeys;
 use super::machine::{TrackerDestination, TrackerMachine, TrackerOutput, TrackerWarning};

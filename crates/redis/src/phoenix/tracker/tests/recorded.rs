@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed};
 use serde_json::{Value, json};
-use wingbeat_channels::etf::{Term, encode};
 use wingbeat_channels::hooks::{SharedChanges, SharedPresence};
+use wingbeat_token::hooks::etf::{Term, encode};
 
 use super::super::message::{TrackerMessage, TrackerReplica};
 use super::super::own::OwnReplica;

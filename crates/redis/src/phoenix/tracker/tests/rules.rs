@@ -3,7 +3,7 @@
 use std::mem::take;
 use std::time::Duration;
 
-use wingbeat_channels::etf::{Term, encode};
+use wingbeat_token::hooks::etf::{Term, encode};
 
 use super::super::convert::SkippedPresence;
 use super::super::machine::MAX_PEERS;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
-use wingbeat_channels::etf::Term;
+use wingbeat_token::hooks::etf::Term;
 
 use super::model::{ModelTracker, PERIOD};
 use super::{TestReplica, TrackerDestination, kind, presence};

@@ -27,7 +27,7 @@ impl Tokens {
     /// is different, even with the same data.
     ///
     /// ```
-    /// # let tokens = wingbeat_channels::token::Tokens::new("a secret that only this example uses")?;
+    /// # let tokens = wingbeat_token::Tokens::new("a secret that only this example uses")?;
     /// let token = tokens.encrypt("invitation", "ann@example.com")?;
     /// assert_eq!(tokens.decrypt::<String>("invitation", token.as_str())?, "ann@example.com");
     /// # Ok::<_, Box<dyn std::error::Error>>(())

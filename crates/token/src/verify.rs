@@ -102,7 +102,7 @@ impl Tokens {
     /// Verifies a token for this salt, and returns its data. Accepts a token or an `Option` of one.
     ///
     /// ```
-    /// # use wingbeat_channels::token::{TokenError, Tokens};
+    /// # use wingbeat_token::{TokenError, Tokens};
     /// # let tokens = Tokens::new("a secret that only this example uses")?;
     /// let token = tokens.sign("user socket", &7)?;
     /// assert_eq!(tokens.verify::<u64>("user socket", token.as_str()), Ok(7));
@@ -211,7 +211,9 @@ fn warn_of_clocks(ahead_ms: i128) {
     static THROTTLE: LogThrottle = LogThrottle::new(Duration::from_secs(10));
     if let Some(suppressed) = THROTTLE.admit() {
         let seconds = ahead_ms / 1000;
+        // Applications know this crate as a module of `wingbeat_channels`, and their log filters name that.
         tracing::warn!(
+            target: "wingbeat_channels::token::verify",
             suppressed,
             "refused a token that was signed {seconds} s in the future: check the clocks of all nodes"
         );

@@ -73,7 +73,7 @@ fn ch_k3_verifies_the_atoms_of_every_otp() {
 
 /// The recorded tokens.
 fn vectors() -> Value {
-    serde_json::from_str(include_str!("../../tests/data/token_vectors.json")).unwrap()
+    serde_json::from_str(include_str!("../tests/data/token_vectors.json")).unwrap()
 }
 
 fn of<'v>(vector: &'v Value, kind: &str) -> impl Iterator<Item = &'v Value> {

@@ -2,8 +2,8 @@
 //! 2.1.1, one message that plug_crypto 1 wrote, and some tokens in the format of version 1 that were made with OpenSSL.
 
 use super::*;
-use crate::token::decrypt::open_legacy;
-use crate::token::encrypt::NONCE_BYTES;
+use crate::decrypt::open_legacy;
+use crate::encrypt::NONCE_BYTES;
 
 const RECORDED: &str = "XCP.T86ELA-5Ok4n0l8XJbK7fr6f52UYP1g24mRz6IXVuIDf5xz5fUsj5saycYEifVKUzbLLwxzKMTB1yns";
 

@@ -1,5 +1,4 @@
-//! The external term format of Erlang, for tokens and for the packets of Phoenix nodes. It is public only for the crate
-//! `wingbeat-redis`. Applications must not use it: it may change in any release. This folder does no IO.
+//! The external term format of Erlang, for tokens and for the packets of Phoenix nodes. This folder does no IO.
 //!
 //! - **An announced length does not allocate memory**: if the input is shorter, it is refused first.
 //! - **Atoms are strings**: clients cannot fill a table of atoms.

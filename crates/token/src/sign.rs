@@ -71,7 +71,7 @@ impl Tokens {
     /// Strings become binaries, structs become maps with string keys, `None` and `()` become `nil`, tuples stay tuples.
     ///
     /// ```
-    /// # let tokens = wingbeat_channels::token::Tokens::new("a secret that only this example uses")?;
+    /// # let tokens = wingbeat_token::Tokens::new("a secret that only this example uses")?;
     /// let token = tokens.sign("user socket", &(7, "admin"))?;
     ///
     /// let (user_id, role): (u64, String) = tokens.verify("user socket", token.as_str())?;
@@ -89,7 +89,7 @@ impl Tokens {
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # use wingbeat_channels::token::{SignOptions, Tokens};
+    /// # use wingbeat_token::{SignOptions, Tokens};
     /// # let tokens = Tokens::new("a secret that only this example uses")?;
     /// let ten_minutes = SignOptions::DEFAULT.with_max_age(Duration::from_secs(600));
     /// let token = tokens.sign_with("user socket", &7, ten_minutes)?;

@@ -10,6 +10,9 @@
 
 mod decrypt;
 mod encrypt;
+mod etf;
+#[doc(hidden)]
+pub mod hooks;
 mod keys;
 mod payload;
 mod sign;
@@ -44,7 +47,7 @@ pub const DEFAULT_MAX_AGE: MaxAge = MaxAge::Within(Duration::from_secs(86_400));
 /// keys.
 ///
 /// ```
-/// # use wingbeat_channels::token::{Tokens, TokenError};
+/// # use wingbeat_token::{Tokens, TokenError};
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let tokens = Tokens::new("a secret of sixty-four bytes or so, made once and kept")?;
 /// let token = tokens.sign("user socket", &42)?;
@@ -84,13 +87,6 @@ impl Tokens {
 
     fn key(&self, salt: &str) -> Arc<[u8]> {
         self.keys.derive(salt, self.key_options)
-    }
-
-    /// A short text with which two nodes can check that they have the same secret. It is four bytes of a derived key
-    /// that nothing else uses, so it reveals less about the secret than any token does.
-    pub(crate) fn fingerprint(&self) -> String {
-        let key = self.keys.derive("\0fingerprint", KeyOptions::DEFAULT);
-        key[..4].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }
 

@@ -1,0 +1,18 @@
+//! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
+
+use crate::{KeyOptions, Tokens};
+
+/// The external term format of Erlang, for the packets of Phoenix nodes.
+pub mod etf {
+    pub use crate::etf::{DecodeError, Limits, Reader, Term, encode, open};
+}
+
+#[doc(hidden)]
+impl Tokens {
+    /// A short text with which two nodes can check that they have the same secret. It is four bytes of a derived key
+    /// that nothing else uses, so it reveals less about the secret than any token does.
+    pub fn fingerprint(&self) -> String {
+        let key = self.keys.derive("\0fingerprint", KeyOptions::DEFAULT);
+        key[..4].iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+}
