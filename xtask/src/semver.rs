@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cargo_metadata::Package;
+use serde_json::Value;
 
 use crate::release::{self, RELEASES};
 use crate::tally::Tally;
@@ -15,6 +16,18 @@ use crate::workspace::{Failure, Workspace};
 /// The flags with which `cargo-semver-checks` runs rustdoc.
 const RUSTDOC_FLAGS: &str =
     "-Z unstable-options --document-private-items --document-hidden-items --output-format=json --cap-lints=allow";
+
+/// The modules that have become packages. `cargo-semver-checks` follows no re-export into another crate, so such a
+/// module of a release is compared with its new package.
+const MOVED_MODULES: [MovedModule; 1] =
+    [MovedModule { from: "wingbeat-channels", name: "token", to: "wingbeat-token" }];
+
+/// A module at the root of the package `from`, which now re-exports the package `to` under this name.
+struct MovedModule {
+    from: &'static str,
+    name: &'static str,
+    to: &'static str,
+}
 
 /// The features of a package, each with the entries that it enables.
 type Features = BTreeMap<String, Vec<String>>;
@@ -37,7 +50,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     }
     let (mut passed, mut failures) = (0, Vec::new());
     for (release, libraries) in RELEASES.iter().zip(releases) {
-        for old in libraries {
+        for old in split_moved_modules(libraries)? {
             match compare(workspace, &old, &current) {
                 Ok(()) => passed += 1,
                 Err(Failure(output)) => {
@@ -50,6 +63,39 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         return Ok(Tally::passed(passed));
     }
     Err(Failure(format!("{}\n{passed} passed, {} failed", failures.join("\n"), failures.len())))
+}
+
+/// Makes a library of each of the [`MOVED_MODULES`] that a release has. The stored JSON stays as it is.
+fn split_moved_modules(mut libraries: Vec<Library>) -> Result<Vec<Library>, Failure> {
+    for moved in &MOVED_MODULES {
+        let Some(library) = libraries.iter_mut().find(|library| library.package == moved.from) else { continue };
+        let mut rest = serde_json::from_slice(&fs::read(&library.json)?)
+            .map_err(|error| Failure(format!("expected JSON in {}: {error}", library.json.display())))?;
+        let Some(module) = take_module(&mut rest, moved) else { continue };
+        let json = library.json.with_extension(format!("{}.json", moved.name));
+        fs::write(&json, module.to_string())?;
+        library.json.set_extension("rest.json");
+        fs::write(&library.json, rest.to_string())?;
+        libraries.push(Library { package: moved.to.to_owned(), features: Features::new(), json });
+    }
+    Ok(libraries)
+}
+
+/// Removes a module from the root of rustdoc's JSON, and returns the JSON of a crate whose root is that module.
+fn take_module(library: &mut Value, moved: &MovedModule) -> Option<Value> {
+    let root_items = format!("/index/{}/inner/module/items", library["root"]);
+    let is_moved = |id: &Value| library["index"][id.to_string()]["name"] == moved.name;
+    let position = library.pointer(&root_items)?.as_array()?.iter().position(is_moved)?;
+    let id = library.pointer_mut(&root_items)?.as_array_mut()?.remove(position);
+
+    let mut module = library.clone();
+    let root = &mut module["index"][id.to_string()];
+    root["name"] = moved.to.replace('-', "_").into();
+    root["inner"]["module"]["is_crate"] = true.into();
+    module["root"] = id;
+    // An exported macro counts even if no path leads to it. It stays in the old crate.
+    module["index"].as_object_mut()?.retain(|_, item| item["inner"].get("macro").is_none());
+    Some(module)
 }
 
 fn compare(workspace: &Workspace, old: &Library, current: &[Library]) -> Result<(), Failure> {
