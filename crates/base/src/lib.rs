@@ -11,6 +11,8 @@ extern crate alloc;
 extern crate std;
 
 pub mod address;
+#[cfg(feature = "runtime")]
+pub mod alarms;
 pub mod backoff;
 pub mod bucket;
 pub mod escaped;

@@ -76,7 +76,7 @@ impl Extension for NodeRooms {
             // An error only means that the worker has ended.
             let _ = hooks::post_job(workers, worker, move |turn| {
                 let (mut tasks, ringing) = (JoinSet::new(), node.clone());
-                tasks.spawn(async move { ringing.alarms(worker).run(RoomSlot::wake_here).await });
+                tasks.spawn(async move { ringing.alarms(worker).run(|slot| slot.wake_here()).await });
                 let mut renewals = None;
                 if worker.index() == 0 {
                     let counting = node.clone();

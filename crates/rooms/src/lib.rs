@@ -86,7 +86,6 @@ macro_rules! planted {
 
 mod access;
 mod agenda;
-mod alarms;
 mod audience;
 mod call;
 mod channel;

@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use wingbeat_base::alarms::Alarms;
 use wingbeat_channels::{EndpointHandle, Refusal, Topic, hooks};
 use wingbeat_transport::{TaskGuard, WorkerId, Workers};
 
-use crate::alarms::Alarms;
 use crate::cluster::RoomCluster;
 use crate::cluster::lease::RoomOwnership;
 use crate::instance::RoomKind;
@@ -34,7 +34,7 @@ pub(crate) struct NodeRooms {
     pub(crate) cluster: OnceLock<RoomCluster>,
     pub(crate) summary: RoomLogSummary,
     rooms: Mutex<Map<Topic, Arc<RoomSlot>>>,
-    alarms: OnceLock<Box<[Alarms<RoomSlot>]>>,
+    alarms: OnceLock<Box<[Alarms<Arc<RoomSlot>>]>>,
     /// A drain has closed all connections, so rooms end as soon as they can.
     is_draining: AtomicBool,
     /// The drain no longer waits for the tasks of rooms.
@@ -125,8 +125,8 @@ impl NodeRooms {
     }
 
     /// The alarms of the rooms of `worker`.
-    pub(crate) fn alarms(&self, worker: WorkerId) -> &Alarms<RoomSlot> {
-        let new = || self.endpoint.workers().into_iter().flat_map(Workers::ids).map(|_| Alarms::new()).collect();
+    pub(crate) fn alarms(&self, worker: WorkerId) -> &Alarms<Arc<RoomSlot>> {
+        let new = || self.endpoint.workers().into_iter().flat_map(Workers::ids).map(|_| Alarms::default()).collect();
         &self.alarms.get_or_init(new)[worker.index()]
     }
 

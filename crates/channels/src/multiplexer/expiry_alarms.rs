@@ -1,89 +1,57 @@
-//! The expiry alarms of all sockets on one worker. The alarms share one task, because a task for each socket would take
-//! a fifth of an idle client's memory.
+//! The expiry alarms of all sockets on one worker, which share one task.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep_until};
-use wingbeat_transport::{self as transport, ConnectionId, Workers};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use wingbeat_base::alarms::Alarms;
+use wingbeat_transport::{self as transport, ConnectionId};
 
 use crate::channel::ChannelCommand;
 use crate::worker::post;
 
 /// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket at a set time. Dropping this value cancels the alarm.
 pub(super) struct ExpiryAlarm {
-    queue: SharedQueue,
-    entry: ExpiryEntry,
+    alarms: Arc<Alarms<ConnectionId>>,
+    key: (std::time::Instant, u64),
 }
 
-/// The alarms of one worker. Only the worker's thread uses them; the lock exists because handlers and tasks must be
-/// `Send`.
-type SharedQueue = Arc<Mutex<ExpiryQueue>>;
-
+/// The alarms of one worker.
 #[derive(Default)]
 struct ExpiryQueue {
-    entries: BTreeSet<ExpiryEntry>,
-    /// The `serial` of the most recently added entry. Each new entry gets the next number.
-    serial: u32,
-    /// The task that fires the alarms. It runs while there are entries, and wakes no later than the first entry is due.
-    task: Option<AbortHandle>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct ExpiryEntry {
-    due: Instant,
-    connection: ConnectionId,
-    /// Distinguishes an alarm from the alarm that replaces it, which may be due at the same time.
-    serial: u32,
+    alarms: Arc<Alarms<ConnectionId>>,
+    /// The number of the most recently set alarm.
+    serial: u64,
+    /// The task that fires the alarms. It starts with the first alarm, and ends with the worker.
+    task: JoinSet<()>,
 }
 
 impl ExpiryAlarm {
     pub(super) fn set(due: Instant, cx: &mut transport::Context<'_>) -> Self {
-        let shared = cx.turn().local::<SharedQueue>();
-        let mut queue = shared.lock();
-        queue.serial = queue.serial.wrapping_add(1);
-        let entry = ExpiryEntry { due, connection: cx.id(), serial: queue.serial };
-        if queue.entries.first().is_none_or(|first| due < first.due) {
-            queue.stop();
-            queue.task = Some(tokio::spawn(run(Arc::clone(&shared), cx.turn().workers().clone())).abort_handle());
+        let queue = cx.turn().local::<RefCell<ExpiryQueue>>();
+        let mut queue = queue.borrow_mut();
+        if queue.task.is_empty() {
+            let alarms = queue.alarms.clone();
+            let workers = cx.turn().workers().clone();
+            let ring = move |connection| post::report(&workers.handle(connection), ChannelCommand::HandleExpiryAlarm);
+            queue.task.spawn(async move { alarms.run(ring).await });
         }
-        queue.entries.insert(entry);
-        Self { queue: Arc::clone(&shared), entry }
+        queue.serial += 1;
+        let key = (due.into_std(), queue.serial);
+        queue.alarms.set(key, cx.id());
+        Self { alarms: queue.alarms.clone(), key }
     }
 
     /// Whether the time of this alarm has come. If not, a `HandleExpiryAlarm` that the socket has received is from an
     /// earlier alarm, which this alarm has replaced.
     pub(super) fn is_due(&self) -> bool {
-        self.entry.due <= Instant::now()
+        self.key.0 <= Instant::now().into_std()
     }
 }
 
 impl Drop for ExpiryAlarm {
     fn drop(&mut self) {
-        let mut queue = self.queue.lock();
-        queue.entries.remove(&self.entry);
-        if queue.entries.is_empty() {
-            queue.stop();
-        }
-    }
-}
-
-impl ExpiryQueue {
-    fn stop(&mut self) {
-        self.task.take().iter().for_each(AbortHandle::abort);
-    }
-}
-
-async fn run(queue: SharedQueue, workers: Workers) {
-    let first = || queue.lock().entries.first().copied();
-    while let Some(entry) = first() {
-        // If many entries are due at once, tokio's cooperative scheduling makes some of these calls yield, so the loop
-        // does not block the worker.
-        sleep_until(entry.due).await;
-        if queue.lock().entries.remove(&entry) {
-            post::report(&workers.handle(entry.connection), ChannelCommand::HandleExpiryAlarm);
-        }
+        self.alarms.cancel(self.key);
     }
 }

@@ -1,8 +1,7 @@
-//! The deadlines of all rooms of one worker. One task waits for all these deadlines, because a task for each room would
-//! double the memory of an idle room.
+//! Deadlines that share one task. A task for each would double the memory of an idle room, and take a fifth of an idle
+//! client's memory.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -14,18 +13,21 @@ use tokio::time::timeout_at;
 const ALARMS_PER_YIELD: usize = 64;
 
 /// Values that each wait for a deadline. A key is the deadline, and a number that distinguishes equal deadlines.
-pub(crate) struct Alarms<T> {
-    waiting: Mutex<BTreeMap<(Instant, u64), Arc<T>>>,
+pub struct Alarms<T> {
+    waiting: Mutex<BTreeMap<(Instant, u64), T>>,
     /// Wakes the alarm task when a new alarm is earlier than all others.
     changed: Notify,
 }
 
-impl<T> Alarms<T> {
-    pub(crate) fn new() -> Self {
+impl<T> Default for Alarms<T> {
+    fn default() -> Self {
         Self { waiting: Mutex::default(), changed: Notify::new() }
     }
+}
 
-    pub(crate) fn set(&self, key: (Instant, u64), value: Arc<T>) {
+impl<T> Alarms<T> {
+    /// Lets `value` wait for the deadline in `key`.
+    pub fn set(&self, key: (Instant, u64), value: T) {
         let mut waiting = self.waiting.lock();
         if waiting.first_key_value().is_none_or(|(first, _)| key < *first) {
             self.changed.notify_one();
@@ -33,21 +35,22 @@ impl<T> Alarms<T> {
         waiting.insert(key, value);
     }
 
-    pub(crate) fn cancel(&self, key: (Instant, u64)) {
+    /// Drops the value of `key`, if it still waits.
+    pub fn cancel(&self, key: (Instant, u64)) {
         self.waiting.lock().remove(&key);
     }
 
     /// Calls `ring` with each value when its deadline has passed. Never returns.
-    pub(crate) async fn run(&self, ring: impl Fn(&T)) {
+    pub async fn run(&self, ring: impl Fn(T)) {
         loop {
             for _ in 0..ALARMS_PER_YIELD {
-                ring(&*self.next().await);
+                ring(self.next().await);
             }
             yield_now().await;
         }
     }
 
-    async fn next(&self) -> Arc<T> {
+    async fn next(&self) -> T {
         loop {
             let first = match self.waiting.lock().first_entry() {
                 Some(first) if first.key().0 <= tokio::time::Instant::now().into_std() => return first.remove(),
