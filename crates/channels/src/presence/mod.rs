@@ -55,6 +55,7 @@ mod shard;
 pub(crate) mod sharing;
 mod state;
 mod tracked;
+mod tracker_view;
 mod window;
 
 pub(crate) use clock::Replica;
@@ -137,8 +138,9 @@ pub trait Presence: Send + Sync + 'static {
 pub trait Tracker: Send + 'static {
     /// Handles a diff. `presences` has all current presences of the topic.
     ///
-    /// Only one call runs at a time, even for different topics. The server merges the diffs that come meanwhile into
-    /// one for each topic. So the tracker does not see a presence that both joined and left during a call.
+    /// Only one call runs at a time, even for different topics. `diff` is the difference between `presences` and the
+    /// list of the topic's previous call. So the tracker gets a leave only after its join, and does not see a presence
+    /// that both joined and left between two calls.
     ///
     /// Neither clients nor other trackers wait for a call. A call that takes longer than
     /// [`PresenceOptions::callback_timeout`] is dropped at its `await`. A drain waits for the last diffs.

@@ -115,6 +115,22 @@ impl Presences {
         &self.0.pushes
     }
 
+    /// Makes a list of entries whose keys may repeat. A key gets its metas in their order, and the last added data.
+    pub(super) fn grouped(entries: impl IntoIterator<Item = Listed>) -> Self {
+        let mut listed: Vec<Listed> = Vec::new();
+        let mut places = HashMap::new();
+        for entry in entries {
+            let place = *places.entry(entry.key.clone()).or_insert(listed.len());
+            if let Some(first) = listed.get_mut(place) {
+                entry.metas().iter().for_each(|meta| first.push(meta.clone()));
+                first.added = entry.added;
+            } else {
+                listed.push(entry);
+            }
+        }
+        listed.into_iter().collect()
+    }
+
     pub(crate) fn into_only(mut self) -> Option<Listed> {
         Arc::make_mut(&mut self.0).listed.pop()
     }
@@ -161,33 +177,12 @@ impl Listed {
         Some(Self { key, metas, added: None })
     }
 
-    /// Adds `meta` to `side`, the joins or the leaves of a diff. The entry gets the key of `like`, and the data that
-    /// `fetch` has added to `like`.
-    pub(crate) fn add_to(side: &mut HashMap<PresenceKey, Self>, like: &Self, meta: Meta) {
-        match side.get_mut(&like.key) {
-            Some(listed) => {
-                listed.push(meta);
-                listed.added.clone_from(&like.added);
-            }
-            None => {
-                let listed = Self { key: like.key.clone(), metas: Metas::One(meta), added: like.added.clone() };
-                side.insert(like.key.clone(), listed);
-            }
-        }
+    /// An entry with the same key and the same added data, and only `meta`.
+    pub(super) fn with_only(&self, meta: Meta) -> Self {
+        Self { key: self.key.clone(), metas: Metas::One(meta), added: self.added.clone() }
     }
 
-    /// Removes one meta. If it is the only one, returns `false` and does nothing.
-    pub(crate) fn remove(&mut self, position: usize) -> bool {
-        match &mut self.metas {
-            Metas::Many(metas) if metas.len() > 1 => {
-                metas.remove(position);
-                true
-            }
-            _ => false,
-        }
-    }
-
-    pub(crate) fn push(&mut self, meta: Meta) {
+    fn push(&mut self, meta: Meta) {
         match &mut self.metas {
             Metas::Many(metas) => metas.push(meta),
             Metas::One(first) => self.metas = Metas::Many(vec![first.clone(), meta]),

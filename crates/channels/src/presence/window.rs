@@ -124,18 +124,8 @@ impl WindowChanges {
     }
 
     fn into_presences(self) -> Presences {
-        let mut listed: Vec<Listed> = Vec::with_capacity(self.places.len());
-        let mut keys = HashMap::new();
-        for WindowChange { key, meta, .. } in self.changes.into_iter().flatten() {
-            match keys.get(&key) {
-                Some(place) => Listed::push(&mut listed[*place], meta),
-                None => {
-                    keys.insert(key.clone(), listed.len());
-                    listed.extend(Listed::new(key, std::iter::once(meta)));
-                }
-            }
-        }
-        listed.into_iter().collect()
+        let changes = self.changes.into_iter().flatten();
+        Presences::grouped(changes.filter_map(|change| Listed::new(change.key, std::iter::once(change.meta))))
     }
 }
 
