@@ -164,7 +164,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["online"],
     &["handle"],
     &["channel", "socket"],
-    &["api", "multiplexer", "typescript"],
+    &["api", "multiplexer", "probes.rs", "typescript"],
     &["config", "error.rs", "mount"],
     &["endpoint"],
     &["hooks.rs", "testing"],

@@ -67,6 +67,8 @@ mod over_http;
 mod params;
 mod payload;
 pub mod presence;
+#[cfg(feature = "axum")]
+mod probes;
 pub mod pubsub;
 mod reason;
 mod refusal;

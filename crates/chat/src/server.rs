@@ -3,9 +3,6 @@
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
-use axum::http::StatusCode;
-use axum::routing::get;
 use wingbeat::prelude::*;
 use wingbeat::transport::{self, Signal, Signals};
 use wingbeat::{CloseCode, Drain, Running};
@@ -44,7 +41,7 @@ impl Server {
         // Install the signal handlers before the first client can connect, so that a signal always closes the
         // connections in an orderly way.
         let signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)?;
-        let app = app.merge(readiness(endpoint.handle()));
+        let app = app.merge(endpoint.handle().probes());
         let (endpoint, app) = api::mount(api_keys, endpoint, app);
         let running = endpoint.start(app)?;
         Ok(Self { running, signals })
@@ -76,14 +73,7 @@ impl Server {
     }
 }
 
-/// Serves `GET /ready`: 200 when clients can be sent to this node, 503 before that and during the shutdown. Also serves
-/// `GET /live`, which answers 503 only while a worker is stuck.
+/// The same as [`EndpointHandle::probes`].
 pub fn readiness(handle: EndpointHandle) -> Router {
-    let live = async |State(handle): State<EndpointHandle>| {
-        if handle.is_alive() { (StatusCode::OK, "alive\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "stuck\n") }
-    };
-    let ready = async |State(handle): State<EndpointHandle>| {
-        if handle.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
-    };
-    Router::new().route("/ready", get(ready)).route("/live", get(live)).with_state(handle)
+    handle.probes()
 }

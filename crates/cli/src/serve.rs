@@ -111,7 +111,7 @@ async fn serve(
         Some(access) => inspect::mount(endpoint, access, if has_chat { "the chat" } else { "the server" }),
         None => endpoint,
     };
-    let readiness = wingbeat_chat::readiness(endpoint.handle());
+    let readiness = endpoint.handle().probes();
     let has_api_listener = matches!(&application, ServedApplication::Standalone(options) if options.has_api_listener());
     let started = match application {
         ServedApplication::Chat => Server::start(endpoint, api_keys),
