@@ -78,9 +78,11 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod broker;
 #[cfg(feature = "log")]
 pub mod log;
 
+pub use broker::with_broker;
 pub use wingbeat_channels as channels;
 #[cfg(feature = "testing")]
 pub use wingbeat_channels::testing;

@@ -61,16 +61,6 @@ fn router() -> Router {
     router
 }
 
-fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
-    let Some(url) = url else { return Ok(endpoint) };
-    match url.split(':').next() {
-        Some("nats" | "tls") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
-        Some("redis" | "rediss") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
-        Some("postgres" | "postgresql") => Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url))),
-        _ => Err("expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE"),
-    }
-}
-
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
@@ -81,7 +71,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         return Ok(());
     }
     let store = Store::open(file)?;
-    let endpoint = with_broker(endpoint(Config::from_env()?, store), arguments.next())?;
+    let endpoint = wingbeat::with_broker(endpoint(Config::from_env()?, store), arguments.next().as_deref())?;
     let running = endpoint.start(router())?;
     let address = running.local_addr();
     let drained = running.drain_at_signal(Drain::default().with_within(DRAIN_TIME))?;

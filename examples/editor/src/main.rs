@@ -67,16 +67,6 @@ fn page() -> Result<Router, String> {
     Ok(router)
 }
 
-fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
-    let Some(url) = url else { return Ok(endpoint) };
-    match url.split_once("://").map(|(scheme, _)| scheme) {
-        Some("nats" | "tls") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
-        Some("redis" | "rediss") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
-        Some("postgres" | "postgresql") => Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url))),
-        _ => Err("expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE"),
-    }
-}
-
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
@@ -90,7 +80,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let store = Store::open(file)?;
     let endpoint = Endpoint::new(Config::from_env()?).with_state(store);
     let endpoint = endpoint.with_room::<Editor>(TOPIC, RoomOptions::new()).socket::<GuestSocket>("/socket");
-    let endpoint = with_broker(endpoint, arguments.next())?;
+    let endpoint = wingbeat::with_broker(endpoint, arguments.next().as_deref())?;
     let running = endpoint.start(page)?;
     let address = running.local_addr();
     // At Ctrl-C or SIGTERM, the drain saves the text and lets another node take it.

@@ -85,26 +85,12 @@ async fn add_card(
     }
 }
 
-fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
-    let Some(url) = url else { return Ok(endpoint) };
-    match url.split(':').next() {
-        #[cfg(feature = "nats")]
-        Some("nats" | "tls") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
-        #[cfg(feature = "redis")]
-        Some("redis" | "rediss") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
-        #[cfg(feature = "postgres")]
-        Some("postgres" | "postgresql") => Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url))),
-        _ => Err("expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE, \
-            and a build with that broker's feature: nats, redis or postgres"),
-    }
-}
-
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
     let mut arguments = std::env::args().skip(1);
     let store = Store::open(arguments.next().ok_or("expected the arguments SQLITE_FILE [BROKER_URL]")?)?;
-    let endpoint = with_broker(endpoint(Config::from_env()?, store), arguments.next())?;
+    let endpoint = wingbeat::with_broker(endpoint(Config::from_env()?, store), arguments.next().as_deref())?;
     let app = router(endpoint.handle());
     let running = endpoint.start(app)?;
     let address = running.local_addr();
