@@ -3,17 +3,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use der::{Reader as _, SliceReader, Tag, TagNumber};
 use jsonwebtoken::DecodingKey;
 use wingbeat_base::pem::{self, PemError};
 
 use crate::key::Key;
-
-// The tags of DER.
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
-const OBJECT_ID: u8 = 0x06;
-const SEQUENCE: u8 = 0x30;
-const VERSION: u8 = 0xA0;
 
 // The object identifiers of key types and curves (RFC 3279 §2.3.1, RFC 5480 §2.1.1, RFC 8410 §3).
 const RSA: &[u8] = b"\x2A\x86\x48\x86\xF7\x0D\x01\x01\x01";
@@ -57,12 +51,12 @@ fn decode(section: &str) -> Option<Vec<u8>> {
 /// Parses a PKCS #1 key, an X.509 key or a certificate. Returns `None` if `der` has another format or is damaged, and
 /// `Some(None)` if the type of the key is not supported.
 fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
-    let values = Der(der).take(SEQUENCE)?;
+    let values = Der(der).take(Tag::Sequence)?;
     rsa_key(values).map(Some).or_else(|| key_info(values)).or_else(|| key_info(key_info_of_certificate(values)?))
 }
 
 fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
-    let (n, e) = (values.take(INTEGER)?.0, values.take(INTEGER)?.0);
+    let (n, e) = (values.take(Tag::Integer)?.0, values.take(Tag::Integer)?.0);
     // DER puts a zero before a number whose first bit is set, and that zero is no part of the key. If further values
     // follow `n` and `e`, the input is a private key, and is refused.
     let n = n.strip_prefix(&[0]).unwrap_or(n);
@@ -71,12 +65,12 @@ fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
 }
 
 fn key_info(mut values: Der<'_>) -> Option<Option<DecodingKey>> {
-    let mut algorithm = values.take(SEQUENCE)?;
-    let kind = algorithm.take(OBJECT_ID)?.0;
+    let mut algorithm = values.take(Tag::Sequence)?;
+    let kind = algorithm.take(Tag::ObjectIdentifier)?.0;
     // The first byte of a bit string is its number of unused bits, which must be 0 for a key.
-    let key = values.take(BIT_STRING)?.0.strip_prefix(&[0])?;
-    Some(match (kind, algorithm.take(OBJECT_ID)) {
-        (RSA | RSA_PSS, _) => Some(rsa_key(Der(key).take(SEQUENCE)?)?),
+    let key = values.take(Tag::BitString)?.0.strip_prefix(&[0])?;
+    Some(match (kind, algorithm.take(Tag::ObjectIdentifier)) {
+        (RSA | RSA_PSS, _) => Some(rsa_key(Der(key).take(Tag::Sequence)?)?),
         (EC, Some(Der(P256 | P384))) => Some(DecodingKey::from_ec_der(key)),
         (ED25519, _) => Some(DecodingKey::from_ed_der(key)),
         _ => None,
@@ -86,12 +80,12 @@ fn key_info(mut values: Der<'_>) -> Option<Option<DecodingKey>> {
 /// RFC 5280 §4.1: the key follows the optional version, the serial number, the algorithm, the issuer, the validity and
 /// the subject.
 fn key_info_of_certificate(mut values: Der<'_>) -> Option<Der<'_>> {
-    let mut signed = values.take(SEQUENCE)?;
-    signed.take(VERSION);
-    for tag in [INTEGER, SEQUENCE, SEQUENCE, SEQUENCE, SEQUENCE] {
+    let mut signed = values.take(Tag::Sequence)?;
+    signed.take(TagNumber::N0.context_specific(true));
+    for tag in [Tag::Integer, Tag::Sequence, Tag::Sequence, Tag::Sequence, Tag::Sequence] {
         signed.take(tag)?;
     }
-    signed.take(SEQUENCE)
+    signed.take(Tag::Sequence)
 }
 
 /// A reader of DER, with the bytes that it has not read yet.
@@ -100,14 +94,31 @@ struct Der<'a>(&'a [u8]);
 
 impl Der<'_> {
     /// Removes the next value and returns its content, if it has this tag and is shorter than 64 KiB.
-    fn take(&mut self, tag: u8) -> Option<Self> {
-        let (length, rest) = match self.0.strip_prefix(&[tag])? {
-            [length @ ..=0x7F, rest @ ..] | [0x81, length, rest @ ..] => (usize::from(*length), rest),
-            [0x82, high, low, rest @ ..] => (usize::from(u16::from_be_bytes([*high, *low])), rest),
+    fn take(&mut self, tag: Tag) -> Option<Self> {
+        let mut reader = SliceReader::new(self.0.strip_prefix(&[tag.octet()])?).ok()?;
+        // A length may have more bytes than it needs (X.690 §8.1.3.5), which `der::Length` refuses.
+        let length = match reader.read_byte().ok()? {
+            length @ ..=0x7F => length.into(),
+            0x81 => reader.read_byte().ok()?.into(),
+            0x82 => u16::from_be_bytes([reader.read_byte().ok()?, reader.read_byte().ok()?]).into(),
             _ => return None,
         };
-        let (content, rest) = rest.split_at_checked(length)?;
-        self.0 = rest;
+        let content = reader.read_slice(length).ok()?;
+        self.0 = reader.read_slice(reader.remaining_len()).ok()?;
         Some(Self(content))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_length_may_have_more_bytes_than_it_needs() {
+        for input in [&b"\x02\x01ab"[..], b"\x02\x81\x01ab", b"\x02\x82\x00\x01ab"] {
+            let mut rest = Der(input);
+            assert_eq!(rest.take(Tag::Integer).unwrap().0, b"a");
+            assert_eq!(rest.0, b"b");
+        }
     }
 }
