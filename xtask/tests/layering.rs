@@ -94,6 +94,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "wingbeat",
         imports: &[
+            "wingbeat-base",
             "wingbeat-channels",
             "wingbeat-channels-client",
             "wingbeat-client",

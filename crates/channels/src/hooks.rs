@@ -4,9 +4,8 @@ use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-pub use wingbeat_base::escaped::{Escaped, EscapingWriter};
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, Topic, events};
+use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::{Redaction, SendError};
 
 use crate::channel::{Channel, Context, Reply};
@@ -23,12 +22,14 @@ use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;
 #[cfg(feature = "testing")]
 pub use crate::history::read_notes;
-use crate::payload::event_or_panic;
+pub use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
 #[cfg(feature = "testing")]
 pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
+#[cfg(feature = "testing")]
+pub use crate::testing::expect::{Wanted, assert_message, matches_json, matches_pattern, refute_message};
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
 pub use crate::worker::post::job as post_job;
@@ -176,10 +177,4 @@ pub fn has_reason(reply: &Reply, reason: &str) -> bool {
 /// Logs the internal error behind `refusal`, if there is one. The client does not get that error.
 pub fn log_refusal(refusal: &Refusal, callback: &'static str, of: &'static str, topic: &str) {
     refusal.log(callback, of, Some(topic));
-}
-
-/// Splits an event into its name and its payload, or panics with the reason.
-#[track_caller]
-pub fn split(event: impl serde::Serialize) -> RawEvent {
-    event_or_panic(event)
 }

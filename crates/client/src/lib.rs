@@ -58,8 +58,6 @@ pub use ::rustls;
 #[doc(inline)]
 pub use backoff::Backoff;
 pub use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams};
-#[doc(hidden)]
-pub use wingbeat_websocket::handshake::redact;
 pub use wingbeat_websocket::handshake::{
     ClientOptions, Extension, HeadLimits, InvalidRequest, InvalidUri, ResponseError,
 };

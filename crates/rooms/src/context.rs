@@ -96,21 +96,21 @@ impl<R: Room> RoomContext<R> {
     /// As [`broadcast`](Self::broadcast), and if `event` is not such a variant.
     #[track_caller]
     pub fn broadcast_event(&mut self, event: impl Serialize) {
-        let RawEvent { event, payload } = hooks::split(event);
+        let RawEvent { event, payload } = hooks::event_or_panic(event);
         self.broadcast(&event, payload);
     }
 
     /// As [`broadcast_from`](Self::broadcast_from), for an enum as in [`broadcast_event`](Self::broadcast_event).
     #[track_caller]
     pub fn broadcast_event_from(&mut self, member: &Member, event: impl Serialize) {
-        let RawEvent { event, payload } = hooks::split(event);
+        let RawEvent { event, payload } = hooks::event_or_panic(event);
         self.broadcast_from(member, &event, payload);
     }
 
     /// As [`push`](Self::push), for an enum as in [`broadcast_event`](Self::broadcast_event).
     #[track_caller]
     pub fn push_event(&mut self, member: u64, event: impl Serialize) {
-        let RawEvent { event, payload } = hooks::split(event);
+        let RawEvent { event, payload } = hooks::event_or_panic(event);
         self.push(member, &event, payload);
     }
 

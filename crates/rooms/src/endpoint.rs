@@ -143,7 +143,7 @@ async fn keep_lease(node: Arc<NodeRooms>) {
 /// The last quarter is reserved for saving these rooms.
 async fn limit_tasks_in_drain(node: Arc<NodeRooms>, workers: Workers) {
     workers.closed().await;
-    tokio::time::sleep(workers.time_left() / 4 * 3).await;
+    tokio::time::sleep(workers.time_left().unwrap_or_default() / 4 * 3).await;
     node.stop_waiting_for_tasks();
 }
 

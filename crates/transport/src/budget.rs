@@ -162,7 +162,7 @@ impl Claim {
 
     /// Returns a new, empty `Claim` for the same connection, session or request. The budget adds up the memory of both.
     #[must_use]
-    pub fn sibling(&self) -> Self {
+    pub(crate) fn sibling(&self) -> Self {
         Self { holder: self.holder.clone(), bytes: 0 }
     }
 
@@ -193,7 +193,7 @@ impl Claim {
     /// Whether this claim's client should slow down: memory in the budget is getting scarce, and the client holds more
     /// than an equal share.
     #[must_use]
-    pub fn is_above_share(&self) -> bool {
+    pub(crate) fn is_above_share(&self) -> bool {
         let (budget, ledger) = (&self.holder.budget, self.holder.budget.ledger.lock());
         ledger.is_above_share(ledger.accounts[self.holder.key].bytes, budget.short_bytes)
     }

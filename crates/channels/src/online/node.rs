@@ -110,7 +110,7 @@ impl OnlineLoop {
             never = election.run() => match never {},
             never = self.serve(workers) => match never {},
         }
-        let patience = LEAVE_PATIENCE.min(workers.time_left() / LEAVE_SHARES);
+        let patience = LEAVE_PATIENCE.min(workers.time_left().unwrap_or_default() / LEAVE_SHARES);
         self.handle_tick();
         let _ = timeout(patience, self.finish_calls()).await;
         self.role = ReportingRole::Following;
@@ -139,7 +139,7 @@ impl OnlineLoop {
             }
             // Near the end of a drain, only the last node starts calls. The shutdown might not wait the whole
             // `LEAVE_PATIENCE` for a call, and the next reporting node would repeat a call that is cancelled.
-            if self.copies.is_alone() || !workers.must_end_within(LEAVE_SHARES * LEAVE_PATIENCE) {
+            if self.copies.is_alone() || workers.time_left().is_none_or(|left| left >= LEAVE_SHARES * LEAVE_PATIENCE) {
                 self.start_calls();
             }
         }

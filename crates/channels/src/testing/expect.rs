@@ -1,5 +1,5 @@
-//! Waits for expected messages, and explains what came instead. The functions whose names begin with `__` are public
-//! but hidden, because the macros in `macros.rs` call them from the crates of users.
+//! Waits for expected messages, and explains what came instead. The macros in `macros.rs` call the public
+//! functions from the crates of users, through the module `hooks`.
 
 use std::fmt::Write;
 use std::task::Poll;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::time::timeout;
-use wingbeat_phoenix::Payload;
+use wingbeat_phoenix::{Payload, PayloadError};
 
 use super::channel::{MessageRef, TestChannel};
 use super::frame::{ServerMessage, ShownPayload};
@@ -17,45 +17,23 @@ use super::recorder::RecordedBroadcast;
 const WITHIN: Duration = Duration::from_millis(100);
 
 /// The push, reply or broadcast that an assertion waits for.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub enum __Wanted<'a> {
+pub enum Wanted<'a> {
     Push(&'a str),
     /// The reply to this message, with the given status, or with any status for `None`.
     Reply(MessageRef, Option<&'a str>),
     Broadcast(&'a str),
 }
 
-use __Wanted as Wanted;
-
-/// Whether a payload matches the JSON or the pattern in an assertion.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum __Match {
-    Yes,
-    No,
-    /// The payload cannot be deserialized as the expected type.
-    Unreadable(String),
-}
-
-use __Match as Match;
+/// Whether a payload matches the JSON or the pattern in an assertion, or why it cannot be read as the expected type.
+type Match = Result<bool, PayloadError>;
 
 /// The expected payload, as text and as a function that checks it.
 type PayloadPattern<'a> = (&'a str, &'a dyn Fn(&Payload) -> Match);
 
-#[doc(hidden)]
-pub fn __within(given: &[Duration]) -> Duration {
-    given.first().copied().unwrap_or(WITHIN)
-}
-
 /// Whether a payload matches the expected JSON. Objects may have more members; everything else must be equal.
-#[doc(hidden)]
-pub fn __like(payload: &Payload, expected: &Value) -> Match {
-    match payload.parse::<Value>() {
-        Ok(actual) if is_like(&actual, expected) => Match::Yes,
-        Ok(_) => Match::No,
-        Err(error) => Match::Unreadable(error.to_string()),
-    }
+pub fn matches_json(payload: &Payload, expected: &Value) -> Match {
+    payload.parse().map(|actual| is_like(&actual, expected))
 }
 
 fn is_like(actual: &Value, expected: &Value) -> bool {
@@ -72,13 +50,8 @@ fn is_like(actual: &Value, expected: &Value) -> bool {
 }
 
 /// Whether a payload can be deserialized as the type of the pattern, and matches it.
-#[doc(hidden)]
-pub fn __pattern<'a, T: serde::Deserialize<'a>>(payload: &'a Payload, matches: impl FnOnce(&T) -> bool) -> Match {
-    match payload.parse::<T>() {
-        Ok(value) if matches(&value) => Match::Yes,
-        Ok(_) => Match::No,
-        Err(error) => Match::Unreadable(error.to_string()),
-    }
+pub fn matches_pattern<'a, T: serde::Deserialize<'a>>(payload: &'a Payload, matches: impl FnOnce(&T) -> bool) -> Match {
+    payload.parse().map(|value| matches(&value))
 }
 
 impl Wanted<'_> {
@@ -109,13 +82,13 @@ impl Wanted<'_> {
 }
 
 /// Waits for the expected message. The error lists what came instead.
-#[doc(hidden)]
-pub async fn __assert(
+pub async fn assert_message(
     channel: &TestChannel,
     wanted: Wanted<'_>,
     pattern: PayloadPattern<'_>,
-    within: Duration,
+    within: Option<Duration>,
 ) -> Result<Payload, String> {
+    let within = within.unwrap_or(WITHIN);
     if let Some(payload) = wait(channel, &wanted, pattern, within).await {
         return Ok(payload);
     }
@@ -135,13 +108,13 @@ pub async fn __assert(
 }
 
 /// Waits, and returns an error if the message comes.
-#[doc(hidden)]
-pub async fn __refute(
+pub async fn refute_message(
     channel: &TestChannel,
     wanted: Wanted<'_>,
     pattern: PayloadPattern<'_>,
-    within: Duration,
+    within: Option<Duration>,
 ) -> Result<(), String> {
+    let within = within.unwrap_or(WITHIN);
     match wait(channel, &wanted, pattern, within).await {
         None => Ok(()),
         Some(payload) => {
@@ -163,7 +136,7 @@ async fn wait(
             Wanted::Broadcast(event) => Some(broadcast(channel, event, pattern).await),
             _ => {
                 let is_wanted = |frame: &ServerMessage| {
-                    wanted.is_named(channel, frame) && (pattern.1)(&frame.payload) == Match::Yes
+                    wanted.is_named(channel, frame) && (pattern.1)(&frame.payload).unwrap_or(false)
                 };
                 client.take(is_wanted).await.map(|frame| frame.payload)
             }
@@ -175,7 +148,7 @@ async fn wait(
 async fn broadcast(channel: &TestChannel, event: &str, pattern: PayloadPattern<'_>) -> Payload {
     let kit = &channel.client.kit;
     let is_wanted = |broadcast: &RecordedBroadcast| {
-        broadcast.topic == channel.topic && broadcast.event == event && (pattern.1)(&broadcast.payload) == Match::Yes
+        broadcast.topic == channel.topic && broadcast.event == event && (pattern.1)(&broadcast.payload).unwrap_or(false)
     };
     kit.drive(|_| {
         let mut state = kit.recorder.state();
@@ -209,8 +182,8 @@ fn describe_broadcasts(channel: &TestChannel, event: &str, pattern: PayloadPatte
 /// The text for a failed assertion that says why a message with the expected event or status has the wrong payload.
 fn why(payload: &Payload, (_, matches): PayloadPattern<'_>) -> String {
     match matches(payload) {
-        Match::Unreadable(error) => format!(" (not what the pattern is of: {error})"),
-        Match::Yes | Match::No => " (another payload)".to_owned(),
+        Err(error) => format!(" (not what the pattern is of: {error})"),
+        Ok(_) => " (another payload)".to_owned(),
     }
 }
 

@@ -24,14 +24,8 @@
 /// ```
 #[macro_export]
 macro_rules! assert_push {
-    ($channel:expr, $event:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Push($event), [$($within)?], "", |_| $crate::testing::__Match::Yes)
-    };
-    ($channel:expr, $event:expr, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Push($event), [$($within)?], json { $($json)* })
-    };
-    ($channel:expr, $event:expr, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Push($event), [$($within)?], pattern $pattern $(if $guard)?)
+    ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
+        $crate::__expect!(assert_message, $channel, Push($event) $(, $($pattern_and_within)*)?)
     };
 }
 
@@ -39,14 +33,8 @@ macro_rules! assert_push {
 /// [`assert_push!`].
 #[macro_export]
 macro_rules! refute_push {
-    ($channel:expr, $event:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Push($event), [$($within)?], "", |_| $crate::testing::__Match::Yes)
-    };
-    ($channel:expr, $event:expr, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Push($event), [$($within)?], json { $($json)* })
-    };
-    ($channel:expr, $event:expr, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Push($event), [$($within)?], pattern $pattern $(if $guard)?)
+    ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
+        $crate::__expect!(refute_message, $channel, Push($event) $(, $($pattern_and_within)*)?)
     };
 }
 
@@ -64,14 +52,8 @@ macro_rules! refute_push {
 /// ```
 #[macro_export]
 macro_rules! assert_reply {
-    ($channel:expr, $ref:expr, $status:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Reply($ref.clone(), Some($status)), [$($within)?], "", |_| $crate::testing::__Match::Yes)
-    };
-    ($channel:expr, $ref:expr, $status:expr, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Reply($ref.clone(), Some($status)), [$($within)?], json { $($json)* })
-    };
-    ($channel:expr, $ref:expr, $status:expr, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Reply($ref.clone(), Some($status)), [$($within)?], pattern $pattern $(if $guard)?)
+    ($channel:expr, $ref:expr, $status:expr $(, $($pattern_and_within:tt)*)?) => {
+        $crate::__expect!(assert_message, $channel, Reply($ref.clone(), Some($status)) $(, $($pattern_and_within)*)?)
     };
 }
 
@@ -80,16 +62,10 @@ macro_rules! assert_reply {
 #[macro_export]
 macro_rules! refute_reply {
     ($channel:expr, $ref:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Reply($ref.clone(), None), [$($within)?], "", |_| $crate::testing::__Match::Yes)
+        $crate::__expect!(refute_message, $channel, Reply($ref.clone(), None) $(, within = $within)?)
     };
-    ($channel:expr, $ref:expr, $status:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Reply($ref.clone(), Some($status)), [$($within)?], "", |_| $crate::testing::__Match::Yes)
-    };
-    ($channel:expr, $ref:expr, $status:expr, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Reply($ref.clone(), Some($status)), [$($within)?], json { $($json)* })
-    };
-    ($channel:expr, $ref:expr, $status:expr, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Reply($ref.clone(), Some($status)), [$($within)?], pattern $pattern $(if $guard)?)
+    ($channel:expr, $ref:expr, $status:expr $(, $($pattern_and_within:tt)*)?) => {
+        $crate::__expect!(refute_message, $channel, Reply($ref.clone(), Some($status)) $(, $($pattern_and_within)*)?)
     };
 }
 
@@ -107,14 +83,8 @@ macro_rules! refute_reply {
 /// ```
 #[macro_export]
 macro_rules! assert_broadcast {
-    ($channel:expr, $event:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Broadcast($event), [$($within)?], "", |_| $crate::testing::__Match::Yes)
-    };
-    ($channel:expr, $event:expr, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Broadcast($event), [$($within)?], json { $($json)* })
-    };
-    ($channel:expr, $event:expr, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__assert, $channel, Broadcast($event), [$($within)?], pattern $pattern $(if $guard)?)
+    ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
+        $crate::__expect!(assert_message, $channel, Broadcast($event) $(, $($pattern_and_within)*)?)
     };
 }
 
@@ -122,14 +92,8 @@ macro_rules! assert_broadcast {
 /// [`assert_push!`].
 #[macro_export]
 macro_rules! refute_broadcast {
-    ($channel:expr, $event:expr $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Broadcast($event), [$($within)?], "", |_| $crate::testing::__Match::Yes)
-    };
-    ($channel:expr, $event:expr, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Broadcast($event), [$($within)?], json { $($json)* })
-    };
-    ($channel:expr, $event:expr, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
-        $crate::__expect!(__refute, $channel, Broadcast($event), [$($within)?], pattern $pattern $(if $guard)?)
+    ($channel:expr, $event:expr $(, $($pattern_and_within:tt)*)?) => {
+        $crate::__expect!(refute_message, $channel, Broadcast($event) $(, $($pattern_and_within)*)?)
     };
 }
 
@@ -137,34 +101,32 @@ macro_rules! refute_broadcast {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __expect {
-    ($how:ident, $channel:expr, $what:ident $of:tt, [$($within:expr)?], json { $($json:tt)* }) => {{
+    ($how:ident, $channel:expr, $what:ident $of:tt $(, within = $within:expr)? $(,)?) => {
+        $crate::__expect!(@wait $how, $channel, $what $of, [$($within)?], "", |_| ::core::result::Result::Ok(true))
+    };
+    ($how:ident, $channel:expr, $what:ident $of:tt, { $($json:tt)* } $(, within = $within:expr)? $(,)?) => {{
         let expected = $crate::testing::json!({ $($json)* });
-        $crate::__expect!($how, $channel, $what $of, [$($within)?], &expected.to_string(), |payload: &$crate::Payload| {
-            $crate::testing::__like(payload, &expected)
+        $crate::__expect!(@wait $how, $channel, $what $of, [$($within)?], &expected.to_string(), |payload: &$crate::Payload| {
+            $crate::hooks::matches_json(payload, &expected)
         })
     }};
-    ($how:ident, $channel:expr, $what:ident $of:tt, [$($within:expr)?], pattern $pattern:pat $(if $guard:expr)?) => {
+    ($how:ident, $channel:expr, $what:ident $of:tt, $pattern:pat $(if $guard:expr)? $(, within = $within:expr)? $(,)?) => {
         $crate::__expect!(
-            $how,
+            @wait $how,
             $channel,
             $what $of,
             [$($within)?],
             ::core::stringify!($pattern $(if $guard)?),
-            |payload: &$crate::Payload| $crate::testing::__pattern(payload, |value| {
+            |payload: &$crate::Payload| $crate::hooks::matches_pattern(payload, |value| {
                 #[allow(unused_variables, reason = "a pattern may bind what its guard does not ask about")]
                 { ::core::matches!(value, $pattern $(if $guard)?) }
             })
         )
     };
-    ($how:ident, $channel:expr, $what:ident $of:tt, [$($within:expr)?], $words:expr, $matches:expr) => {{
+    (@wait $how:ident, $channel:expr, $what:ident $of:tt, [$($within:expr)?], $words:expr, $matches:expr) => {{
         let met = async {
-            $crate::testing::$how(
-                &$channel,
-                $crate::testing::__Wanted::$what $of,
-                ($words, &$matches),
-                $crate::testing::__within(&[$($within)?]),
-            )
-            .await
+            let within = [$($within)?].first().copied();
+            $crate::hooks::$how(&$channel, $crate::hooks::Wanted::$what $of, ($words, &$matches), within).await
         };
         match met.await {
             ::core::result::Result::Ok(payload) => payload,

@@ -48,7 +48,7 @@ mod adapter_suite;
 mod channel;
 mod connecting;
 mod endpoint;
-mod expect;
+pub(crate) mod expect;
 mod frame;
 mod heartbeats;
 mod macros;
@@ -63,8 +63,6 @@ pub use adapter_suite::{adapter_suite, epoch_suite};
 pub use channel::{MessageRef, TestChannel};
 pub use connecting::{Connecting, Refused};
 pub use endpoint::TestEndpoint;
-#[doc(hidden)]
-pub use expect::{__Match, __Wanted, __assert, __like, __pattern, __refute, __within};
 pub use presence::TestPresence;
 pub use serde_json::json;
 pub use socket::TestSocket;

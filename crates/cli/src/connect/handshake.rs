@@ -2,7 +2,8 @@
 //! for the response. People paste this output into bug reports, so it has `***` in place of secrets.
 
 use axum::http::Response;
-use wingbeat::client::{ConnectEvent, redact};
+use wingbeat::client::ConnectEvent;
+use wingbeat::websocket::handshake::redact;
 
 use crate::console::Remarks;
 

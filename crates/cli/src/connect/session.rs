@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat::client::{
-    ClientSendError, CloseCode, CloseFrame, EndCause, Message, Progress, Received, WebSocket, WebSocketEnd, redact,
+    ClientSendError, CloseCode, CloseFrame, EndCause, Message, Progress, Received, WebSocket, WebSocketEnd,
 };
+use wingbeat::websocket::handshake::redact;
 use wingbeat_base::grace::Grace;
 
 use super::transcript::MessageFormatter;

@@ -432,18 +432,11 @@ impl Workers {
         let _ = self.closing.subscribe().wait_for(|closing| closing.serving == 0).await;
     }
 
-    /// The time that a drain or shutdown still has, once it has [closed](Self::closed) the connections.
+    /// The time that a drain or shutdown still has; `None` if none has begun.
     #[doc(hidden)]
     #[must_use]
-    pub fn time_left(&self) -> std::time::Duration {
-        self.closing.borrow().by.map(|by| by.saturating_duration_since(crate::clock::now())).unwrap_or_default()
-    }
-
-    /// Whether a drain or shutdown has begun, and has less than `time` left.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn must_end_within(&self, time: std::time::Duration) -> bool {
-        self.closing.borrow().by.is_some_and(|by| by.saturating_duration_since(crate::clock::now()) < time)
+    pub fn time_left(&self) -> Option<std::time::Duration> {
+        self.closing.borrow().by.map(|by| by.saturating_duration_since(crate::clock::now()))
     }
 
     /// Records that a drain or shutdown begins, with the deadline `by`.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
-use wingbeat_channels::hooks::EscapingWriter;
+use wingbeat_base::escaped::EscapingWriter;
 
 /// The default format, with control characters escaped, and therefore without styles.
 pub(super) struct EscapedFields;

@@ -5,7 +5,7 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::{panic, ptr, thread};
 
 use tracing::Level;
-use wingbeat_channels::hooks::Escaped;
+use wingbeat_base::escaped::Escaped;
 
 use super::is_json;
 use super::json::JsonFields;
