@@ -141,6 +141,7 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["connection", "options"],
     &["context.rs", "duplex.rs", "handle.rs", "handler.rs", "message_stream.rs", "websocket.rs", "worker"],
     &["config.rs", "error.rs", "http", "mount", "server"],
+    &["hooks.rs"],
 ];
 
 /// The same for the channels crate.

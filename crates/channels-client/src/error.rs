@@ -5,7 +5,8 @@ use std::error::Error;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{EncodeError, Payload, PayloadError};
-use wingbeat_websocket::handshake::{InvalidUri, redact};
+use wingbeat_websocket::handshake::InvalidUri;
+use wingbeat_websocket::hooks::redact;
 
 wingbeat_base::debug_as_sentence!(PushError, ChannelError, SocketError, InvalidSocket);
 

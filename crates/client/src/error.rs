@@ -10,7 +10,8 @@ use http::header::{DATE, LOCATION, RETRY_AFTER};
 use http::{Response, StatusCode};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
-use wingbeat_websocket::handshake::{InvalidRequest, InvalidUri, ResponseError, redact};
+use wingbeat_websocket::handshake::{InvalidRequest, InvalidUri, ResponseError};
+use wingbeat_websocket::hooks::redact;
 
 use crate::connection::RequestError;
 use crate::dial::{is_certificate_error, is_tls_transient};

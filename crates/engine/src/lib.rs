@@ -13,6 +13,8 @@
 
 mod adapter;
 mod backoff;
+#[doc(hidden)]
+pub mod hooks;
 mod interest;
 mod link;
 mod names;
@@ -22,8 +24,7 @@ mod packet;
 mod pem_file;
 mod routing;
 mod session;
-#[doc(hidden)]
-pub mod silence;
+mod silence;
 mod subscriptions;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -32,14 +33,10 @@ mod urls;
 
 use std::fmt;
 
-#[doc(hidden)]
-pub use adapter::{Broker, BrokerAdapter, Settings};
 pub use link::{Calls, Link};
 pub use names::{Cluster, InvalidName, random_node_name};
 pub use outbox::QueueLimits;
 pub use packet::{Outgoing, Packet};
-#[doc(hidden)]
-pub use pem_file::PemFile;
 pub use routing::{InvalidRouting, Routing, TopicChanges, TopicKey};
 pub use session::{ConnectError, Fault, Session};
 pub use unusable::UnusableLog;

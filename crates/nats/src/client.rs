@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_nats::{ConnectErrorKind, ConnectOptions, Event, jetstream};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT};
+use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::dial::{NatsServer, ServerDirectory};

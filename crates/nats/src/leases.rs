@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
-use wingbeat_engine::silence::{RoundTrip, TIMEOUT};
+use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{Calls, Fault, Session, TopicKey};
 
 use crate::client::{ClientSettings, NatsClient};

@@ -13,7 +13,8 @@ use async_nats::rustls::crypto::ring;
 use async_nats::rustls::pki_types::pem::PemObject;
 use async_nats::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use async_nats::rustls::{ClientConfig, RootCertStore};
-use wingbeat_engine::{Fault, PemFile};
+use wingbeat_engine::Fault;
+use wingbeat_engine::hooks::PemFile;
 
 /// The paths that the application has set.
 #[derive(Clone, Default)]

@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 use wingbeat_base::grace::timeout;
 use wingbeat_engine::Fault;
-use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT, no_answer};
+use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT, no_answer};
 
 /// How often the node checks whether input has arrived. After one such interval without input, it sends a ping.
 const TICK: Duration = CHECK_INTERVAL.checked_div(4).unwrap();

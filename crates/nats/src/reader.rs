@@ -16,7 +16,8 @@ use async_nats::jetstream::{Context, Message};
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::LogEntry;
-use wingbeat_engine::{Fault, silence};
+use wingbeat_engine::Fault;
+use wingbeat_engine::hooks::silence;
 
 /// The number of entries that a request near the end of the log asks for, and the most that such a read returns.
 const BATCH: usize = 64;

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use wingbeat_engine::Fault;
-use wingbeat_engine::silence::{CHECK_INTERVAL, RoundTrip};
+use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, RoundTrip};
 
 use crate::space;
 use crate::subjects::Subjects;

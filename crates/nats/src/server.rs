@@ -12,7 +12,7 @@ use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::hooks::note_broker_delay;
-use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT};
+use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;

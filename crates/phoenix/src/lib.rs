@@ -22,6 +22,8 @@ struct Readme;
 mod error;
 mod event;
 mod half_surrogate;
+#[doc(hidden)]
+pub mod hooks;
 mod incoming;
 mod message;
 mod payload;
@@ -45,6 +47,4 @@ pub use reference::{Ref, RefBuf};
 pub use serializer::{ClientSerializer, Msgpack, Serializer, V1Json, V2Json};
 pub use shorten::shorten;
 pub use topic::{PatternError, Topic, TopicPattern};
-#[doc(hidden)]
-pub use unchecked::UncheckedMessage;
 pub use version::{Requirement, Version};

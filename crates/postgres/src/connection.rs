@@ -15,7 +15,7 @@ use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{AsyncMessage, Client, Notification, Row};
 use wingbeat_base::grace::timeout;
 use wingbeat_channels::pubsub::AdapterError;
-use wingbeat_engine::silence::{RoundTrip, TIMEOUT, no_answer};
+use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT, no_answer};
 use wingbeat_engine::{ConnectError, Fault, Session};
 
 use crate::dial::{Dialer, describe};

@@ -37,7 +37,8 @@ use std::time::Duration;
 
 use wingbeat_channels::hooks::AdapterWrapper;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
-use wingbeat_engine::{Broker, BrokerAdapter, Calls, Fault, QueueLimits, Settings};
+use wingbeat_engine::hooks::{Broker, BrokerAdapter, Settings};
+use wingbeat_engine::{Calls, Fault, QueueLimits};
 
 use crate::dial::Dialer;
 use crate::leases::BrokerLeases;

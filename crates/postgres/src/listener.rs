@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_postgres::{Client, Error, Notification};
 use wingbeat_channels::hooks::LEASE_DURATION;
 use wingbeat_engine::Fault;
-use wingbeat_engine::silence::TIMEOUT;
+use wingbeat_engine::hooks::silence::TIMEOUT;
 
 use crate::connection::in_time;
 use crate::dial::describe;

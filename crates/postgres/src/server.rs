@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error};
-use wingbeat_engine::silence::{RoundTrip, TIMEOUT};
+use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
 use crate::claims::{ClaimQueues, LastGenerations};

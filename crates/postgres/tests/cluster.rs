@@ -11,9 +11,9 @@ use tokio::time::sleep;
 use wingbeat_channels::History;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, Inbound, LogLimits, SharedLog};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
+use wingbeat_engine::hooks::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 use wingbeat_engine::testing::{
-    Server, a_log_appends_together_and_trims, a_log_keeps_its_order, a_log_outlives_a_restart,
-    a_node_serves_alone_and_comes_back, histories_outlive_their_nodes,
+    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{PATIENCE, eventually_async};

@@ -9,7 +9,7 @@ use redis::{ConnectionInfo, ErrorKind, Pipeline, PushKind, RedisError, RedisResu
 use tokio::sync::watch;
 use wingbeat_base::grace::timeout;
 use wingbeat_engine::Session;
-use wingbeat_engine::silence::no_answer;
+use wingbeat_engine::hooks::silence::no_answer;
 
 use crate::dial::listen;
 

@@ -8,7 +8,7 @@ use redis::{
     AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, ErrorKind, FromRedisValue as _, PushInfo, PushKind,
     RedisError, RedisResult, Value,
 };
-use wingbeat_engine::silence::TIMEOUT;
+use wingbeat_engine::hooks::silence::TIMEOUT;
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::names::key_of;

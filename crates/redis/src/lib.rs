@@ -36,7 +36,8 @@ use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVe
 use wingbeat_channels::hooks::{AdapterWrapper, Bridge, SharedPresences};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
-use wingbeat_engine::{Broker, BrokerAdapter, Calls, Cluster, Fault, Link, PemFile, QueueLimits, Settings, parse_urls};
+use wingbeat_engine::hooks::{Broker, BrokerAdapter, PemFile, Settings};
+use wingbeat_engine::{Calls, Cluster, Fault, Link, QueueLimits, parse_urls};
 use wingbeat_phoenix::PayloadRef;
 
 use crate::leases::BrokerLeases;

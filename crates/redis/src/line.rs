@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use wingbeat_base::grace::idle_timeout;
 use wingbeat_engine::Session;
-use wingbeat_engine::silence::{RoundTrip, TIMEOUT, no_answer};
+use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT, no_answer};
 
 use crate::dial::listen;
 use crate::phoenix::PhoenixBridge;

@@ -13,7 +13,7 @@ use redis::{Cmd, InfoDict, RedisResult, Value};
 use wingbeat_channels::pubsub::{
     AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog,
 };
-use wingbeat_engine::silence::TIMEOUT;
+use wingbeat_engine::hooks::silence::TIMEOUT;
 use wingbeat_engine::{Calls, Fault};
 
 use crate::appender::LogAppender;

@@ -20,7 +20,7 @@ use redis::{ConnectionInfo, Pipeline, RedisError, RedisResult};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use wingbeat_base::OutageCauses;
-use wingbeat_engine::silence::{CHECK_INTERVAL, MIN_TIMEOUT, TIMEOUT};
+use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, MIN_TIMEOUT, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session, TopicKey};
 
 use crate::connections::{ShardConnections, failure};

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use redis::aio::MultiplexedConnection;
 use redis::{ConnectionAddr, ConnectionInfo, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
 use tokio::time::sleep;
-use wingbeat_engine::silence::CHECK_INTERVAL;
+use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::dial::{connect_error, dial};

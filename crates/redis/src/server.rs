@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use redis::aio::MultiplexedConnection;
 use redis::{ConnectionInfo, RedisError, RedisResult};
 use tokio::time::{Instant, sleep};
-use wingbeat_engine::silence::CHECK_INTERVAL;
+use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::dial::{ServerMode, connect_error, dial};

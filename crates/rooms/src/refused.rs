@@ -3,7 +3,7 @@
 //! retries.
 
 use wingbeat_channels::{Outcome, Refusal, hooks};
-use wingbeat_transport::{count_limit, note_limit};
+use wingbeat_transport::hooks::{count_limit, note_limit};
 
 use crate::metrics;
 

@@ -86,7 +86,6 @@ struct MemoryHolder {
 ///
 /// Each claim belongs to a *holder*: a connection, a long-poll session or a request body. If the budget is exceeded, it
 /// ends the holder that has the most memory.
-#[doc(hidden)]
 pub struct Claim {
     holder: Arc<MemoryHolder>,
     bytes: usize,

@@ -281,19 +281,6 @@ impl Context<'_> {
         self.connection().is_congested()
     }
 
-    /// For `wingbeat-channels`: if so much output is queued that the server does not read from the peer, returns a
-    /// future. The future is ready when the server reads again or the connection ends.
-    #[doc(hidden)]
-    #[inline]
-    pub fn wait_for_space(&mut self) -> Option<impl Future<Output = ()> + Send + use<>> {
-        if !self.is_congested() || !self.is_open() || self.connection_ref().has_space() {
-            return None;
-        }
-        let (notifier, space) = tokio::sync::oneshot::channel();
-        self.connection().wait_instead_of_cancelled(notifier);
-        Some(async { _ = space.await })
-    }
-
     /// Returns the number of a group whose messages to this connection were dropped, and how many were dropped since
     /// this method last returned the group. The sender of a message chooses its group, in `Turn::send_many_shed` or
     /// `ConnectionHandle::send_shed`.

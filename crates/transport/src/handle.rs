@@ -11,7 +11,6 @@ use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::worker::inbox::{Command, Inbox};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::WorkerActivity;
 
 /// A handle to a connection, for any thread. It does not keep the connection open. A clone increments a reference
 /// count. [`Turn::send_to`](crate::Turn::send_to) and similar methods need only the [`id`](Self::id), which is `Copy`.
@@ -40,17 +39,6 @@ pub struct ConnectionHandle {
 wingbeat_base::unwind_safe!(ConnectionHandle);
 
 impl ConnectionHandle {
-    /// For the crates of Wingbeat: runs `poll`, which continues a callback of this connection in a task of its worker.
-    /// If `poll` blocks the worker, the log names the connection's handler.
-    #[doc(hidden)]
-    #[inline]
-    pub fn continue_callback<T>(&self, poll: impl FnOnce() -> T) -> T {
-        self.inbox.observed().note(WorkerActivity::AfterAwait, self.id.index);
-        let polled = poll();
-        self.inbox.observed().note(WorkerActivity::Task, 0);
-        polled
-    }
-
     /// The connection's id.
     #[must_use]
     pub fn id(&self) -> ConnectionId {
@@ -73,21 +61,6 @@ impl ConnectionHandle {
     /// As [`send`](Self::send).
     pub fn reply(&self, message: EncodedMessage) -> Result<(), SendError> {
         self.inbox.post(Command::Reply { to: self.id, message })
-    }
-
-    /// For `wingbeat-channels`: as [`reply`](Self::reply), for one message that consists of `prefix` and the payload of
-    /// `rest`. Connections with different prefixes share the memory of `rest`, and its compression.
-    ///
-    /// # Errors
-    /// As [`send`](Self::send).
-    #[doc(hidden)]
-    pub fn reply_with_prefix(&self, prefix: Vec<u8>, rest: EncodedMessage) -> Result<(), SendError> {
-        self.run(move |turn, id| {
-            turn.relieve_cork();
-            if let Some(mut connection) = turn.find(id) {
-                let _ = connection.send_with_prefix(&prefix, &rest);
-            }
-        })
     }
 
     /// Sends a message, and waits until the output queue has space for another.
@@ -183,7 +156,7 @@ impl ConnectionHandle {
         self.inbox.post(Command::Close { to: self.id, code, reason: reason.into() })
     }
 
-    fn run(&self, job: impl FnOnce(&mut Turn, ConnectionId) + Send + 'static) -> Result<(), SendError> {
+    pub(crate) fn run(&self, job: impl FnOnce(&mut Turn, ConnectionId) + Send + 'static) -> Result<(), SendError> {
         let id = self.id;
         self.inbox.post(Command::Run(Box::new(move |turn| job(turn, id))))
     }

@@ -51,6 +51,8 @@ mod duplex;
 mod error;
 mod handle;
 mod handler;
+#[doc(hidden)]
+pub mod hooks;
 mod http;
 mod id;
 mod message;
@@ -66,8 +68,6 @@ mod system;
 mod websocket;
 mod worker;
 
-#[doc(hidden)]
-pub use crate::budget::Claim;
 pub use crate::clock::timeout;
 pub use crate::closed::{Cause, Closed};
 pub use crate::config::Config;
@@ -76,8 +76,6 @@ pub use crate::error::Error;
 pub use crate::handle::ConnectionHandle;
 pub use crate::handler::{Handler, Info};
 pub use crate::http::config::Http2Config;
-#[doc(hidden)]
-pub use crate::http::endless::note_endless_wait;
 pub use crate::http::mounted::Mounted;
 pub use crate::http::{HttpService, NotFound, not_found};
 pub use crate::id::{ConnectionId, WorkerId};
@@ -91,8 +89,6 @@ pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody
 pub use crate::mount::network::{Network, NetworkError};
 pub use crate::mount::refusal::refuse;
 pub use crate::mount::{Answer, Mount, PathParams, Request, Upgrade};
-#[doc(hidden)]
-pub use crate::observer::limits::{count_limit, note_limit};
 pub use crate::observer::redaction::Redaction;
 pub use crate::observer::stats::Stats;
 pub use crate::observer::{Direction, Exchange, Frame, Observer, RequestHead};

@@ -48,6 +48,8 @@ mod utf8_check;
 #[cfg(feature = "deflate")]
 pub mod deflate;
 pub mod handshake;
+#[doc(hidden)]
+pub mod hooks;
 
 pub use close::{CloseCode, CloseFrame, MAX_REASON_BYTES};
 pub use connection::{Connection, Role};

@@ -4,7 +4,8 @@ use std::io::{self, Error, Read as _, Write as _};
 use std::net::TcpStream;
 
 use serde_json::Value;
-use wingbeat_engine::testing::{HeldPort, Server};
+use wingbeat_engine::hooks::HeldPort;
+use wingbeat_engine::testing::Server;
 
 use crate::nodes::BrokerKind;
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{MessageBuf, Topic};
-use wingbeat_transport::{Claim, TaskGuard};
+use wingbeat_transport::TaskGuard;
+use wingbeat_transport::hooks::Claim;
 
 use super::actor::{Activation, CallbackEnd};
 use super::info::Info;

@@ -16,7 +16,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::{Claim, ConnectionHandle, timeout};
+use wingbeat_transport::hooks::Claim;
+use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::actor::{Activation, CallbackEnd};
 use super::command::ChannelCommand;

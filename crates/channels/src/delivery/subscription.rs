@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, RwLock};
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::note_endless_wait;
+use wingbeat_transport::hooks::note_endless_wait;
 
 use super::broadcast::{Broadcast, SubscriberId};
 use super::broker_subscription::TopicBroker;

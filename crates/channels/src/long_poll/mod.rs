@@ -27,7 +27,8 @@ use http::{HeaderMap, Method, StatusCode, Uri};
 use http_body::Body as _;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
-use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, note_limit, refuse};
+use wingbeat_transport::hooks::note_limit;
+use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
 
 use self::answer::{PollResponse, PollStatus, PolledMessages};
 use self::batch::FrameError;

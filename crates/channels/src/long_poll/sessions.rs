@@ -9,7 +9,8 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
-use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory, note_limit};
+use wingbeat_transport::hooks::note_limit;
+use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory};
 
 use super::handler::{PolledSocket, SessionHandler};
 use super::session::{ClientName, PollSession};

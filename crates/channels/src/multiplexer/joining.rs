@@ -208,7 +208,7 @@ impl OpenSocket<'_> {
         }
         let max_channels = self.client.mounted.options.max_channels_per_transport;
         if self.slots.len() + self.ending() >= max_channels {
-            if let Some(suppressed) = transport::count_limit("channels") {
+            if let Some(suppressed) = transport::hooks::count_limit("channels") {
                 let _client = self.client.name_in_log();
                 tracing::error!(topic, max_channels, suppressed, "a client joins more channels than it may");
             }

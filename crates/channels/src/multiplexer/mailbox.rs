@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_phoenix::{Message, MessageBuf, Ref, Topic, events};
-use wingbeat_transport::count_limit;
+use wingbeat_transport::hooks::count_limit;
 
 use crate::channel::{FiredAlarm, Info, QueuedWork};
 use crate::delivery::Intercepted;

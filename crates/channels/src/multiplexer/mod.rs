@@ -49,7 +49,8 @@ use std::time::SystemTime;
 use admission::Admission;
 use mailbox::Notification;
 use open_socket::{OpenSocket, QueuedWorkPolicy, SocketState};
-use wingbeat_phoenix::{DecodeError, UncheckedMessage};
+use wingbeat_phoenix::DecodeError;
+use wingbeat_phoenix::hooks::UncheckedMessage;
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
@@ -298,7 +299,7 @@ impl OpenSocket<'_> {
             return self.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
-        if let Some(suppressed) = transport::count_limit("malformed") {
+        if let Some(suppressed) = transport::hooks::count_limit("malformed") {
             let _client = self.client.name_in_log();
             tracing::warn!(error = error.to_string(), %code, suppressed, "closing the connection: the client sent a malformed message");
         }

@@ -11,7 +11,8 @@
 //!
 //! Second, if the shortcut fails to deserialize a payload, the usual path deserializes it once more.
 
-use wingbeat_phoenix::{UncheckedMessage, events};
+use wingbeat_phoenix::events;
+use wingbeat_phoenix::hooks::UncheckedMessage;
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;

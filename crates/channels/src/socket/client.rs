@@ -83,7 +83,7 @@ impl Client {
     #[cold]
     pub(crate) fn note_limit(&self, limit: &'static str, topic: Option<&str>) {
         let _client = self.name_in_log();
-        wingbeat_transport::note_limit(limit, topic.map(shorten));
+        wingbeat_transport::hooks::note_limit(limit, topic.map(shorten));
     }
 
     /// Whether the client gets server-sent events. Only such clients use the serializer `OneLineJson`, so checking the

@@ -3,7 +3,7 @@
 
 use axum::http::Response;
 use wingbeat::client::ConnectEvent;
-use wingbeat::websocket::handshake::redact;
+use wingbeat::websocket::hooks::redact;
 
 use crate::console::Remarks;
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use wingbeat::client::{
     ClientSendError, CloseCode, CloseFrame, EndCause, Message, Progress, Received, WebSocket, WebSocketEnd,
 };
-use wingbeat::websocket::handshake::redact;
+use wingbeat::websocket::hooks::redact;
 use wingbeat_base::grace::Grace;
 
 use super::transcript::MessageFormatter;

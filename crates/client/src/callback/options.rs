@@ -3,7 +3,7 @@
 use std::fmt;
 
 use http::{HeaderName, HeaderValue};
-use wingbeat_websocket::handshake::redact;
+use wingbeat_websocket::hooks::redact;
 
 use crate::backoff::Backoff;
 use crate::websocket::options::ConnectOptions;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use http::{HeaderMap, Request, Response};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
-use wingbeat_websocket::handshake::redact::Redacted;
+use wingbeat_websocket::hooks::redact::Redacted;
 use wingbeat_websocket::{Direction, RawFrame};
 
 use super::error::Lost;

@@ -10,7 +10,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use wingbeat_base::grace::{Grace, deadline_after};
-use wingbeat_websocket::handshake::redact::Redacted;
+use wingbeat_websocket::hooks::redact::Redacted;
 
 use super::error::RequestError;
 use super::event::{ObserverEvent, Protocol, StreamId};

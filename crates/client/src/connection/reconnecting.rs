@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::time::sleep;
-use wingbeat_websocket::handshake::redact;
+use wingbeat_websocket::hooks::redact;
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use super::inner::ConnectionInner;

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Buf as _;
 use http::Response;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use wingbeat_websocket::handshake::redact::Redacted;
+use wingbeat_websocket::hooks::redact::Redacted;
 
 use super::job::{RequestTicket, UpgradedStream};
 

@@ -164,13 +164,6 @@ impl DialOptions {
     pub fn with_one_handshake_at_a_time(self, takes_turns: bool) -> Self {
         Self { takes_turns, ..self }
     }
-
-    #[deprecated(note = "use `with_one_handshake_at_a_time`")]
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_takes_turns(self, takes_turns: bool) -> Self {
-        self.with_one_handshake_at_a_time(takes_turns)
-    }
 }
 
 impl Default for DialOptions {

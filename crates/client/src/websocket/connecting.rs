@@ -6,7 +6,8 @@ use std::fmt;
 use http::HeaderValue;
 use tokio::time::Instant;
 use wingbeat_base::grace::{deadline_after, timeout_at};
-use wingbeat_websocket::handshake::{ClientHandshake, WebSocketUri, redact};
+use wingbeat_websocket::handshake::{ClientHandshake, WebSocketUri};
+use wingbeat_websocket::hooks::redact;
 
 use super::WebSocket;
 use super::opening::{self, OpeningResponse};

@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use http::Response;
 use wingbeat_websocket::deflate::{Compression, DeflateParams};
-use wingbeat_websocket::handshake::{Accepted, redact};
+use wingbeat_websocket::handshake::Accepted;
+use wingbeat_websocket::hooks::redact;
 use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received, Role};
 
 use self::buffer::{InputBuffer, OutputBuffer};

@@ -3,29 +3,23 @@
 
 mod kind;
 mod lines;
-mod log;
+pub(crate) mod log;
 mod outage;
 mod routing;
 mod server;
-mod skip;
-mod system;
+pub(crate) mod skip;
+pub(crate) mod system;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use lines::an_outage_is_two_lines_without_credentials;
-#[doc(hidden)]
-pub use log::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 pub use log::{a_log_keeps_its_order, a_log_outlives_a_restart};
 pub use outage::a_node_serves_alone_and_comes_back;
 pub use routing::{
     a_node_receives_only_its_topics, topics_are_subscribed_again, topics_keep_their_order_with_other_broadcasts,
 };
 pub use server::Server;
-#[doc(hidden)]
-pub use skip::{find_or_skip, skip};
-#[doc(hidden)]
-pub use system::HeldPort;
 use tokio::time::{sleep, timeout};
 use wingbeat_channels::pubsub::Adapter;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, Subscription, not_found};

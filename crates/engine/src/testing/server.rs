@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
-use super::HeldPort;
 use super::kind::ServerKind;
+use super::system::HeldPort;
 use super::system::has_running_thread;
 
 /// A server that a test has started. Dropping it kills the server and removes its files.

@@ -30,7 +30,7 @@ impl SecretNames {
     }
 
     pub(super) fn add_server_redaction(&self, redaction: &Redaction) {
-        self.with_server.get_or_init(|| self.own.clone().__with_all_of(redaction));
+        self.with_server.get_or_init(|| self.own.clone().with_all_of(redaction));
         self.cache.write().clear();
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation, TargetSessionAttrs};
-use wingbeat_engine::silence::TIMEOUT;
+use wingbeat_engine::hooks::silence::TIMEOUT;
 
 use super::parameters::{ConnectionParameters, expected};
 

@@ -10,7 +10,8 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, InconsistentKeys};
 use tokio_postgres_rustls::MakeRustlsConnect;
-use wingbeat_engine::{Fault, PemFile, prepare_tls};
+use wingbeat_engine::hooks::PemFile;
+use wingbeat_engine::{Fault, prepare_tls};
 
 use super::settings::{ConnectionSettings, DatabaseHost, Roots, TlsMode, TlsSettings};
 use super::system::user_file;

@@ -27,7 +27,6 @@ thread_local! {
 /// For the crates of Wingbeat: reports that a source of data that never ends was polled and had no data. If the body of
 /// a response has polled the source, that body is cut off once a drain or shutdown has [closed](crate::Workers::closed)
 /// the connections.
-#[doc(hidden)]
 pub fn note_endless_wait() {
     WAS_POLLED.set(true);
 }

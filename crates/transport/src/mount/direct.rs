@@ -2,7 +2,6 @@
 //! whether the client may connect: the caller must do this before.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -12,7 +11,6 @@ use crate::id::WorkerId;
 use crate::mount::{Request, Upgrade};
 use crate::options::SocketOptions;
 use crate::server::opening::Adoption;
-use crate::stream::memory::MemoryClient;
 use crate::stream::{PolledStream, Stream};
 use crate::worker::inbox::Workers;
 
@@ -77,14 +75,6 @@ impl Workers {
         let stream = Stream::Polled(Box::new(PolledStream::new(stream, peer_addr, None)));
         let adoption = Adoption { stream, early: Vec::new(), upgrade, peer_addr, permit };
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
-    }
-
-    /// For long polling: counts the memory of `client` in the server's budgets. If the client holds too much, `end` is
-    /// called with the name of the limit, and must drop the client soon. Any thread may call `end`, even while it holds
-    /// a lock.
-    #[doc(hidden)]
-    pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {
-        client.set_budgets(self.budgets().clone(), Arc::new(end));
     }
 
     fn take_permit(&self, counted_for: Option<IpAddr>) -> Result<ConnectionPermit, OpenError> {

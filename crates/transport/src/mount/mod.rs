@@ -69,14 +69,6 @@ pub struct Request {
 }
 
 impl Request {
-    /// For server-sent events: the worker whose thread writes the response of an [`HttpMount`]. `None` in another
-    /// server.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn worker(&self) -> Option<WorkerId> {
-        self.worker
-    }
-
     /// The value of `:protocol`, if this is an extended CONNECT of HTTP/2 (RFC 8441 §4).
     #[must_use]
     pub fn protocol(&self) -> Option<&str> {

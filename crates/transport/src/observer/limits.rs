@@ -21,7 +21,6 @@ pub(crate) struct ReachedLimit {
 
 /// For the crates of Wingbeat: counts that a peer has reached `limit`, and logs it at most once a second.
 /// `metrics.rs` and `docs/guide/metrics.md` list the names.
-#[doc(hidden)]
 #[cold]
 pub fn note_limit(limit: &'static str, topic: Option<&str>) {
     if let Some(suppressed) = count_limit(limit) {
@@ -35,7 +34,6 @@ pub(crate) fn log_limit(limit: &str, topic: Option<&str>, suppressed: u64) {
 
 /// As [`note_limit`], for a caller that writes its own log line. Returns how many lines were suppressed since the last
 /// line, or `None` if the caller must suppress its line, too.
-#[doc(hidden)]
 #[cold]
 #[must_use]
 pub fn count_limit(limit: &'static str) -> Option<u64> {

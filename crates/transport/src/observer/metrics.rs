@@ -58,7 +58,7 @@ const CLOSES: &[(&str, &[u16])] = &[
     ("panic", &[1011]),
 ];
 
-/// The names that all crates pass to [`note_limit`](crate::note_limit).
+/// The names that all crates pass to [`note_limit`](crate::hooks::note_limit).
 const LIMITS: &[&str] = &[
     "message_size",
     "fragments",

@@ -75,8 +75,8 @@ const LONG_BYTES: usize = 32;
 /// subprotocols and the one that was agreed on. The payloads of frames are not masked, and are never logged.
 #[derive(Clone, Debug, Default)]
 pub struct Redaction {
-    names: Vec<String>,
-    subprotocols: Vec<String>,
+    pub(crate) names: Vec<String>,
+    pub(crate) subprotocols: Vec<String>,
 }
 
 impl Redaction {
@@ -92,15 +92,6 @@ impl Redaction {
     #[must_use]
     pub fn with_subprotocol(mut self, name: &str) -> Self {
         self.subprotocols.push(name.to_owned());
-        self
-    }
-
-    /// Adds the secrets and the subprotocols of `other`. Only the inspector may use this method.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn __with_all_of(mut self, other: &Self) -> Self {
-        self.names.extend_from_slice(&other.names);
-        self.subprotocols.extend_from_slice(&other.subprotocols);
         self
     }
 

@@ -145,14 +145,6 @@ impl SocketOptions {
         self.output_limits() == DEFAULT_OUTPUT && self.when_full == WhenFull::Close && !self.is_output_limited
     }
 
-    /// For long polling: the server keeps reading from a peer that is catching up with a burst, because a POST cannot
-    /// wait for the end of the burst.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_reading_during_bursts(self) -> Self {
-        Self { reads_during_bursts: true, ..self }
-    }
-
     /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it.
     #[must_use]
     pub fn with_max_output(self, max_output_bytes: usize, max_output_messages: usize) -> Self {

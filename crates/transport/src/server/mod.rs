@@ -7,7 +7,7 @@ pub(crate) mod distributor;
 pub(crate) mod event_loop;
 mod failure;
 pub(crate) mod handshake;
-mod last_task;
+pub(crate) mod last_task;
 pub(crate) mod listener;
 #[cfg(feature = "testing")]
 pub(crate) mod local;
@@ -81,7 +81,7 @@ pub struct Server {
     config: Config,
     mounts: Vec<(String, AnyMount)>,
     observer: Option<Arc<dyn Observer>>,
-    last_task: LastTask,
+    pub(crate) last_task: LastTask,
 }
 
 impl Server {
@@ -112,13 +112,6 @@ impl Server {
     #[must_use]
     pub fn with_observer(self, observer: Arc<dyn Observer>) -> Self {
         Self { observer: Some(observer), ..self }
-    }
-
-    /// Sets the task that a drain or shutdown runs after the workers have ended. Only for the crate
-    /// `wingbeat-channels`: it may change in any release.
-    #[doc(hidden)]
-    pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
-        self.last_task = LastTask::new(Box::pin(task));
     }
 
     /// Opens WebSockets at `path` with a [`Handler`](crate::Handler) for each. The server checks the handshake and the

@@ -7,7 +7,6 @@
 use std::cell::RefCell;
 
 use crate::connection::{ConnectionMut, ConnectionPhase};
-use crate::context::Context;
 use crate::worker::turn::Turn;
 
 /// How many more times the runtime runs its ready tasks before the worker writes output that a handler has held back. A
@@ -33,17 +32,6 @@ pub(crate) struct Holds {
     new: RefCell<Vec<(u32, u8)>>,
 }
 
-impl Context<'_> {
-    /// For `wingbeat-channels`: holds back the queued output, because a task that the handler has just started may soon
-    /// add more. The output is written with the next output that is not held, at the latest when the ready tasks have
-    /// run.
-    #[doc(hidden)]
-    pub fn hold_output(&mut self) {
-        let holds = self.turn().local::<Holds>();
-        holds.add(self.connection());
-    }
-}
-
 impl Holds {
     /// Spawns a task that makes the worker write the output that was held back in this turn. Call this at the end of a
     /// turn.
@@ -66,7 +54,7 @@ impl Holds {
         });
     }
 
-    fn add(&self, ConnectionMut { connection, turn, index }: ConnectionMut<'_>) {
+    pub(crate) fn add(&self, ConnectionMut { connection, turn, index }: ConnectionMut<'_>) {
         let is_under_pressure = connection.output.is_blocked || connection.congested || connection.is_waited_for;
         let is_small = (1..=MAX_HELD_BYTES).contains(&connection.output.len());
         if connection.phase != ConnectionPhase::Open || is_under_pressure || !is_small {

@@ -346,16 +346,16 @@ pub struct Workers {
     budgets: Arc<Budgets>,
     /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
     /// `catch_unwind`.
-    closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
+    pub(crate) closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
 }
 
 /// How far a shutdown has come.
 #[derive(Debug)]
-struct ClosingProgress {
+pub(crate) struct ClosingProgress {
     /// The number of workers that have not closed all their connections.
     serving: usize,
     /// When the time of the shutdown is over.
-    by: Option<std::time::Instant>,
+    pub(crate) by: Option<std::time::Instant>,
 }
 
 wingbeat_base::unwind_safe!(Workers);
@@ -430,13 +430,6 @@ impl Workers {
     pub async fn closed(&self) {
         // This cannot fail: `self` keeps the sender.
         let _ = self.closing.subscribe().wait_for(|closing| closing.serving == 0).await;
-    }
-
-    /// The time that a drain or shutdown still has; `None` if none has begun.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn time_left(&self) -> Option<std::time::Duration> {
-        self.closing.borrow().by.map(|by| by.saturating_duration_since(crate::clock::now()))
     }
 
     /// Records that a drain or shutdown begins, with the deadline `by`.

@@ -28,8 +28,7 @@ mod extended_connect;
 mod extension;
 mod head;
 mod offers;
-#[doc(hidden)]
-pub mod redact;
+pub(crate) mod redact;
 mod request;
 mod uri;
 

@@ -5,7 +5,7 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::wasm_bindgen;
 use wasm_bindgen::{JsCast as _, JsValue};
 use web_sys::RequestInit;
-use wingbeat_websocket::handshake::redact;
+use wingbeat_websocket::hooks::redact;
 
 use crate::error::BoxError;
 

@@ -1,0 +1,3 @@
+//! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
+
+pub use crate::unchecked::UncheckedMessage;

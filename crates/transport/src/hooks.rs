@@ -1,0 +1,119 @@
+//! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
+
+use std::sync::Arc;
+
+pub use crate::budget::Claim;
+pub use crate::http::endless::note_endless_wait;
+pub use crate::observer::limits::{count_limit, note_limit};
+use crate::server::last_task::LastTask;
+use crate::worker::held_output::Holds;
+use crate::worker::watchdog::WorkerActivity;
+use crate::{
+    ConnectionHandle, Context, EncodedMessage, MemoryClient, Redaction, Request, SendError, Server, SocketOptions,
+    WorkerId, Workers,
+};
+
+#[doc(hidden)]
+impl Context<'_> {
+    /// For `wingbeat-channels`: if so much output is queued that the server does not read from the peer, returns a
+    /// future. The future is ready when the server reads again or the connection ends.
+    #[inline]
+    pub fn wait_for_space(&mut self) -> Option<impl Future<Output = ()> + Send + use<>> {
+        if !self.is_congested() || !self.is_open() || self.connection_ref().has_space() {
+            return None;
+        }
+        let (notifier, space) = tokio::sync::oneshot::channel();
+        self.connection().wait_instead_of_cancelled(notifier);
+        Some(async { _ = space.await })
+    }
+
+    /// For `wingbeat-channels`: holds back the queued output, because a task that the handler has just started may soon
+    /// add more. The output is written with the next output that is not held, at the latest when the ready tasks have
+    /// run.
+    pub fn hold_output(&mut self) {
+        let holds = self.turn().local::<Holds>();
+        holds.add(self.connection());
+    }
+}
+
+#[doc(hidden)]
+impl ConnectionHandle {
+    /// Runs `poll`, which continues a callback of this connection in a task of its worker.
+    /// If `poll` blocks the worker, the log names the connection's handler.
+    #[inline]
+    pub fn continue_callback<T>(&self, poll: impl FnOnce() -> T) -> T {
+        self.inbox.observed().note(WorkerActivity::AfterAwait, self.id.index);
+        let polled = poll();
+        self.inbox.observed().note(WorkerActivity::Task, 0);
+        polled
+    }
+
+    /// For `wingbeat-channels`: as [`reply`](Self::reply), for one message that consists of `prefix` and the payload of
+    /// `rest`. Connections with different prefixes share the memory of `rest`, and its compression.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    pub fn reply_with_prefix(&self, prefix: Vec<u8>, rest: EncodedMessage) -> Result<(), SendError> {
+        self.run(move |turn, id| {
+            turn.relieve_cork();
+            if let Some(mut connection) = turn.find(id) {
+                let _ = connection.send_with_prefix(&prefix, &rest);
+            }
+        })
+    }
+}
+
+#[doc(hidden)]
+impl Workers {
+    /// For long polling: counts the memory of `client` in the server's budgets. If the client holds too much, `end` is
+    /// called with the name of the limit, and must drop the client soon. Any thread may call `end`, even while it holds
+    /// a lock.
+    pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {
+        client.set_budgets(self.budgets().clone(), Arc::new(end));
+    }
+
+    /// The time that a drain or shutdown still has; `None` if none has begun.
+    #[must_use]
+    pub fn time_left(&self) -> Option<std::time::Duration> {
+        self.closing.borrow().by.map(|by| by.saturating_duration_since(crate::clock::now()))
+    }
+}
+
+#[doc(hidden)]
+impl Request {
+    /// For server-sent events: the worker whose thread writes the response of an `HttpMount`. `None` in another
+    /// server.
+    #[must_use]
+    pub fn worker(&self) -> Option<WorkerId> {
+        self.worker
+    }
+}
+
+#[doc(hidden)]
+impl SocketOptions {
+    /// For long polling: the server keeps reading from a peer that is catching up with a burst, because a POST cannot
+    /// wait for the end of the burst.
+    #[must_use]
+    pub fn with_reading_during_bursts(self) -> Self {
+        Self { reads_during_bursts: true, ..self }
+    }
+}
+
+#[doc(hidden)]
+impl Server {
+    /// Sets the task that a drain or shutdown runs after the workers have ended.
+    pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.last_task = LastTask::new(Box::pin(task));
+    }
+}
+
+#[doc(hidden)]
+impl Redaction {
+    /// Adds the secrets and the subprotocols of `other`. Only the inspector may use this method.
+    #[must_use]
+    pub fn with_all_of(mut self, other: &Self) -> Self {
+        self.names.extend_from_slice(&other.names);
+        self.subprotocols.extend_from_slice(&other.subprotocols);
+        self
+    }
+}

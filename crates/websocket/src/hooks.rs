@@ -1,0 +1,6 @@
+//! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
+
+/// URLs, headers and subprotocols without their secrets.
+pub mod redact {
+    pub use crate::handshake::redact::{Redacted, request_lines, response_header, subprotocol, url};
+}
