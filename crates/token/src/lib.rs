@@ -10,6 +10,7 @@
 
 mod decrypt;
 mod encrypt;
+#[allow(missing_docs, reason = "only the hidden module `hooks` exports it")]
 mod etf;
 #[doc(hidden)]
 pub mod hooks;

@@ -192,7 +192,7 @@ impl Claim {
     /// Whether this claim's client should slow down: memory in the budget is getting scarce, and the client holds more
     /// than an equal share.
     #[must_use]
-    pub(crate) fn is_above_share(&self) -> bool {
+    pub fn is_above_share(&self) -> bool {
         let (budget, ledger) = (&self.holder.budget, self.holder.budget.ledger.lock());
         ledger.is_above_share(ledger.accounts[self.holder.key].bytes, budget.short_bytes)
     }

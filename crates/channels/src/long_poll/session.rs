@@ -14,9 +14,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use http_body::Body as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
+use wingbeat_transport::hooks::Claim;
 use wingbeat_transport::{MemoryClient, Message, OwnedMessage, ResponseBody, SendError, timeout};
 
 use super::answer::PollStatus;
@@ -189,7 +191,11 @@ impl PollSession {
 
     /// Makes a large response count towards the server's memory budget for output.
     pub(super) fn count_response(&self, body: ResponseBody) -> ResponseBody {
-        body.with_claim(&self.client)
+        let is_large = body.size_hint().lower() > Claim::UNCOUNTED_BYTES as u64;
+        match is_large.then(|| self.client.claim_output()).flatten() {
+            Some(claim) => body.with_claim(claim),
+            None => body,
+        }
     }
 
     /// Frees the messages of a session that was removed from the table. Running requests may still hold the session;

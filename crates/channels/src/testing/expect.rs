@@ -19,9 +19,11 @@ const WITHIN: Duration = Duration::from_millis(100);
 /// The push, reply or broadcast that an assertion waits for.
 #[derive(Clone, Debug)]
 pub enum Wanted<'a> {
+    /// A push with this event.
     Push(&'a str),
     /// The reply to this message, with the given status, or with any status for `None`.
     Reply(MessageRef, Option<&'a str>),
+    /// A broadcast with this event.
     Broadcast(&'a str),
 }
 

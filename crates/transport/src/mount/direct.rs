@@ -2,6 +2,7 @@
 //! whether the client may connect: the caller must do this before.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 

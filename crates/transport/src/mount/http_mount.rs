@@ -23,7 +23,6 @@ use crate::budget::{Budget, Claim};
 use crate::clock::timeout;
 use crate::mount::Request;
 use crate::observer::limits::note_limit;
-use crate::stream::memory::MemoryClient;
 
 /// How long the server reads and discards the rest of an unread body. It stops earlier if the client sends nothing for
 /// `DISCARD_PAUSE`.
@@ -252,16 +251,13 @@ impl ResponseBody {
         Self { on_taken: Some(Box::new(on_taken)), ..self }
     }
 
-    /// For long polling: counts a large body's memory in the budget of `client`, until the HTTP server has taken its
+    /// For long polling: counts the body's memory in a budget, through `claim`, until the HTTP server has taken its
     /// last byte. If the budget ends the client before that, the response is cut off. hyper gets only copies of small
     /// pieces, because it keeps each piece for as long as the client does not read.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_claim(mut self, client: &MemoryClient) -> Self {
-        let is_large = self.bytes.len() > Claim::UNCOUNTED_BYTES;
-        let Some(mut claim) = is_large.then(|| client.claim_output()).flatten() else { return self };
-        let bytes = mem::take(&mut self.bytes);
-        let (sender, receiver) = mpsc::channel(1);
+    pub fn with_claim(mut self, mut claim: Claim) -> Self {
+        let (bytes, (sender, receiver)) = (mem::take(&mut self.bytes), mpsc::channel(1));
         claim.set(bytes.len());
         self.pieces = Some(BodyPieces { receiver, missing_bytes: bytes.len() });
         tokio::spawn(async move {

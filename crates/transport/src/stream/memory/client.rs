@@ -214,7 +214,7 @@ impl MemoryClient {
     /// Returns an empty `Claim`, with which the caller can count a further copy of the received messages in the
     /// server's budget. `None` if this client's memory is not counted.
     #[must_use]
-    pub(crate) fn claim_output(&self) -> Option<Claim> {
+    pub fn claim_output(&self) -> Option<Claim> {
         Some(self.0.lock().charges.as_mut()?.output().sibling())
     }
 
