@@ -90,37 +90,27 @@ impl Broadcast {
         payload: Payload,
         except: Option<SubscriberId>,
     ) -> Self {
-        Self::with(context, topic, event, payload, except, None)
+        Self::stamped(context, topic, event, payload, except, None)
     }
 
-    /// Like [`new`](Self::new), for a broadcast that has a position in a history.
+    /// Like [`new`](Self::new), for a broadcast that may have a position in a history.
     pub(crate) fn stamped(
         context: Arc<BroadcastContext>,
         topic: Topic,
         event: &str,
         payload: Payload,
         except: Option<SubscriberId>,
-        stamp: Stamp,
+        stamp: impl Into<Option<Stamp>>,
     ) -> Self {
-        Self::with(context, topic, event, payload, except, Some(stamp))
+        let stamp = stamp.into();
+        let frames = BroadcastFrames::default();
+        Self(Arc::new(BroadcastData { context, topic, event: event.into(), payload, except, stamp, frames }))
     }
 
     /// A copy of the broadcast without its [`Stamp`], so that clients get no position with it.
     pub(crate) fn without_position(&self) -> Self {
         let BroadcastData { context, topic, event, payload, except, .. } = &*self.0;
         Self::new(context.clone(), topic.clone(), event, payload.clone(), *except)
-    }
-
-    fn with(
-        context: Arc<BroadcastContext>,
-        topic: Topic,
-        event: &str,
-        payload: Payload,
-        except: Option<SubscriberId>,
-        stamp: Option<Stamp>,
-    ) -> Self {
-        let frames = BroadcastFrames::default();
-        Self(Arc::new(BroadcastData { context, topic, event: event.into(), payload, except, stamp, frames }))
     }
 
     /// The topic that the broadcast was sent to.

@@ -29,16 +29,8 @@ impl<'de> de::Deserializer<'de> for Term {
                 Ok(string) => visitor.visit_string(string),
                 Err(error) => visitor.visit_byte_buf(error.into_bytes()),
             },
-            Self::List(items) | Self::Tuple(items) => {
-                let mut items = SeqDeserializer::new(items.into_iter());
-                let value = visitor.visit_seq(&mut items)?;
-                items.end().map(|()| value)
-            }
-            Self::Map(entries) => {
-                let mut entries = MapDeserializer::new(entries.into_iter());
-                let value = visitor.visit_map(&mut entries)?;
-                entries.end().map(|()| value)
-            }
+            Self::List(items) | Self::Tuple(items) => SeqDeserializer::new(items.into_iter()).deserialize_any(visitor),
+            Self::Map(entries) => MapDeserializer::new(entries.into_iter()).deserialize_any(visitor),
             Self::Opaque(bytes) => visitor.visit_byte_buf(bytes),
         }
     }

@@ -174,17 +174,6 @@ struct SequenceBuilder {
     collect: fn(Vec<Term>) -> Term,
 }
 
-impl SequenceBuilder {
-    fn push<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        self.items.push(to_term(value)?);
-        Ok(())
-    }
-
-    fn finish(self) -> Result<Term> {
-        Ok(under(self.variant, (self.collect)(self.items)))
-    }
-}
-
 macro_rules! items {
     ($($trait:ident $method:ident),*) => {$(
         impl ser::$trait for SequenceBuilder {
@@ -192,11 +181,12 @@ macro_rules! items {
             type Error = SerializeError;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-                self.push(value)
+                self.items.push(to_term(value)?);
+                Ok(())
             }
 
             fn end(self) -> Result<Term> {
-                self.finish()
+                Ok(under(self.variant, (self.collect)(self.items)))
             }
         }
     )*};
@@ -215,12 +205,6 @@ struct MapBuilder {
     entries: Vec<(Term, Term)>,
 }
 
-impl MapBuilder {
-    fn finish(self) -> Result<Term> {
-        Ok(under(self.variant, Term::Map(self.entries)))
-    }
-}
-
 impl ser::SerializeMap for MapBuilder {
     type Ok = Term;
     type Error = SerializeError;
@@ -237,7 +221,7 @@ impl ser::SerializeMap for MapBuilder {
     }
 
     fn end(self) -> Result<Term> {
-        self.finish()
+        Ok(under(self.variant, Term::Map(self.entries)))
     }
 }
 
@@ -253,7 +237,7 @@ macro_rules! fields {
             }
 
             fn end(self) -> Result<Term> {
-                self.finish()
+                ser::SerializeMap::end(self)
             }
         }
     )*};

@@ -90,13 +90,8 @@ impl HandshakeError {
     /// A 426 carries Upgrade and Connection (RFC 9110 §15.5.22) and, as every answer about the version,
     /// Sec-WebSocket-Version (§4.4); a 405 carries Allow.
     pub fn response(&self) -> Response<String> {
-        let body = format!("{self}\n");
-        let length = HeaderValue::from(body.len());
-        let mut response = Response::new(body);
-        *response.status_mut() = self.status();
+        let mut response = text_response(self.status(), self);
         let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-        headers.insert(CONTENT_LENGTH, length);
         if self.status() == StatusCode::UPGRADE_REQUIRED {
             headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
             headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
@@ -112,6 +107,18 @@ impl HandshakeError {
         }
         response
     }
+}
+
+/// A response whose body is `error`, as one line.
+pub(super) fn text_response(status: StatusCode, error: &dyn fmt::Display) -> Response<String> {
+    let body = format!("{error}\n");
+    let length = HeaderValue::from(body.len());
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    headers.insert(CONTENT_LENGTH, length);
+    response
 }
 
 /// Quotes a value from the peer for an error message: escaped, and truncated to 64 bytes.

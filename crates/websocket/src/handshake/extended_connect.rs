@@ -6,7 +6,6 @@
 //! [`ClientHandshake`], so both handshakes follow the same rules.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -14,7 +13,7 @@ use core::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{
-    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_EXTENSIONS, SEC_WEBSOCKET_KEY,
+    CONNECTION, CONTENT_LENGTH, HOST, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_EXTENSIONS, SEC_WEBSOCKET_KEY,
     SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, TE, TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
@@ -22,7 +21,7 @@ use http::uri::{Authority, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
 
 use super::client_handshake::{Accepted, Answer, ClientHandshake, ClientOptions};
-use super::error::{InvalidRequest, ResponseError, quoted, quoted_subprotocol};
+use super::error::{InvalidRequest, ResponseError, quoted, quoted_subprotocol, text_response};
 use super::extension::{self, Extension};
 use super::head::{HeadLimits, parse_head};
 use super::redact::{self, Redacted};
@@ -82,16 +81,9 @@ impl ConnectError {
     /// The complete response, with a sentence for the developer as its body; `None` if the stream must be reset
     /// instead.
     pub fn response(&self) -> Option<Response<String>> {
-        let status = self.status()?;
-        let body = format!("{self}\n");
-        let length = HeaderValue::from(body.len());
-        let mut response = Response::new(body);
-        *response.status_mut() = status;
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-        headers.insert(CONTENT_LENGTH, length);
+        let mut response = text_response(self.status()?, self);
         if *self == Self::Version {
-            headers.insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
+            response.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
         }
         Some(response)
     }
