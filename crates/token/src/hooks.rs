@@ -4,7 +4,10 @@ use crate::{KeyOptions, Tokens};
 
 /// The external term format of Erlang, for the packets of Phoenix nodes.
 pub mod etf {
-    pub use crate::etf::{DecodeError, Limits, Reader, Term, encode, open};
+    pub use crate::etf::decode::{Limits, Reader};
+    pub use crate::etf::encode::encode;
+    pub use crate::etf::input::{DecodeError, open};
+    pub use crate::etf::term::Term;
 }
 
 #[doc(hidden)]

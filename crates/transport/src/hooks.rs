@@ -94,8 +94,9 @@ impl SocketOptions {
     /// For long polling: the server keeps reading from a peer that is catching up with a burst, because a POST cannot
     /// wait for the end of the burst.
     #[must_use]
-    pub fn with_reading_during_bursts(self) -> Self {
-        Self { reads_during_bursts: true, ..self }
+    pub fn with_reading_during_bursts(mut self) -> Self {
+        self.reads_during_bursts = true;
+        self
     }
 }
 

@@ -4,20 +4,19 @@
 //! - **Atoms are strings**: clients cannot fill a table of atoms.
 //! - **Functions never run.** Tokens refuse them, and also bit strings and improper lists.
 
-mod decode;
+pub(crate) mod decode;
 mod deserialize;
-mod encode;
-mod input;
+pub(crate) mod encode;
+pub(crate) mod input;
 mod serialize;
-mod term;
+pub(crate) mod term;
 
 pub(crate) use decode::decode;
-pub use decode::{Limits, Reader};
 pub(crate) use deserialize::from_term;
-pub use encode::encode;
-pub use input::{DecodeError, open};
+pub(crate) use encode::encode;
+pub(crate) use input::DecodeError;
 pub(crate) use serialize::to_term;
-pub use term::Term;
+pub(crate) use term::Term;
 
 /// How deep the terms of a token may nest: 64 levels.
 pub(crate) const MAX_DEPTH: usize = 64;

@@ -22,7 +22,8 @@ pub enum Term {
     /// The keys and values of a map, in their original order.
     Map(Vec<(Term, Term)>),
     /// A process, port or reference: its original bytes, with the tag. It has a meaning only on the node that created
-    /// it. With [`Limits::keeps_all`](super::Limits::keeps_all), also a function, a bit string or an improper list.
+    /// it. With [`Limits::keeps_all`](super::decode::Limits::keeps_all), also a function, a bit string or an
+    /// improper list.
     Opaque(Vec<u8>),
 }
 
