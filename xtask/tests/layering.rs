@@ -23,6 +23,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "wingbeat-base", imports: &[], never: &["mio", "http", "hyper", "serde", "serde_json"] },
     CrateRules { name: "wingbeat-websocket", imports: &[], never: &["serde", "serde_json", "axum"] },
     CrateRules { name: "wingbeat-phoenix", imports: &[], never: &["http", "httparse", "axum"] },
+    CrateRules { name: "wingbeat-token", imports: &["wingbeat-base"], never: &["mio", "http", "hyper", "axum"] },
     CrateRules {
         name: "wingbeat-transport",
         imports: &["wingbeat-base", "wingbeat-websocket"],
@@ -30,7 +31,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-channels",
-        imports: &["wingbeat-base", "wingbeat-transport", "wingbeat-phoenix", "wingbeat-websocket"],
+        imports: &["wingbeat-base", "wingbeat-token", "wingbeat-transport", "wingbeat-phoenix", "wingbeat-websocket"],
         never: &["mio", "clap"],
     },
     CrateRules {
@@ -60,7 +61,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-redis",
-        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-phoenix"],
+        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-phoenix", "wingbeat-token"],
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
@@ -93,6 +94,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "wingbeat",
         imports: &[
+            "wingbeat-base",
             "wingbeat-channels",
             "wingbeat-channels-client",
             "wingbeat-client",
@@ -139,6 +141,7 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["connection", "options"],
     &["context.rs", "duplex.rs", "handle.rs", "handler.rs", "message_stream.rs", "websocket.rs", "worker"],
     &["config.rs", "error.rs", "http", "mount", "server"],
+    &["hooks.rs"],
 ];
 
 /// The same for the channels crate.
@@ -154,7 +157,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
         "serializers.rs",
         "times.rs",
     ],
-    &["etf", "long_poll", "over_http", "refusal.rs", "sse", "telemetry", "token"],
+    &["long_poll", "over_http", "refusal.rs", "sse", "telemetry"],
     &["delivery"],
     &["history"],
     &["worker"],
@@ -164,7 +167,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["online"],
     &["handle"],
     &["channel", "socket"],
-    &["api", "multiplexer", "typescript"],
+    &["api", "multiplexer", "probes.rs", "typescript"],
     &["config", "error.rs", "mount"],
     &["endpoint"],
     &["hooks.rs", "testing"],

@@ -75,7 +75,7 @@ impl Extension for NodeRooms {
             // An error only means that the worker has ended.
             let _ = hooks::post_job(workers, worker, move |turn| {
                 let (mut tasks, ringing) = (JoinSet::new(), node.clone());
-                tasks.spawn(async move { ringing.alarms(worker).run(RoomSlot::wake_here).await });
+                tasks.spawn(async move { ringing.alarms(worker).run(|slot| slot.wake_here()).await });
                 if worker.index() == 0 {
                     let counting = node.clone();
                     tasks.spawn(async move { counting.summary.run().await });
@@ -115,7 +115,7 @@ impl Drop for RunningRooms {
 /// The last quarter is reserved for saving these rooms.
 async fn limit_tasks_in_drain(node: Arc<NodeRooms>, workers: Workers) {
     workers.closed().await;
-    tokio::time::sleep(workers.time_left() / 4 * 3).await;
+    tokio::time::sleep(workers.time_left().unwrap_or_default() / 4 * 3).await;
     node.stop_waiting_for_tasks();
 }
 

@@ -86,7 +86,6 @@ struct MemoryHolder {
 ///
 /// Each claim belongs to a *holder*: a connection, a long-poll session or a request body. If the budget is exceeded, it
 /// ends the holder that has the most memory.
-#[doc(hidden)]
 pub struct Claim {
     holder: Arc<MemoryHolder>,
     bytes: usize,
@@ -162,7 +161,7 @@ impl Claim {
 
     /// Returns a new, empty `Claim` for the same connection, session or request. The budget adds up the memory of both.
     #[must_use]
-    pub fn sibling(&self) -> Self {
+    pub(crate) fn sibling(&self) -> Self {
         Self { holder: self.holder.clone(), bytes: 0 }
     }
 

@@ -18,7 +18,8 @@ use http_body::Body as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
-use wingbeat_transport::{Claim, MemoryClient, Message, OwnedMessage, ResponseBody, SendError, timeout};
+use wingbeat_transport::hooks::Claim;
+use wingbeat_transport::{MemoryClient, Message, OwnedMessage, ResponseBody, SendError, timeout};
 
 use super::answer::PollStatus;
 use super::intake::Intake;

@@ -67,7 +67,7 @@ impl OnlineDriver {
             _ = elect => {}
             _ = self.serve(requests, &workers) => {}
         }
-        let patience = LEAVE_PATIENCE.min(workers.time_left() / LEAVE_SHARES);
+        let patience = LEAVE_PATIENCE.min(workers.time_left().unwrap_or_default() / LEAVE_SHARES);
         self.handle_tick();
         let _ = timeout(patience, self.finish_calls()).await;
         self.calls.abort_all();
@@ -98,7 +98,7 @@ impl OnlineDriver {
             }
             // Near the end of a drain, only the last node starts calls. The shutdown might not wait the whole
             // `LEAVE_PATIENCE` for a call, and the next reporting node would repeat a call that is cancelled.
-            if self.node.is_alone() || !workers.must_end_within(LEAVE_SHARES * LEAVE_PATIENCE) {
+            if self.node.is_alone() || workers.time_left().is_none_or(|left| left >= LEAVE_SHARES * LEAVE_PATIENCE) {
                 self.start_calls();
             }
         }
