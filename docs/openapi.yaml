@@ -2,7 +2,7 @@ openapi: 3.1.0
 info:
   title: Wingbeat HTTP API
   version: "1"
-  description: Broadcasts, disconnects and kicks clients, and lists presences, on all nodes. Bodies are JSON in UTF-8.
+  description: Broadcasts, disconnects and kicks clients, and lists presences and users, on all nodes. Bodies are JSON in UTF-8.
   license:
     name: MIT or Apache 2.0
     identifier: MIT OR Apache-2.0
@@ -170,6 +170,45 @@ paths:
               schema: { $ref: "#/components/schemas/Page" }
         "400": { $ref: "#/components/responses/Invalid" }
         "401": { $ref: "#/components/responses/Unauthorized" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+  /api/online:
+    get:
+      operationId: online
+      summary: Lists a page of the users who are online on any node
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_online_list.
+      parameters:
+        - name: after
+          in: query
+          description: The `next` of the page before. Pages follow the order of the ids' bytes.
+          schema: { type: string }
+        - name: limit
+          in: query
+          description: The most users.
+          schema: { type: integer, minimum: 1, maximum: 1000, default: 1000 }
+      responses:
+        "200":
+          description: A page.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [users, next]
+                properties:
+                  users:
+                    type: array
+                    items: { type: string }
+                  next:
+                    description: The `after` of the next page; null on the last one.
+                    type: [string, "null"]
+              example: { users: ["7"], next: null }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "404":
+          description: The server does not track who is online, because it has neither --webhook nor Endpoint::with_online.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Error" }
         "429": { $ref: "#/components/responses/RateLimited" }
         "503": { $ref: "#/components/responses/Unavailable" }
 components:

@@ -138,8 +138,8 @@ def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
         next_of(join_lobby(url), "presence_state")
         fuzzer = [Path(sys.executable).with_name("schemathesis"), "--config-file", HERE / "schemathesis.toml"]
         fuzzer += ["run", DOCS / "openapi.yaml", "--url", url]
-        # The chat lacks this route. It reads its body as /api/disconnect does.
-        fuzzer += ["--exclude-path", "/api/revoke"]
+        # The chat lacks these routes. They read their arguments as /api/disconnect and /api/presence do.
+        fuzzer += ["--exclude-path", "/api/revoke", "--exclude-path", "/api/online"]
         options = ["--header", AUTHORIZATION, "--checks", "all", "--phases", "examples,coverage,fuzzing", "--no-color"]
         run([*fuzzer, *options, *effort, "--report-har-path", "calls.har"], cwd=folder)
         calls = json.loads(Path(folder, "calls.har").read_text())["log"]["entries"]

@@ -1,6 +1,8 @@
 // Tests the webhook of the standalone server: its requests, and a crowd of users in a deploy and in a crash.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Webhook } from "standardwebhooks";
 import { WebSocket } from "ws";
@@ -10,7 +12,7 @@ import { next } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
 import { holdAddress } from "../kit/port.js";
 import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign, startBackend, WEBHOOK_SECRET } from "./server.js";
+import { API_KEY, api, serve, sign, startBackend, WEBHOOK_SECRET } from "./server.js";
 import { User } from "./user.js";
 
 const { Socket } = await client("wingbeat");
@@ -66,6 +68,24 @@ test("a backend that hangs holds up no client, and gets more than four requests 
     for (const response of open.splice(0)) response.end();
     return false;
   });
+});
+
+test("the manual's function repairs a list that an earlier server has left", limit, async (t) => {
+  const server = await serve(t, "--allow inbox:{sub}", (await startBackend(t)).variables);
+  for (const sub of ["back & +", "moved"]) await User.connect(server, sign({ sub }));
+  await eventually("the users are listed", async () => (await api(server, "online")).users.length === 2);
+  const manual = readFileSync(new URL("../../docs/guide/online.md", import.meta.url), "utf8");
+  const [, recipe] = manual.match(/```python\n(.*?)```/s);
+  const program = `${recipe.replace("http://127.0.0.1:4000/api/online?", `${server.url}/api/online?limit=1&`)}
+import sqlite3
+db = sqlite3.connect(":memory:")
+db.execute("CREATE TABLE statuses (id, is_online, changed_at)")
+rows = [("back & +", 1, 0), ("gone", 1, 0), ("moved", 0, 0), ("newer", 1, time.time())]
+db.executemany("INSERT INTO statuses VALUES (?, ?, ?)", rows)
+repair(db)
+print(json.dumps([user for user, in db.execute("SELECT id FROM statuses WHERE is_online")]))`;
+  const env = { ...process.env, WINGBEAT_API_KEY: API_KEY, no_proxy: "*" };
+  assert.deepEqual(JSON.parse(execFileSync("python3", ["-c", program], { env })), ["back & +", "moved", "newer"]);
 });
 
 /** A page that follows the inbox of its user. `route` chooses the node for each connection, as a load balancer does. */
@@ -168,5 +188,7 @@ for (const { name, skip } of brokersFor(["nats"])) {
     expected.push(...users.filter(staysAway).map((user) => `user.offline ${user}`));
     await eventually("the users who stay away are offline", () => backend.requests.length >= expected.length);
     await checkEvents("after the crash");
+    const online = users.filter((user) => !staysAway(user)).map(String);
+    assert.deepEqual((await api(nodes[0], "online")).users, online.toSorted().slice(0, 1_000));
   });
 }

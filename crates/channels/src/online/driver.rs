@@ -124,7 +124,7 @@ impl OnlineDriver {
         // A drain sends the users to the next server, which may be running already. Without a broker, this node cannot
         // see them arrive, and its "offline" would overwrite the "online" of that server.
         if self.service.link.get().is_none() && self.telemetry.is_draining() {
-            changes.retain(|_, is_connected| *is_connected);
+            changes.values_mut().for_each(|is_connected| *is_connected = true);
         }
         self.node.handle_tick(changes, self.standing(), now());
         if self.node.term() != term {

@@ -1,8 +1,8 @@
 //! The state machine of one node. It receives the changes of the other nodes, and reports while it has won the
 //! election. This file does no IO.
 //!
-//! - **A user is offline only if every running node has sent a message after the user's `offline_after` has passed.**
-//!   The user may have moved to a node whose messages are late.
+//! - **A user is offline only if every running node has sent a heartbeat after the user's `offline_after` has
+//!   passed.** The user may have moved to a node whose messages are late.
 //! - **The broker has a change before the reporter gets it.** If another node takes over, it repeats the change with
 //!   the same key.
 //! - **Time is counted in ticks.** If this process is paused, the other nodes do not seem silent.

@@ -44,7 +44,7 @@ pub(super) fn describe() {
     describe_gauge!("wingbeat_channels_joined", Unit::Count, "Channels that are joined now");
     describe_gauge!("wingbeat_channels_history_bytes", Unit::Bytes, "Memory that histories take");
     describe_gauge!("wingbeat_channels_nodes", Unit::Count, "Nodes that this node knows, including itself");
-    describe_gauge!(BROKER_UNAVAILABLE, Unit::Count, "1 while the broker is away or refuses histories or rooms");
+    describe_gauge!(BROKER_UNAVAILABLE, Unit::Count, "1 while the broker is away or refuses histories or leases");
     describe_histogram!(BROKER_DELAY, Unit::Seconds, "How long the broker takes to answer a request");
 }
 

@@ -119,7 +119,8 @@ fn clients_stay_and_are_told_of_a_gap_if_the_log_carries_only_histories() {
 fn a_missed_revocation_closes_the_users_and_gives_anonymous_clients_a_gap() {
     let broker = Broker::default();
     let api = ApiOptions::new().with_revocations(std::time::Duration::from_secs(60));
-    let endpoint = endpoint().socket::<Known>("/known").with_api(api).with_adapter(broker.clone());
+    let endpoint = endpoint().socket::<Known>("/known").with_history("chat:*", History::new());
+    let endpoint = endpoint.with_api(api).with_adapter(broker.clone());
     let handle = endpoint.handle();
     let server = TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle };
     block_on(server.handle.ready());

@@ -24,6 +24,8 @@ pub(super) struct PeerNode<M> {
     /// For each replica, the clock value up to which the peer has seen its changes, according to the peer's last
     /// heartbeat.
     clocks: Vec<(Replica, u64)>,
+    /// When `clocks` arrived. Other messages show that the peer is alive, but not whether a change was lost.
+    pub(super) clocks_at: Duration,
     heartbeat: ExpectedPart,
     pending: Option<PendingRequest<M>>,
     /// The number of requests in a row that the peer did not answer in time. Each doubles the timeout of the next
@@ -58,6 +60,7 @@ impl<M: WireMeta> PeerNode<M> {
             is_up: false,
             did_not_answer: false,
             clocks: Vec::new(),
+            clocks_at: now,
             heartbeat: ExpectedPart::default(),
             pending: None,
             missed: 0,
@@ -113,6 +116,7 @@ impl<M: WireMeta> PeerNode<M> {
     ) {
         if part.is_last {
             self.clocks = clocks;
+            self.clocks_at = self.last_heard;
         }
         if self.heartbeat.admit(part) && !merge(state, sections, diff) {
             self.heartbeat.refuse_rest();

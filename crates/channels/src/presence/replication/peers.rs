@@ -42,7 +42,7 @@ impl<M: WireMeta> PeerNodes<M> {
     /// See [`Replication::complete_until`](super::Replication::complete_until).
     pub(super) fn complete_until(&self, state: &PresenceSet<M>, now: Duration) -> Option<Duration> {
         let mut up = self.known.values().filter(|peer| peer.is_up);
-        up.try_fold(now, |until, peer| peer.is_merged_into(state).then(|| until.min(peer.last_heard)))
+        up.try_fold(now, |until, peer| peer.is_merged_into(state).then(|| until.min(peer.clocks_at)))
     }
 
     /// Records that this node itself did not run for the time `pause`. That time does not count as silence of the other
