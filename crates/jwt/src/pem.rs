@@ -3,7 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use der::{Reader as _, SliceReader, Tag, TagNumber};
+use der::{Tag, TagNumber};
 use jsonwebtoken::DecodingKey;
 use wingbeat_base::pem::{self, PemError};
 
@@ -95,16 +95,14 @@ struct Der<'a>(&'a [u8]);
 impl Der<'_> {
     /// Removes the next value and returns its content, if it has this tag and is shorter than 64 KiB.
     fn take(&mut self, tag: Tag) -> Option<Self> {
-        let mut reader = SliceReader::new(self.0.strip_prefix(&[tag.octet()])?).ok()?;
         // A length may have more bytes than it needs (X.690 §8.1.3.5), which `der::Length` refuses.
-        let length = match reader.read_byte().ok()? {
-            length @ ..=0x7F => length.into(),
-            0x81 => reader.read_byte().ok()?.into(),
-            0x82 => u16::from_be_bytes([reader.read_byte().ok()?, reader.read_byte().ok()?]).into(),
+        let (length, rest) = match self.0.strip_prefix(&[tag.octet()])? {
+            [length @ ..=0x7F, rest @ ..] | [0x81, length, rest @ ..] => (usize::from(*length), rest),
+            [0x82, high, low, rest @ ..] => (usize::from(u16::from_be_bytes([*high, *low])), rest),
             _ => return None,
         };
-        let content = reader.read_slice(length).ok()?;
-        self.0 = reader.read_slice(reader.remaining_len()).ok()?;
+        let (content, rest) = rest.split_at_checked(length)?;
+        self.0 = rest;
         Some(Self(content))
     }
 }
