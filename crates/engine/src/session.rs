@@ -14,13 +14,12 @@ use tokio::time::{sleep, timeout};
 use wingbeat_base::{OutageCauses, random_fraction, warn_throttled};
 use wingbeat_channels::pubsub::Inbound;
 
-use crate::Engine;
-use crate::backoff;
 use crate::link::{LinkState, OpenConnection};
 use crate::outbox::{OutboxBatch, OutboxReceiver, OutboxState};
 use crate::packet::{pack, unpack};
 use crate::routing::TopicKey;
 use crate::subscriptions::Subscriptions;
+use crate::{Engine, backoff};
 
 /// How long a closed link still sends its queue.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use wingbeat_channels::hooks;
-use wingbeat_channels::{EndpointHandle, Outcome, Payload};
+use wingbeat_channels::{EndpointHandle, Outcome, Payload, hooks};
 
 use crate::Map;
 use crate::agenda::Agenda;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use wingbeat_phoenix::{EncodeError, Name, Outgoing, RefBuf, Serializer, Topic};
-use wingbeat_transport::timeout;
-use wingbeat_transport::{ConnectionHandle, SendError};
+use wingbeat_transport::{ConnectionHandle, SendError, timeout};
 
 use super::command::ChannelCommand;
 use super::info::Info;

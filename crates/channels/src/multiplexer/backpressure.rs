@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
+use wingbeat_transport as transport;
 use wingbeat_transport::hooks::Claim;
-use wingbeat_transport::{self as transport};
 use wingbeat_websocket::CloseCode;
 
 use super::mailbox::Mailbox;

@@ -17,13 +17,12 @@ use wingbeat::channels_client::{
 use wingbeat_base::escaped::Escaped;
 use wingbeat_base::grace::Grace;
 
-use super::Join;
 use super::flow::FlowControl;
 use super::line::{HELP, InputLine};
 use super::outcome::SessionFailures;
-use super::presences;
 use super::status::{StatusChange, join_failure, subscribe};
 use super::transcript::{EventFormatter, TranscriptEntry, text};
+use super::{Join, presences};
 use crate::console::{Console, ConsoleInput};
 use crate::exit::Failure;
 

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
 use super::kind::ServerKind;
-use super::system::HeldPort;
-use super::system::has_running_thread;
+use super::system::{HeldPort, has_running_thread};
 
 /// A server that a test has started. Dropping it kills the server and removes its files.
 ///

@@ -15,13 +15,12 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
 use super::answer::{check_accept, check_extensions, check_upgrade, chosen_subprotocol};
 use super::error::{InvalidRequest, ResponseError};
-use super::extension;
 use super::head::{HeadError, HeadLimits, parse_response_head, write_headers};
 #[cfg(feature = "deflate")]
 use super::offers::offered_extensions;
 use super::redact::{self, Redacted};
 use super::uri::WebSocketUri;
-use super::{VERSION, accept_key, as_token};
+use super::{VERSION, accept_key, as_token, extension};
 #[cfg(feature = "deflate")]
 use crate::deflate::{DEFLATE_EXTENSION, DeflateConfig, DeflateParams};
 

@@ -17,9 +17,8 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Version};
 
 use super::error::{HandshakeError, quoted, quoted_subprotocol};
 use super::extension::{self, Extension};
-use super::redact;
 use super::uri::split_authority;
-use super::{VERSION, accept_key, as_token, has_token, list_items};
+use super::{VERSION, accept_key, as_token, has_token, list_items, redact};
 
 /// A valid opening handshake from a client. [`parse`](Self::parse) is the only way to create one, so each follows
 /// §4.2.1.
