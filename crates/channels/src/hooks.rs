@@ -122,6 +122,29 @@ pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, Broadcas
 
 #[doc(hidden)]
 impl Inbound {
+    /// Reports that the adapter has connected again, so it may have missed envelopes. The node also polls
+    /// [`Adapter::is_connected`](crate::pubsub::Adapter::is_connected), but would not notice a short outage that way.
+    pub fn handle_reconnected(&self) {
+        self.nodes.handle_disconnected();
+        self.nodes.asked.notify_one();
+    }
+
+    /// Whether a client or a task of this node needs a broadcast.
+    pub fn needs(&self, topic: &str, event: &str) -> bool {
+        // A logout is always needed, because a socket with this id may be connecting and not be registered yet.
+        event == events::DISCONNECT || self.local.has_subscribers(topic)
+    }
+
+    /// Whether a history would keep this broadcast if a node of the cluster made it.
+    pub fn has_history(&self, topic: &str, event: &str) -> bool {
+        self.nodes.feed().is_some_and(|feed| feed.patterns().find_keeping(topic, event).is_some())
+    }
+
+    /// Counts a packet of a Phoenix node that was dropped.
+    pub fn count_phoenix_dropped(&self) {
+        self.local.context.telemetry.shared_tally().phoenix_dropped.increment();
+    }
+
     /// Delivers a broadcast of a Phoenix node on this node. Logs it if the inbox of a worker is full.
     ///
     /// # Errors

@@ -6,11 +6,9 @@
 
 use std::sync::Arc;
 
-use wingbeat_phoenix::{PayloadRef, Topic, events};
+use wingbeat_phoenix::{PayloadRef, Topic};
 
 use super::adapter::AdapterError;
-use super::inbound::Inbound;
-use crate::worker::LocalDelivery;
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
 pub trait Bridge: Send + Sync {
@@ -61,28 +59,4 @@ pub struct SharedChanges {
     pub joins: Vec<(u64, SharedPresence)>,
     /// The ids of the presences that have left. Each has joined in an earlier `SharedChanges`.
     pub leaves: Vec<u64>,
-}
-
-#[doc(hidden)]
-impl Inbound {
-    /// Whether a client or a task of this node needs a broadcast.
-    pub fn needs(&self, topic: &str, event: &str) -> bool {
-        // A logout is always needed, because a socket with this id may be connecting and not be registered yet.
-        event == events::DISCONNECT || self.local.has_subscribers(topic)
-    }
-
-    /// Whether a history would keep this broadcast if a node of the cluster made it.
-    pub fn has_history(&self, topic: &str, event: &str) -> bool {
-        self.nodes.feed().is_some_and(|feed| feed.patterns().find_keeping(topic, event).is_some())
-    }
-
-    /// Counts a packet of a Phoenix node that was dropped.
-    pub fn count_phoenix_dropped(&self) {
-        count_dropped(&self.local);
-    }
-}
-
-/// Counts a packet to or from a Phoenix node that was dropped.
-pub(super) fn count_dropped(local: &LocalDelivery) {
-    local.context.telemetry.shared_tally().phoenix_dropped.increment();
 }

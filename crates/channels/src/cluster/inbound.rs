@@ -19,9 +19,9 @@ use crate::worker::{LocalDelivery, Removal};
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
 #[derive(Clone)]
 pub struct Inbound {
-    pub(super) local: Arc<LocalDelivery>,
+    pub(crate) local: Arc<LocalDelivery>,
     pub(super) handlers: Arc<SubsystemHandlers>,
-    pub(super) nodes: Arc<Nodes>,
+    pub(crate) nodes: Arc<Nodes>,
     pub(super) node: Arc<str>,
     pub(super) max_bytes: usize,
 }
@@ -63,14 +63,6 @@ impl Inbound {
             delivered = delivered.and(self.receive(envelope.as_ref(), &mut broadcasts).map_err(warn));
         }
         delivered.and(self.local.deliver_all(broadcasts).map_err(warn))
-    }
-
-    /// Reports that the adapter has connected again, so it may have missed envelopes. The node also polls
-    /// [`Adapter::is_connected`](super::Adapter::is_connected), but would not notice a short outage that way.
-    #[doc(hidden)]
-    pub fn handle_reconnected(&self) {
-        self.nodes.handle_disconnected();
-        self.nodes.asked.notify_one();
     }
 
     /// Delivers a broadcast that has come without an envelope. If that fails, logs the error.

@@ -8,7 +8,6 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::PayloadRef;
 
 use super::adapter::{Adapter, AdapterError};
-use super::bridge;
 use super::health::Health;
 use super::inbound::{COPY_ORIGIN, Inbound};
 use super::inbox::{Inbox, InboxSender};
@@ -138,7 +137,7 @@ impl Cluster {
         let Some(bridge) = self.adapter.bridge() else { return Ok(()) };
         let forwarded = bridge.forward(topic, event, payload);
         if !matches!(forwarded, Ok(true)) {
-            bridge::count_dropped(&self.local);
+            self.local.context.telemetry.shared_tally().phoenix_dropped.increment();
         }
         forwarded.map(drop)
     }

@@ -55,7 +55,7 @@ pub(crate) struct Nodes {
     /// Whether this node has announced that it shuts down.
     pub(super) has_left: AtomicBool,
     /// Notified when this node must announce itself: another node has sent a `Hello`, or this node has reconnected.
-    pub(super) asked: Notify,
+    pub(crate) asked: Notify,
     pub(super) catch_up: CatchUp,
 }
 
@@ -73,7 +73,7 @@ impl Nodes {
     }
 
     /// This node's view of the shared log, if it reads the log.
-    pub(super) fn feed(&self) -> Option<&Feed> {
+    pub(crate) fn feed(&self) -> Option<&Feed> {
         Some(&self.log.get()?.0)
     }
 
@@ -158,7 +158,7 @@ impl Nodes {
         wake.notify_one();
     }
 
-    pub(super) fn handle_disconnected(&self) {
+    pub(crate) fn handle_disconnected(&self) {
         self.catch_up.handle_disconnected();
         self.is_known.store(false, Ordering::Relaxed);
         self.roster.write().set_caught_up(false);
