@@ -29,7 +29,7 @@ use crate::refusal::Refusal;
 pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
 #[cfg(feature = "testing")]
-pub use crate::testing::expect::{Wanted, assert_message, matches_json, matches_pattern, refute_message};
+pub use crate::testing::expect::{Wanted, assert_message, matches_json, refute_message};
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
@@ -37,9 +37,6 @@ pub use crate::worker::post::job as post_job;
 
 /// The event name of the messages that an [`Extension`] exchanges between nodes.
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();
-
-/// The application's state of an endpoint.
-pub type State<A> = Arc<dyn AsRef<A> + Send + Sync>;
 
 impl<A> AsRef<A> for EndpointState<A> {
     fn as_ref(&self) -> &A {
@@ -67,7 +64,7 @@ pub fn log_failed_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &st
 pub fn extend<A: Send + Sync + 'static, E: Extension>(
     endpoint: &mut Endpoint<A>,
     new: impl FnOnce(EndpointHandle) -> E,
-) -> (Arc<E>, State<A>) {
+) -> (Arc<E>, Arc<dyn AsRef<A> + Send + Sync>) {
     let handle = endpoint.handle();
     let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
@@ -88,15 +85,15 @@ pub fn add_fault<A: Send + Sync + 'static>(endpoint: &mut Endpoint<A>, fault: Er
     endpoint.add_fault(fault);
 }
 
-/// The extension that `extend` has added to an endpoint, such as the service that runs its rooms. `None` before the
-/// endpoint has started.
-pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Option<Arc<E>> {
-    downcast(endpoint.pubsub().extension()?)
-}
-
-/// Whether the endpoint has started, and its extension, such as the service that runs its rooms, has not been dropped.
-pub fn is_running(endpoint: &EndpointHandle) -> bool {
-    endpoint.workers().is_some() && !endpoint.pubsub().has_extension_ended()
+/// The extension that `extend` has added to an endpoint, such as the service that runs its rooms. `None` if the
+/// endpoint has none.
+///
+/// # Errors
+/// The endpoint has not started, or its extension has been dropped.
+pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Result<Option<Arc<E>>, SendError> {
+    let extension = endpoint.pubsub().extension().and_then(downcast);
+    let is_running = endpoint.workers().is_some() && !endpoint.pubsub().has_extension_ended();
+    if is_running { Ok(extension) } else { Err(SendError::Closed) }
 }
 
 fn downcast<E: Extension>(extension: Arc<dyn Extension>) -> Option<Arc<E>> {

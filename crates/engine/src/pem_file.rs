@@ -31,12 +31,6 @@ impl PemFile {
         &self.bytes
     }
 
-    /// Returns the whole file as ASCII.
-    #[must_use]
-    pub fn text(&self) -> String {
-        pem::text(&self.bytes)
-    }
-
     /// Returns the certificates as strict PEM.
     ///
     /// # Errors

@@ -3,7 +3,13 @@
 //! No hook checks a token: only a [`Verifier`](crate::Verifier) does.
 
 pub use crate::error::Cause;
-pub use crate::jwks::{JwkError, list as list_jwks, read as read_jwk, why_unusable};
+use crate::jwks;
+pub use crate::jwks::{JwkError, why_unusable};
 pub use crate::key::{Key, MIN_SECRET_BYTES};
 pub use crate::published::{Published, read as read_published};
 pub use crate::times::seconds;
+
+/// Reads a set of keys. Returns the `kid` of each key, with the key or the reason why it cannot be used.
+pub fn read_jwks(text: &str) -> Result<impl Iterator<Item = (Option<String>, Result<Key, JwkError>)>, JwkError> {
+    Ok(jwks::list(text)?.into_iter().map(|jwk| (jwk["kid"].as_str().map(str::to_owned), jwks::read(&jwk))))
+}

@@ -26,7 +26,7 @@ pub enum JwkError {
 }
 
 /// Returns the keys in `jwks`, which may be a key set, a list of keys, or a single key.
-pub fn list(jwks: &str) -> Result<Vec<Value>, JwkError> {
+pub(crate) fn list(jwks: &str) -> Result<Vec<Value>, JwkError> {
     let mut json: Value = serde_json::from_str(jwks.trim_start_matches('\u{FEFF}')).map_err(JwkError::NoSet)?;
     match json.get_mut("keys").map(Value::take) {
         Some(Value::Array(keys)) => Ok(keys),
@@ -46,7 +46,7 @@ fn no_set(why: &str) -> JwkError {
 }
 
 /// Parses a key of a set, and refuses one that is not for signatures.
-pub fn read(jwk: &Value) -> Result<Key, JwkError> {
+pub(crate) fn read(jwk: &Value) -> Result<Key, JwkError> {
     let is_for_signatures = !is_for_encryption(jwk) && other_use(jwk).is_none();
     let jwk = normalize(jwk);
     let kid = jwk["kid"].as_str().map(str::to_owned);

@@ -49,7 +49,7 @@ impl LoginFiles {
         #[cfg(feature = "credentials")]
         if let Some(path) = &self.credentials {
             // The NATS client expects a line end after the last line.
-            let credentials = PemFile::read(path)?.text() + "\n";
+            let credentials = wingbeat_base::pem::text(PemFile::read(path)?.as_bytes()) + "\n";
             let unreadable = |error| format!("cannot read the credentials file {}: {error}", path.display());
             options = options.credentials(&credentials).map_err(unreadable)?;
         }

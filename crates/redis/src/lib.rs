@@ -228,12 +228,10 @@ impl Redis {
 }
 
 impl AdapterWrapper for Redis {
-    type Inner = dyn Adapter;
-
     // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
-    fn inner(&self) -> &dyn Adapter {
-        &self.adapter
+    fn inner(&self) -> &(impl Adapter + ?Sized) {
+        &self.adapter as &dyn Adapter
     }
 }
 

@@ -1,11 +1,11 @@
 //! The context that a room's callbacks get: it sends to the members, starts tasks, and knows the generation.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use wingbeat_base::escaped::Escaped;
-use wingbeat_channels::hooks::{self, State};
-use wingbeat_channels::{EndpointHandle, IntoPayload, Payload, RawEvent, Topic};
+use wingbeat_channels::{EndpointHandle, IntoPayload, Payload, RawEvent, Topic, hooks};
 
 use crate::audience::Audience;
 use crate::cluster::message::Dismissal;
@@ -13,6 +13,9 @@ use crate::member::Member;
 use crate::options::FOREVER;
 use crate::room::Room;
 use crate::task::{self, RoomHandle, RoomTask};
+
+/// The application's state of an endpoint.
+pub(crate) type State<A> = Arc<dyn AsRef<A> + Send + Sync>;
 
 /// The context of a room's callbacks: the room's members, and the methods to send to them, start tasks and set a timer.
 ///

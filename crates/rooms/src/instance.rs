@@ -7,14 +7,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use wingbeat_base::{LogThrottle, warn_throttled};
-use wingbeat_channels::hooks::State;
 use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_channels::{Outcome, Payload, PayloadError, Refusal};
 use wingbeat_phoenix::TopicPattern;
 
 use crate::audience::Audience;
 use crate::call::Call;
-use crate::context::RoomContext;
+use crate::context::{RoomContext, State};
 use crate::member::Member;
 use crate::options::RoomOptions;
 use crate::room::{Room, RoomError};

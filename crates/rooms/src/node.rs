@@ -67,10 +67,9 @@ impl NodeRooms {
     /// Returns the rooms of `endpoint`, and the `RoomKind` whose pattern matches `topic`. Fails unless its room type is
     /// `R`.
     pub(crate) fn of<R: Room>(endpoint: &EndpointHandle, topic: &str) -> Result<(Arc<Self>, Arc<RoomKind>), Refusal> {
-        let node = hooks::extension::<Self>(endpoint);
+        let node = hooks::extension::<Self>(endpoint).map_err(|_| ServerRefusal::Unavailable)?;
         let kind = node.as_ref().and_then(|node| node.kind(topic));
         match node.zip(kind) {
-            _ if !hooks::is_running(endpoint) => Err(ServerRefusal::Unavailable.into()),
             Some((node, kind)) if kind.type_id == TypeId::of::<R>() => Ok((node, kind)),
             found => {
                 let (wanted, found) = (type_name::<R>(), found.map_or("none", |(_, kind)| kind.type_name));

@@ -67,19 +67,18 @@ impl Keys {
     /// # Errors
     /// `jwks` is not a key set, or none of its keys can be used. The error gives the reason for the first key.
     pub fn with_jwks(mut self, jwks: &str) -> Result<Self, KeyError> {
-        let keys = hooks::list_jwks(jwks).map_err(KeyError::from_jwk)?;
+        let keys = Vec::from_iter(hooks::read_jwks(jwks).map_err(KeyError::from_jwk)?);
         if keys.is_empty() {
             tracing::warn!("the JWKS has no key, so it verifies no token");
         }
         let (mut is_usable, mut first_error) = (keys.is_empty(), None);
-        for jwk in &keys {
-            match hooks::read_jwk(jwk).map_err(KeyError::from_jwk) {
+        for (kid, key) in keys {
+            match key.map_err(KeyError::from_jwk) {
                 Ok(key) => {
                     self.set.push(key);
                     is_usable = true;
                 }
                 Err(error) => {
-                    let kid = jwk["kid"].as_str();
                     tracing::warn!(kid, %error, "ignoring a key of the set: tokens signed with it are refused");
                     first_error.get_or_insert(error);
                 }

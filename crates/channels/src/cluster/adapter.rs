@@ -164,18 +164,13 @@ pub trait Adapter: Send + Sync + 'static {
 /// A type that is an [`Adapter`] because it contains one. The orphan rule lets only this crate implement `Adapter` for
 /// the types of several other crates at once.
 pub trait AdapterWrapper: Send + Sync + 'static {
-    /// The type of the adapter.
-    type Inner: Adapter + ?Sized;
-
     /// The adapter that gets all calls.
-    fn inner(&self) -> &Self::Inner;
+    fn inner(&self) -> &(impl Adapter + ?Sized);
 }
 
 impl<T: Adapter + ?Sized> AdapterWrapper for Arc<T> {
-    type Inner = T;
-
-    fn inner(&self) -> &T {
-        self
+    fn inner(&self) -> &(impl Adapter + ?Sized) {
+        &**self
     }
 }
 

@@ -51,11 +51,6 @@ fn is_like(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-/// Whether a payload can be deserialized as the type of the pattern, and matches it.
-pub fn matches_pattern<'a, T: serde::Deserialize<'a>>(payload: &'a Payload, matches: impl FnOnce(&T) -> bool) -> Match {
-    payload.parse().map(|value| matches(&value))
-}
-
 impl Wanted<'_> {
     /// Whether `frame` is the expected message, with any payload.
     fn is_named(&self, channel: &TestChannel, frame: &ServerMessage) -> bool {

@@ -117,9 +117,9 @@ macro_rules! __expect {
             $what $of,
             [$($within)?],
             ::core::stringify!($pattern $(if $guard)?),
-            |payload: &$crate::Payload| $crate::hooks::matches_pattern(payload, |value| {
+            |payload: &$crate::Payload| payload.parse().map(|value| {
                 #[allow(unused_variables, reason = "a pattern may bind what its guard does not ask about")]
-                { ::core::matches!(value, $pattern $(if $guard)?) }
+                { ::core::matches!(&value, $pattern $(if $guard)?) }
             })
         )
     };

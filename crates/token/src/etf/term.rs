@@ -73,11 +73,6 @@ impl Term {
         entries.iter().find(|(key, _)| key.as_atom() == Some(name)).map(|(_, value)| value)
     }
 
-    /// The name of the module, if this term is an Elixir struct.
-    pub fn module(&self) -> Option<&str> {
-        self.field("__struct__")?.as_atom()
-    }
-
     pub(super) fn nil() -> Self {
         Self::atom("nil")
     }

@@ -8,6 +8,11 @@ pub(super) const DATE: &str = "Elixir.Date";
 pub(super) const TIME: &str = "Elixir.Time";
 pub(super) const ORDERED_OBJECT: &str = "Elixir.Jason.OrderedObject";
 
+/// The name of the module, if `term` is an Elixir struct.
+pub(super) fn module(term: &Term) -> Option<&str> {
+    term.field("__struct__")?.as_atom()
+}
+
 /// The string that clients get for a struct of `module`.
 pub(super) fn text(term: &Term, module: &str) -> Result<String, BridgeError> {
     match module {
@@ -32,7 +37,7 @@ pub(super) fn field<'a, T>(
     name: &str,
     read: impl FnOnce(&'a Term) -> Option<T>,
 ) -> Result<T, BridgeError> {
-    let invalid = || BridgeError::Field { module: term.module().unwrap_or_default().into(), field: name.into() };
+    let invalid = || BridgeError::Field { module: module(term).unwrap_or_default().into(), field: name.into() };
     term.field(name).and_then(read).ok_or_else(invalid)
 }
 

@@ -63,7 +63,7 @@ impl JsonWriter<'_> {
 
     fn map(&mut self, map: &Term, entries: &[(Term, Term)]) -> Result<(), BridgeError> {
         check_keys(entries)?;
-        let Some(module) = map.module() else {
+        let Some(module) = structs::module(map) else {
             return self.object(entries.iter().map(|(key, value)| Ok((text(key)?, value))));
         };
         if let Some(fields) = self.structs.get(module) {
@@ -103,7 +103,7 @@ impl JsonWriter<'_> {
 
 /// The text of a key or a number.
 fn text(term: &Term) -> Result<Cow<'_, str>, BridgeError> {
-    Ok(match (term, term.module()) {
+    Ok(match (term, structs::module(term)) {
         (Term::Atom(name), _) => name.into(),
         (Term::Binary(_), _) => term.as_text().ok_or(NO_TEXT)?.into(),
         (Term::Integer(value), _) => value.to_string().into(),
