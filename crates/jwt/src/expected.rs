@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::error::Cause;
 use crate::kind;
-use crate::times::{self, TimeError};
+use crate::times;
 
 /// The end of the year 9999, which `SystemTime` can hold on every system. A later `exp` counts as this time.
 const LATEST_SECONDS: i64 = 253_402_300_799;
@@ -67,10 +67,7 @@ impl ExpectedClaims {
         let exp = times::seconds(exp).ok_or_else(|| Cause::RequiredClaim(no_time("exp")))?.min(LATEST_SECONDS);
         let nbf = claims.get("nbf").filter(|nbf| !nbf.is_null());
         let nbf = nbf.map(|nbf| times::seconds(nbf).ok_or_else(|| Cause::Claims(no_time("nbf")))).transpose()?;
-        times::check(exp, nbf, self.leeway, now).map_err(|error| match error {
-            TimeError::Expired(seconds) => Cause::Expired(seconds),
-            TimeError::NotYet(seconds) => Cause::NotYet(seconds),
-        })?;
+        times::check(exp, nbf, self.leeway, now)?;
         times::end(exp, self.leeway).ok_or_else(|| Cause::RequiredClaim(no_time("exp")))
     }
 

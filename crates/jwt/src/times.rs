@@ -4,17 +4,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
+use crate::error::Cause;
+
 /// The minimum tolerance for `nbf`, in seconds, because the issuer's clock may be ahead.
 const AHEAD_LEEWAY_SECONDS: i64 = 60;
-
-/// Why a token is not valid at this time.
-#[derive(Debug)]
-pub(crate) enum TimeError {
-    /// Holds how many seconds ago `exp` was.
-    Expired(i64),
-    /// Holds how many seconds `nbf` is ahead.
-    NotYet(i64),
-}
 
 /// Reads a time in seconds. Tokens may write it with a fraction, which is rounded (RFC 7519 §2, NumericDate).
 pub fn seconds(value: &Value) -> Option<i64> {
@@ -22,13 +15,13 @@ pub fn seconds(value: &Value) -> Option<i64> {
 }
 
 /// Checks that `now` is between `nbf` and `exp`. Only the whole seconds of `leeway` count.
-pub(crate) fn check(exp: i64, nbf: Option<i64>, leeway: Duration, now: SystemTime) -> Result<(), TimeError> {
+pub(crate) fn check(exp: i64, nbf: Option<i64>, leeway: Duration, now: SystemTime) -> Result<(), Cause> {
     let whole = |time: Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     let (now, leeway) = (whole(now.duration_since(UNIX_EPOCH).unwrap_or_default()), whole(leeway));
     let early = leeway.max(AHEAD_LEEWAY_SECONDS);
     match nbf {
-        _ if exp.saturating_add(leeway) <= now => Err(TimeError::Expired(now.saturating_sub(exp))),
-        Some(nbf) if nbf > now.saturating_add(early) => Err(TimeError::NotYet(nbf - now)),
+        _ if exp.saturating_add(leeway) <= now => Err(Cause::Expired(now.saturating_sub(exp))),
+        Some(nbf) if nbf > now.saturating_add(early) => Err(Cause::NotYet(nbf - now)),
         _ => Ok(()),
     }
 }

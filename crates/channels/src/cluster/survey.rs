@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
-use wingbeat_base::{random_bytes, warn_throttled};
+use wingbeat_base::{random_u64, warn_throttled};
 use wingbeat_phoenix::Payload;
 
 use super::adapter::AdapterError;
@@ -71,7 +71,7 @@ impl Surveys {
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         let mut counts = count_topics(&self.local).await;
         let (sender, mut answers) = mpsc::unbounded_channel();
-        let question = SurveyGuard { surveys: self, id: u64::from_be_bytes(random_bytes()).to_string() };
+        let question = SurveyGuard { surveys: self, id: random_u64().to_string() };
         self.questions.lock().insert(question.id.clone(), sender);
         if let Err(error) = self.send(None, &question.id, &SurveyMessage::Ask(())) {
             tracing::warn!(%error, "cannot ask other nodes for their topics");

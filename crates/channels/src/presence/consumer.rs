@@ -3,7 +3,7 @@
 //! The queue has at most one call per topic. A [`TrackerView`] makes the diff when the call begins.
 
 use std::collections::{HashMap, VecDeque};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use super::Tracker;
 use super::presences::{PresenceDiff, Presences};
 use super::tracker_view::TrackerView;
 use crate::callback::{catch, within};
+use crate::cluster::BoxFuture;
 
 /// The application's tracker for the topics of one pattern, with the diffs that are queued for it.
 pub(crate) struct TrackerRunner {
@@ -123,19 +124,11 @@ impl Drop for QueueTask {
 
 /// A tracker of any type.
 trait AnyTracker: Send {
-    fn handle_diff<'a>(
-        &'a mut self,
-        diff: &'a PresenceDiff,
-        presences: &'a Presences,
-    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
+    fn handle_diff<'a>(&'a mut self, diff: &'a PresenceDiff, presences: &'a Presences) -> BoxFuture<'a, ()>;
 }
 
 impl<T: Tracker> AnyTracker for T {
-    fn handle_diff<'a>(
-        &'a mut self,
-        diff: &'a PresenceDiff,
-        presences: &'a Presences,
-    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+    fn handle_diff<'a>(&'a mut self, diff: &'a PresenceDiff, presences: &'a Presences) -> BoxFuture<'a, ()> {
         Box::pin(Tracker::handle_diff(self, diff, presences))
     }
 }

@@ -3,7 +3,7 @@
 
 use std::any::TypeId;
 use std::fmt;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use super::consumer::TrackerRunner;
 use super::presences::Presences;
 use super::{Presence, PresenceDiff, Tracker};
 use crate::callback::{catch, within};
+use crate::cluster::BoxFuture;
 
 /// The longest time that an option can have, 30 years. Adding it to the current time cannot overflow.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
@@ -310,7 +311,7 @@ impl PresenceRule {
         purpose: FetchFor,
         topic: &'a Topic,
         presences: Presences,
-    ) -> Boxed<'a, Presences> {
+    ) -> BoxFuture<'a, Presences> {
         Box::pin(self.fetch_in_time(purpose, topic, presences))
     }
 
@@ -351,15 +352,13 @@ impl PresenceRule {
     }
 }
 
-type Boxed<'a, T = ()> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
 /// The application's [`Presence`] as a trait object.
 trait AnyPresence: Send + Sync {
-    fn fetch<'a>(&'a self, topic: &'a Topic, presences: &'a mut Presences) -> Boxed<'a>;
+    fn fetch<'a>(&'a self, topic: &'a Topic, presences: &'a mut Presences) -> BoxFuture<'a, ()>;
 }
 
 impl<P: Presence> AnyPresence for P {
-    fn fetch<'a>(&'a self, topic: &'a Topic, presences: &'a mut Presences) -> Boxed<'a> {
+    fn fetch<'a>(&'a self, topic: &'a Topic, presences: &'a mut Presences) -> BoxFuture<'a, ()> {
         Box::pin(Presence::fetch(self, topic, presences))
     }
 }

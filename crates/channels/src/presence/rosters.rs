@@ -10,6 +10,7 @@ use wingbeat_phoenix::Topic;
 use super::clock::Dot;
 use super::delta::PresenceKey;
 use super::roster::{StoredPresence, TopicRoster, hash};
+use crate::delivery::shrink;
 
 /// The listed presences of one shard. A presence can be found by its topic and key, or by its [`RosterLocation`] and
 /// its [`Dot`].
@@ -120,9 +121,7 @@ impl<M> Rosters<M> {
         if self.rosters.capacity() > 4 * self.rosters.len() + 64 {
             self.rosters.shrink_to_fit();
         }
-        if self.topics.capacity() > 4 * self.topics.len() + 64 {
-            self.topics.shrink_to_fit();
-        }
+        shrink(&mut self.topics);
     }
 }
 

@@ -351,7 +351,7 @@ impl PresenceService {
 }
 
 /// Checks the key and the meta of a new presence against the limits of its topic.
-fn checked_meta(key: &str, meta: impl IntoPayload, rule: &PresenceRule) -> Result<MetaObject, TrackError> {
+pub(super) fn checked_meta(key: &str, meta: impl IntoPayload, rule: &PresenceRule) -> Result<MetaObject, TrackError> {
     let max = rule.options.max_key_bytes;
     if key.len() > max {
         return Err(TrackError::KeyTooLong { bytes: key.len(), max });

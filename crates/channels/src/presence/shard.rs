@@ -25,6 +25,7 @@ use super::options::{PresenceMode, PresenceRule, PresenceRules};
 use super::presences::{Listed, PresenceCount, Presences};
 use super::state::PresenceSet;
 use super::window::{DiffWindow, JoinsAndLeaves};
+use crate::delivery::shrink;
 
 /// One group of topics that share a lock: their presences, and the changes that are not published yet; see the
 /// [module](self).
@@ -434,9 +435,7 @@ impl PresenceShard {
         if self.active_topics.get(topic).is_some_and(is_over) {
             let at = self.active_topics.remove(topic).and_then(|active| active.due_at);
             at.into_iter().for_each(|at| self.agenda.remove(at, topic));
-            if self.active_topics.capacity() > 4 * self.active_topics.len() + 64 {
-                self.active_topics.shrink_to_fit();
-            }
+            shrink(&mut self.active_topics);
         }
         self.update_agenda(topic, moment.now);
         false

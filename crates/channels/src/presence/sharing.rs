@@ -13,10 +13,10 @@ use wingbeat_phoenix::{PayloadError, Topic};
 use super::clock::{Dot, ReplicaIndex};
 use super::delta::{PresenceChange, PresenceKey, Section, SentPresence, ShardDiff};
 use super::error::TrackError;
-use super::meta::{Meta, MetaObject, PhxRef};
+use super::meta::{Meta, PhxRef};
 use super::options::PresenceMode;
 use super::publishing::CallSite;
-use super::service::PresenceService;
+use super::service::{PresenceService, checked_meta};
 use crate::cluster::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 
 /// Records which presences of this node the adapter's bridge to another system has read, and which foreign presences it
@@ -130,12 +130,8 @@ impl Drop for Sharing {
 impl Sharing {
     fn meta(&self, service: &PresenceService, presence: &SharedPresence) -> Result<Meta, TrackError> {
         let rule = service.rules.of(&presence.topic);
-        let (bytes, max) = (presence.key.len(), rule.options.max_key_bytes);
-        if bytes > max {
-            return Err(TrackError::KeyTooLong { bytes, max });
-        }
         let json: Box<RawValue> = serde_json::from_str(&presence.json).map_err(PayloadError::Json)?;
-        let object = MetaObject::new(json, rule.options.max_meta_bytes)?;
+        let object = checked_meta(&presence.key, json, &rule)?;
         let phx_ref = |text: &str| PhxRef::of_foreign(text, &self.hasher);
         Ok(Meta::new(phx_ref(&presence.phx_ref), presence.phx_ref_prev.as_deref().map(phx_ref), &object))
     }

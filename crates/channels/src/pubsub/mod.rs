@@ -21,7 +21,7 @@ mod sending;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
-use wingbeat_base::random_bytes;
+use wingbeat_base::random_u64;
 use wingbeat_phoenix::{Topic, TopicPattern};
 use wingbeat_transport::{WorkerId, Workers};
 
@@ -184,7 +184,7 @@ impl PubSub {
     }
 
     pub(crate) fn node_name(&self) -> &str {
-        let random = || format!("node-{:016x}", u64::from_be_bytes(random_bytes()));
+        let random = || format!("node-{:016x}", random_u64());
         match self.cluster() {
             Some(cluster) => cluster.adapter().node_name(),
             None => self.name.get_or_init(random),

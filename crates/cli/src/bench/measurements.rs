@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
+use wingbeat_base::bucket::nanos;
 
 use super::bottleneck::Bottleneck;
 use crate::exit::Failure;
@@ -63,10 +64,6 @@ impl Measurements {
     pub(super) fn lag(&self) -> Duration {
         Duration::from_nanos(self.lag.value_at_quantile(0.99))
     }
-}
-
-fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Microseconds with three decimal places.

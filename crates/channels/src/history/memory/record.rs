@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::{BufMut as _, Bytes};
+use wingbeat_base::bucket::nanos;
 use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 
 use crate::delivery::{Author, Broadcast, BroadcastContext, LogPlace, Position, Stamp, SubscriberId};
@@ -160,9 +161,4 @@ impl KeptRecord {
     fn field<const N: usize>(&self, start: usize) -> [u8; N] {
         *self.0[start..].first_chunk().expect("the constructors check the length")
     }
-}
-
-/// Converts to nanoseconds, and saturates at 584 years, which serves as "never".
-fn nanos(duration: Duration) -> u64 {
-    duration.as_nanos().try_into().unwrap_or(u64::MAX)
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use wingbeat_base::random_bytes;
+use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
 use super::expectation::{answer, expect_eq, expect_ok};
@@ -35,7 +35,7 @@ impl<A: Adapter> LeaseHolder<A> {
     pub(super) async fn start(adapter: A, duration: Duration) -> Self {
         let name = adapter.node_name().to_owned();
         let leases = adapter.leases(duration).expect("expected leases from `Adapter::leases`, got `None`");
-        let (node, lease) = (SuiteNode::start(adapter, &name, 1), u64::from_be_bytes(random_bytes()));
+        let (node, lease) = (SuiteNode::start(adapter, &name, 1), random_u64());
         let begun = Instant::now();
         let epoch = answer("begin", leases.begin(lease)).await;
         Self { node, leases, lease, epoch, begun }

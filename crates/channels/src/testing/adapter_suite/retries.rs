@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::task::JoinSet;
-use wingbeat_base::random_bytes;
+use wingbeat_base::random_u64;
 
 use super::expectation::{answer_with_retries, expect_eq, in_time};
 use super::{Adapter, LOG_LIMITS, SuiteNode};
@@ -28,7 +28,7 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
     let ((a, _node_a), (b, _node_b)) = (start("a").await, start("b").await);
     let mut reader = SuiteLogReader { log: &*a, after: answer_with_retries("bounds", || a.bounds()).await.last };
 
-    let first = new_id();
+    let first = random_u64();
     append(&*a, first, "first").await;
     append(&*a, first, "first").await;
     reader.expect("a node has repeated `append` with the same id", &["first"]).await;
@@ -39,26 +39,26 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
 
     // Repeats the test, because a race between the check of an id and the write does not show in every round.
     for _ in 0..20 {
-        let id = new_id();
+        let id = random_u64();
         let appends = [&a, &b, &a, &b].map(Arc::clone).map(|log| async move { append(&*log, id, "raced").await });
         JoinSet::from_iter(appends).join_all().await;
         reader.expect("two nodes have called `append` with the same id at once", &["raced"]).await;
     }
 
     // Simulate a caller that times out: drop the future of an append, which may or may not have reached the broker.
-    let id = new_id();
+    let id = random_u64();
     drop(poll_once(&mut a.append(id, entry("dropped"))));
     append(&*a, id, "dropped").await;
     reader.expect("a node has dropped an `append` and repeated it", &["dropped"]).await;
 
     // The log must recognise a repeated append by all 64 bits of its id, and not by the content of its entry.
-    let id = new_id();
+    let id = random_u64();
     for id in [id, id ^ 1, id ^ (1 << 63)] {
         append(&*a, id, "equal").await;
     }
     reader.expect("a node has appended equal entries with ids that differ in one bit", &["equal"; 3]).await;
 
-    append_many(&*b, &[(new_id(), "one"), (first, "first"), (new_id(), "two")]).await;
+    append_many(&*b, &[(random_u64(), "one"), (first, "first"), (random_u64(), "two")]).await;
     reader.expect("a node has called `append_many` with a known id between new ones", &["one", "two"]).await;
 
     let newest = reader.after;
@@ -80,7 +80,7 @@ struct SuiteLogReader<'a> {
 impl SuiteLogReader<'_> {
     /// Asserts that the entries that were appended since the last call are `expected`.
     async fn expect(&mut self, case: &str, expected: &[&str]) {
-        append(self.log, new_id(), END).await;
+        append(self.log, random_u64(), END).await;
         let read = in_time("`read` to return an entry that `append` has confirmed", self.read_to_end()).await;
         assert!(read == expected, "{case}: expected the new entries {expected:?} in the shared log, got {read:?}");
     }
@@ -120,8 +120,4 @@ async fn append_many(log: &dyn SharedLog, mut rest: &[(u64, &str)]) {
 
 fn entry(text: &str) -> Bytes {
     format!("{PREFIX}{text}").into()
-}
-
-fn new_id() -> u64 {
-    u64::from_be_bytes(random_bytes())
 }
