@@ -153,7 +153,8 @@ impl<E: Engine> Link<E> {
     /// Ends one call of [`subscribe`](Self::subscribe). Never blocks.
     pub fn unsubscribe(&self, topic: &str) {
         if let Some(subscriptions) = &self.shared.subscriptions {
-            subscriptions.remove(TopicKey::of(topic));
+            let key = TopicKey::of(topic);
+            subscriptions.change(|interest| interest.remove(key));
         }
     }
 

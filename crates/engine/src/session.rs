@@ -87,7 +87,7 @@ impl Session {
     /// subscribes again.
     pub fn handle_unsubscribed(&self, key: TopicKey) {
         if let Some(subscriptions) = &self.subscriptions {
-            subscriptions.handle_unsubscribed(key);
+            subscriptions.change(|interest| interest.handle_unsubscribed(key));
         }
     }
 
@@ -95,7 +95,7 @@ impl Session {
     #[doc(hidden)]
     pub fn handle_unsubscribed_if(&self, is_lost: impl Fn(TopicKey) -> bool) {
         if let Some(subscriptions) = &self.subscriptions {
-            subscriptions.handle_unsubscribed_if(is_lost);
+            subscriptions.change(|interest| interest.handle_unsubscribed_if(is_lost));
         }
     }
 

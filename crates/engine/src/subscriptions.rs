@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture};
@@ -46,7 +46,9 @@ struct SubscriptionWait {
 
 impl SubscriptionWait {
     fn is_refused(&self, key: TopicKey) -> bool {
-        self.subscriptions.upgrade().is_some_and(|subscriptions| subscriptions.lock().is_refused(key, self.round))
+        self.subscriptions
+            .upgrade()
+            .is_some_and(|subscriptions| subscriptions.interest.lock().is_refused(key, self.round))
     }
 }
 
@@ -80,20 +82,8 @@ impl Subscriptions {
         }))
     }
 
-    pub(crate) fn remove(&self, key: TopicKey) {
-        self.change(|interest| interest.remove(key));
-    }
-
-    pub(crate) fn handle_unsubscribed(&self, key: TopicKey) {
-        self.change(|interest| interest.handle_unsubscribed(key));
-    }
-
-    pub(crate) fn handle_unsubscribed_if(&self, is_lost: impl Fn(TopicKey) -> bool) {
-        self.change(|interest| interest.handle_unsubscribed_if(is_lost));
-    }
-
     pub(crate) fn handle_refused(&self, keys: &[TopicKey]) {
-        let mut interest = self.lock();
+        let mut interest = self.interest.lock();
         for key in keys {
             interest.handle_refused(*key);
         }
@@ -101,7 +91,7 @@ impl Subscriptions {
 
     /// Waits until the broker has all changes so far, or is unreachable.
     pub(crate) async fn flush(&self) {
-        let round = self.lock().last_round();
+        let round = self.interest.lock().last_round();
         if let Some(round) = round {
             self.wait_for(round).await;
         }
@@ -120,14 +110,14 @@ impl Subscriptions {
 
     /// Subscribes a new connection to all topics.
     pub(crate) async fn restore<E: Engine>(&self, engine: &E, connection: &E::Connection) -> Result<(), ConnectError> {
-        self.lock().handle_new_connection();
+        self.interest.lock().handle_new_connection();
         // There are two rounds of changes. Joins do not wait for the first round, because it can be long, and may fail
         // at each attempt. The second round subscribes to the topics that were joined meanwhile.
         for is_last in [false, true] {
             if is_last {
-                self.lock().handle_connected();
+                self.interest.lock().handle_connected();
             }
-            let changes = self.lock().begin_round();
+            let changes = self.interest.lock().begin_round();
             engine.subscribe(connection, &changes).await?;
             self.end_round(TopicInterest::end_round);
         }
@@ -138,7 +128,7 @@ impl Subscriptions {
     pub(crate) async fn follow<E: Engine>(&self, engine: &E, connection: &E::Connection) -> ConnectError {
         let (mut retry_at, mut log_at) = (None, Instant::now());
         loop {
-            let refusals = self.lock().refusals();
+            let refusals = self.interest.lock().refusals();
             if refusals == 0 {
                 self.changed.notified().await;
             } else {
@@ -154,10 +144,10 @@ impl Subscriptions {
                 let due = *retry_at.get_or_insert_with(|| Instant::now() + RETRY_DELAY);
                 let _ = timeout_at(due, self.changed.notified()).await;
                 if retry_at.take_if(|due| Instant::now() >= *due).is_some() {
-                    self.lock().retry_refused();
+                    self.interest.lock().retry_refused();
                 }
             }
-            let topics = self.lock().take_lost();
+            let topics = self.interest.lock().take_lost();
             if topics > 0 {
                 tracing::warn!(
                     topics,
@@ -165,7 +155,7 @@ impl Subscriptions {
                     E::NAME
                 );
             }
-            let changes = self.lock().begin_round();
+            let changes = self.interest.lock().begin_round();
             if changes != TopicChanges::default()
                 && let Err(error) = engine.subscribe(connection, &changes).await
             {
@@ -182,13 +172,13 @@ impl Subscriptions {
     }
 
     fn end_round(&self, end: fn(&mut TopicInterest) -> u64) {
-        let round = end(&mut self.lock());
+        let round = end(&mut self.interest.lock());
         self.ended.send_replace(round);
     }
 
     /// Applies `change` to the topics in use. Wakes the link's thread if the broker's subscriptions now need an update.
-    fn change<T>(&self, change: impl FnOnce(&mut TopicInterest) -> T) -> T {
-        let mut interest = self.lock();
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut TopicInterest) -> T) -> T {
+        let mut interest = self.interest.lock();
         let had_changes = interest.has_changes();
         let result = change(&mut interest);
         let is_first = !had_changes && interest.has_changes();
@@ -205,9 +195,5 @@ impl Subscriptions {
             // An error means that the link was dropped.
             let _ = ended.wait_for(|ended| *ended >= round).await;
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TopicInterest> {
-        self.interest.lock()
     }
 }

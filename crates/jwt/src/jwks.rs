@@ -56,7 +56,7 @@ pub(crate) fn read(jwk: &Value) -> Result<Key, JwkError> {
     // The error keeps only an outline, because the errors of serde quote values, which may be secrets.
     let jwk = Jwk::deserialize(&jwk).map_err(|error| no_set(&PayloadError::Json(error).outline()))?;
     let key = DecodingKey::from_jwk(&jwk).map_err(unusable)?;
-    let algorithm = check(&jwk, &key).map_err(|()| unusable(unsupported()))?;
+    let algorithm = check(&jwk, &key).map_err(|()| unusable(ErrorKind::UnsupportedAlgorithm.into()))?;
     let is_secret = key.family() == AlgorithmFamily::Hmac;
     let key = Key { kid: kid.clone(), algorithm, key };
     match key.key.try_get_as_bytes() {
@@ -125,10 +125,6 @@ fn check(jwk: &Jwk, key: &DecodingKey) -> Result<Option<Algorithm>, ()> {
     let Some(algorithm) = jwk.common.key_algorithm else { return Ok(None) };
     let algorithm: Algorithm = algorithm.to_string().parse().map_err(drop)?;
     if algorithm.family() == key.family() { Ok(Some(algorithm)) } else { Err(()) }
-}
-
-fn unsupported() -> jsonwebtoken::errors::Error {
-    ErrorKind::UnsupportedAlgorithm.into()
 }
 
 /// Explains the error of [`JwkError::Unusable`].

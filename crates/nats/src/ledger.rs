@@ -92,7 +92,7 @@ impl LocalLeaseState {
     /// number, its state, and the sequence number of the topic's record.
     fn grant(&self, key: TopicKey, generation: u64) -> Option<(u64, Arc<OwnLease>, u64)> {
         self.own.lock().iter().find_map(|(lease, own)| {
-            let grant = own.grants().get(&key).copied().filter(|grant| grant.generation == generation)?;
+            let grant = own.grants.lock().get(&key).copied().filter(|grant| grant.generation == generation)?;
             Some((*lease, own.clone(), grant.sequence))
         })
     }
@@ -199,7 +199,7 @@ impl LeaseLedger {
                 // The write of the lease above also succeeds if NATS has lost the topic's record just before it. So if
                 // enough time has passed for such a loss, the node checks that the topic's record still exists.
                 if sent_at.elapsed() < TRUST_WRITE || self.has_record(&subject, sequence, lease).await? {
-                    own.grants().insert(key, Grant { generation, sequence });
+                    own.grants.lock().insert(key, Grant { generation, sequence });
                     return Ok(Claim::Granted { generation });
                 }
             }
@@ -218,7 +218,7 @@ impl LeaseLedger {
             && self.records.replace(&subject, Some(sequence), &OwnerRecord { lease: NOBODY }).await?.is_none()
             && self.has_record(&subject, sequence, lease).await?
         {}
-        if let Entry::Occupied(grant) = own.grants().entry(key)
+        if let Entry::Occupied(grant) = own.grants.lock().entry(key)
             && grant.get().generation == generation
         {
             grant.remove();

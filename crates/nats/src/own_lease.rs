@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use wingbeat_engine::{Fault, TopicKey};
 
@@ -26,7 +26,7 @@ pub(crate) struct OwnLease {
     pub(crate) value: LeaseRecord,
     /// The last write of the lease's record that NATS has confirmed. `None` once the lease has ended.
     last_write: tokio::sync::Mutex<Option<ConfirmedWrite>>,
-    grants: Mutex<HashMap<TopicKey, Grant>>,
+    pub(crate) grants: Mutex<HashMap<TopicKey, Grant>>,
 }
 
 /// A write of the lease's record that NATS has confirmed.
@@ -68,10 +68,6 @@ impl OwnLease {
             _ => None,
         };
         Ok(last_write.as_ref().map(|last| last.written))
-    }
-
-    pub(crate) fn grants(&self) -> MutexGuard<'_, HashMap<TopicKey, Grant>> {
-        self.grants.lock()
     }
 
     /// Replaces the lease's record if it has the sequence number `confirmed`, or a later one, which comes from a write

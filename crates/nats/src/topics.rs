@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use wingbeat_engine::{Fault, Session, TopicKey};
 
 use crate::feed::{MessageHandler, OrderedSubscription};
@@ -43,7 +43,7 @@ impl TopicSubscriptions {
     ) -> Result<(), Fault> {
         for key in keys {
             let feed = OrderedSubscription::new(client.subscribe(subjects.members(*key)).await?, self.deliver.clone());
-            self.feeds().insert(*key, feed);
+            self.feeds.lock().insert(*key, feed);
         }
         let mut spares = Vec::new();
         for _ in 0..SPARE_SUBSCRIPTIONS {
@@ -60,15 +60,11 @@ impl TopicSubscriptions {
     /// Ends subscriptions. It does not wait for the server.
     pub(crate) async fn remove(&self, keys: &[TopicKey]) -> Result<(), Fault> {
         for key in keys {
-            let feed = self.feeds().remove(key);
+            let feed = self.feeds.lock().remove(key);
             if let Some(feed) = feed {
                 feed.unsubscribe().await?;
             }
         }
         Ok(())
-    }
-
-    fn feeds(&self) -> MutexGuard<'_, HashMap<TopicKey, OrderedSubscription>> {
-        self.feeds.lock()
     }
 }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::sleep_until;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::Calls;
@@ -51,7 +51,7 @@ impl BrokerLeases {
 
     /// Runs a `method` of `leases.lua` for a lease of this node, with the generation of the lease's last granted claim.
     async fn run_for(&self, method: &str, lease: u64, argument: &str) -> Result<(String, String), AdapterError> {
-        let granted = self.granted().get(&lease).cloned().unwrap_or_default();
+        let granted = self.granted.lock().get(&lease).cloned().unwrap_or_default();
         self.run(method, &name(lease), argument, granted).await
     }
 
@@ -89,17 +89,13 @@ impl BrokerLeases {
         });
         call.await
     }
-
-    fn granted(&self) -> MutexGuard<'_, HashMap<u64, Arc<AtomicU64>>> {
-        self.granted.lock()
-    }
 }
 
 impl Leases for BrokerLeases {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
         Box::pin(async move {
             let epoch = number(&self.run_for("begin", lease, &self.micros).await?.1)?;
-            self.granted().entry(lease).or_default();
+            self.granted.lock().entry(lease).or_default();
             Ok(epoch)
         })
     }
@@ -109,7 +105,7 @@ impl Leases for BrokerLeases {
     }
 
     fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
-        self.granted().remove(&lease);
+        self.granted.lock().remove(&lease);
         Box::pin(async move { self.run_for("end", lease, "").await.map(drop) })
     }
 

@@ -17,11 +17,11 @@ use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, Top
 use crate::dial::{ServerMode, connect_error, dial};
 use crate::line::PrimaryConnections;
 use crate::names::BrokerNames;
+use crate::owners::ShardMap;
 use crate::phoenix::PhoenixBridge;
 use crate::primary::{self, Primary, ServerDirectory};
 use crate::sentinel;
 use crate::settings::{ServerWarnings, is_before};
-use crate::shards::Shards;
 
 /// The most topics in one command that subscribes or unsubscribes. The limit keeps commands short, because Redis serves
 /// no other client during a command.
@@ -78,7 +78,7 @@ impl Engine for BrokerEngine {
                 tokio::spawn(sentinel::watch(sentinel.clone(), name.clone(), address.addr().clone(), session.clone()));
             }
         }
-        let shards = is_sharded.then(|| Arc::new(Shards::new(address.clone(), self.names.clone(), session.clone())));
+        let shards = is_sharded.then(|| ShardMap::start(address.clone(), self.names.clone(), session.clone()));
         let (reconnected_at, reader) =
             (self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now), Arc::default());
         Ok(BrokerConnection { lines, reconnected_at, shards, address, session, reader })
@@ -194,7 +194,7 @@ pub(crate) struct BrokerConnection {
     /// When this connection was opened, if it replaces an earlier one. `None` for the node's first connection.
     pub(crate) reconnected_at: Option<Instant>,
     /// The shards that carry the broadcasts of topics. `Some` only with routing by topic in a Redis Cluster.
-    shards: Option<Arc<Shards>>,
+    shards: Option<Arc<ShardMap>>,
     address: ConnectionInfo,
     session: Session,
     /// A further connection, for commands that block. It is `None` while such a command runs.

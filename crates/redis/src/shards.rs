@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use redis::{ConnectionInfo, Pipeline, RedisError, RedisResult};
-use wingbeat_engine::{Session, TopicKey};
+use redis::{Pipeline, RedisError, RedisResult};
+use wingbeat_engine::TopicKey;
 
 use crate::connections::{ShardConnections, failure};
 use crate::names::{BrokerNames, GROUPS, group};
@@ -19,29 +19,19 @@ use crate::owners::{ShardHandle, ShardMap, redirect};
 /// the command back and forth.
 const MAX_REDIRECTS: usize = 5;
 
-/// Publishes and subscribes to topics on the shards of a Redis Cluster, for one session.
-#[derive(Debug)]
-pub(crate) struct Shards {
-    owners: Arc<ShardMap>,
-}
-
 /// A command for the channel of a topic: `SPUBLISH` if it has a payload, otherwise `SSUBSCRIBE`.
 type ShardCommand<'a> = (TopicKey, Option<&'a [u8]>);
 
-impl Shards {
-    pub(crate) fn new(primary: ConnectionInfo, names: BrokerNames, session: Session) -> Self {
-        Self { owners: ShardMap::start(primary, names, session) }
-    }
-
+impl ShardMap {
     pub(crate) fn is_down(&self, key: TopicKey) -> bool {
-        self.owners.lock()[group(key)].is_down()
+        self.lock()[group(key)].is_down()
     }
 
-    pub(crate) async fn publish(&self, packets: impl Iterator<Item = (TopicKey, &[u8])>) -> RedisResult<()> {
+    pub(crate) async fn publish(self: &Arc<Self>, packets: impl Iterator<Item = (TopicKey, &[u8])>) -> RedisResult<()> {
         self.run(packets.map(|(key, payload)| (key, Some(payload))).collect()).await
     }
 
-    pub(crate) async fn subscribe(&self, keys: &[TopicKey]) -> RedisResult<()> {
+    pub(crate) async fn subscribe(self: &Arc<Self>, keys: &[TopicKey]) -> RedisResult<()> {
         self.run(keys.iter().map(|key| (*key, None)).collect()).await
     }
 
@@ -53,7 +43,7 @@ impl Shards {
             for (key, _) in commands {
                 // The Redis library counts an error of `SUNSUBSCRIBE` as an answer, but not its confirmation, so the
                 // number of answers would be unknown. Between `MULTI` and `EXEC`, each command has exactly one answer.
-                pipeline.cmd("MULTI").cmd("SUNSUBSCRIBE").arg(self.owners.names.sharded_topic(key)).cmd("EXEC");
+                pipeline.cmd("MULTI").cmd("SUNSUBSCRIBE").arg(self.names.sharded_topic(key)).cmd("EXEC");
             }
             self.unless_down(&shard, async |ShardConnections { mut subscriber, .. }: ShardConnections| {
                 subscriber.send_packed_commands(&pipeline, 0, pipeline.len()).await.map(drop)
@@ -64,7 +54,7 @@ impl Shards {
     }
 
     /// Runs each command on the shard of its topic. The commands of one topic keep their order.
-    async fn run(&self, mut commands: Vec<ShardCommand<'_>>) -> RedisResult<()> {
+    async fn run(self: &Arc<Self>, mut commands: Vec<ShardCommand<'_>>) -> RedisResult<()> {
         for _ in 0..=MAX_REDIRECTS {
             let runs = self.by_shard(commands).map(async |(shard, commands)| {
                 self.unless_down(&shard, async |connections| self.run_on(&shard, connections, commands).await).await
@@ -86,7 +76,7 @@ impl Shards {
         let run = async {
             let connections = shard.connections().await?;
             match work(connections.clone()).await {
-                Err(error) if !self.owners.is_fatal(&shard.server, &error) => {
+                Err(error) if !self.is_fatal(&shard.server, &error) => {
                     connections.handle_error(error);
                     // This future never completes, so that the function returns through `shard.down()` below. Otherwise
                     // a flush of the adapter could end before the shard counts as down.
@@ -101,7 +91,7 @@ impl Shards {
             result = run => result,
         };
         match result {
-            Err(error) if !self.owners.is_fatal(&shard.server, &error) => Ok(T::default()),
+            Err(error) if !self.is_fatal(&shard.server, &error) => Ok(T::default()),
             result => result,
         }
     }
@@ -109,12 +99,12 @@ impl Shards {
     /// Runs commands on a shard, either all `SPUBLISH` or all `SSUBSCRIBE`. Returns the commands that the shard has
     /// answered with `MOVED`.
     async fn run_on<'a>(
-        &self,
+        self: &Arc<Self>,
         shard: &ShardHandle,
         ShardConnections { publisher, subscriber, .. }: ShardConnections,
         commands: Vec<ShardCommand<'a>>,
     ) -> RedisResult<Vec<ShardCommand<'a>>> {
-        let names = &self.owners.names;
+        let names = &self.names;
         let mut connection = if matches!(commands[..], [(_, Some(_)), ..]) { publisher } else { subscriber };
         let mut pipeline = Pipeline::with_capacity(commands.len());
         for (key, payload) in &commands {
@@ -135,7 +125,7 @@ impl Shards {
                 Err(error) if error.code() == Some("NOPERM") => return Err(name_the_rule(&error, names)),
                 Err(error) => {
                     let Some(owner) = redirect(&shard.server.address, &error) else { return Err(error) };
-                    self.owners.set(group(key), owner);
+                    self.set(group(key), owner);
                     has_moved[group(key)] = true;
                     moved.push(command);
                 }
@@ -148,7 +138,7 @@ impl Shards {
         &self,
         commands: Vec<ShardCommand<'a>>,
     ) -> impl Iterator<Item = (ShardHandle, Vec<ShardCommand<'a>>)> + use<'a> {
-        let (of_group, mut parts) = (self.owners.lock(), Vec::<(ShardHandle, Vec<_>)>::new());
+        let (of_group, mut parts) = (self.lock(), Vec::<(ShardHandle, Vec<_>)>::new());
         for command @ (key, _) in commands {
             let shard = &of_group[group(key)];
             match parts.iter_mut().find(|(other, _)| other.is(&shard.server)) {

@@ -16,6 +16,7 @@ use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::{ConnectionId, Workers};
 
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
+use crate::history::now;
 use crate::limits::RateLimits;
 use crate::online::OnlineService;
 use crate::presence::PresenceService;
@@ -453,7 +454,8 @@ impl EndpointHandle {
     /// The messages in the [history](crate::Endpoint::with_history) of `topic`, oldest first. Empty if it has no
     /// history.
     pub fn history(&self, topic: impl Into<Topic>) -> Vec<Broadcast> {
-        self.pubsub().histories().map(|histories| histories.recent(&topic.into())).unwrap_or_default()
+        let Some(histories) = self.pubsub().histories() else { return Vec::new() };
+        histories.feed().recent(&topic.into(), now().instant)
     }
 
     /// Lists all topics of this node that have members or subscriptions, sorted by name. Cancel-safe.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use wingbeat_transport::Workers;
 
@@ -20,7 +20,7 @@ impl EarlyTasks {
         if let Some(workers) = pubsub.workers() {
             return spawn(task, workers);
         }
-        self.early().push(Box::pin(task));
+        self.0.lock().push(Box::pin(task));
         // Check again. If the endpoint has started since the first check, it may already have spawned the waiting
         // tasks, and would never spawn the one that was just added.
         if let Some(workers) = pubsub.workers() {
@@ -29,12 +29,8 @@ impl EarlyTasks {
     }
 
     pub(super) fn start(&self, workers: &Workers) {
-        let early = std::mem::take(&mut *self.early());
+        let early = std::mem::take(&mut *self.0.lock());
         early.into_iter().for_each(|task| spawn(task, workers));
-    }
-
-    fn early(&self) -> MutexGuard<'_, Vec<BoxFuture<'static, ()>>> {
-        self.0.lock()
     }
 }
 

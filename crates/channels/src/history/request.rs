@@ -86,7 +86,7 @@ impl HistoryRequest {
         };
         if let ClientPosition::Upto(after) = self.heard
             && marks.check(after) != PositionCheck::Unknown
-            && after.place >= memory.bypassed().of(topic)
+            && after.place >= memory.bypassed.of(topic)
             && let Some(missed) = count(after)
         {
             return Recovery { state: RecoveryState::Recovered, after, missed };

@@ -175,10 +175,10 @@ impl LogState {
             Some((Note::Strays { broadcasts, patterns: of_strays, .. }, _)) => {
                 for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
                     if of_strays.iter().any(|pattern| history.overlaps(pattern)) {
-                        memory.bypassed_mut().raise_floor(reading.place);
+                        memory.bypassed.raise_floor(reading.place);
                     }
                     for (topic, _) in broadcasts.iter().filter(|(topic, event)| history.keeps(topic, event)) {
-                        memory.bypassed_mut().add(Losses::key(topic), reading.place);
+                        memory.bypassed.add(Losses::key(topic), reading.place);
                     }
                     memory.shrink();
                 }

@@ -4,7 +4,7 @@
 
 use std::task::{Context, Poll, Waker};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// Counts the client's messages that a POST has written to the session's connection, and that the connection's handler
 /// has not finished yet. Only one POST at a time uses these counts.
@@ -28,20 +28,16 @@ struct IntakeState {
 
 /// The methods that a POST calls.
 impl Intake {
-    fn state(&self) -> MutexGuard<'_, IntakeState> {
-        self.0.lock()
-    }
-
     pub(super) fn has_ended(&self) -> bool {
-        self.state().has_ended
+        self.0.lock().has_ended
     }
 
     /// Calls `send`, which writes one message to the connection, and counts that message as pending unless `send`
     /// fails.
     pub(super) fn add<E>(&self, send: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         // Count the message first, because the worker may handle it before `send` returns.
-        self.state().pending += 1;
-        send().inspect_err(|_| self.state().pending -= 1)
+        self.0.lock().pending += 1;
+        send().inspect_err(|_| self.0.lock().pending -= 1)
     }
 
     /// Waits until the connection's handler has handled all pending messages of the POST.
@@ -54,7 +50,7 @@ impl Intake {
     }
 
     fn poll_until(&self, is_so: impl Fn(&IntakeState) -> bool, cx: &Context<'_>) -> Poll<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if is_so(&state) {
             return Poll::Ready(());
         }
@@ -70,7 +66,7 @@ impl Intake {
 
     /// Cancels the messages that the handler has not begun to handle: the handler will skip them. Returns their number.
     pub(super) fn give_up(&self) -> usize {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let waiting = state.pending - u32::from(state.is_handling);
         state.pending -= waiting;
         state.given_up += waiting;
@@ -84,7 +80,7 @@ impl Intake {
     /// Call this when the next message reaches the handler. After `true`, handle the message and call
     /// [`end_message`](Self::end_message). After `false`, skip the message.
     pub(super) fn begin_message(&self) -> bool {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if state.given_up > 0 {
             state.given_up -= 1;
             return false;
@@ -109,7 +105,7 @@ impl Intake {
     }
 
     fn change(&self, change: impl FnOnce(&mut IntakeState)) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         change(&mut state);
         let is_settled = state.pending == 0 || state.has_ended;
         let waker = state.waker.take_if(|_| is_settled);

@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http_body::Body as _;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
 use wingbeat_transport::hooks::Claim;
@@ -70,7 +70,7 @@ struct OpenPoll<'a> {
 
 impl Drop for OpenPoll<'_> {
     fn drop(&mut self) {
-        let delivery = self.session.delivery();
+        let delivery = self.session.delivery.lock();
         if delivery.poll == self.poll {
             self.session.client.set_polling(false);
         }
@@ -118,13 +118,9 @@ impl PollSession {
         Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, name }
     }
 
-    fn delivery(&self) -> MutexGuard<'_, PollDelivery> {
-        self.delivery.lock()
-    }
-
     /// Whether the connection is closed and the client has received all its messages.
     pub(super) fn is_over(&self) -> bool {
-        self.client.is_over() && self.delivery().unacknowledged.is_empty()
+        self.client.is_over() && self.delivery.lock().unacknowledged.is_empty()
     }
 
     /// Returns the messages for the client as soon as there are any. Returns an empty batch if no message arrives
@@ -132,7 +128,7 @@ impl PollSession {
     /// that were not returned.
     pub(super) async fn poll(&self, cursor: Option<u64>, window: Duration) -> PollBatch {
         let (poll, old_cursor) = {
-            let mut delivery = self.delivery();
+            let mut delivery = self.delivery.lock();
             if let Some(cursor) = cursor {
                 delivery.acknowledge(cursor);
                 self.client.set_kept_bytes(delivery.bytes);
@@ -155,7 +151,7 @@ impl PollSession {
     }
 
     fn poll_batch(&self, poll: u64, cx: &mut Context<'_>) -> Poll<Option<PollBatch>> {
-        let mut delivery = self.delivery();
+        let mut delivery = self.delivery.lock();
         if delivery.poll != poll {
             return Poll::Ready(None);
         }
@@ -184,7 +180,7 @@ impl PollSession {
 
     /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
     pub(super) fn acknowledge(&self, cursor: u64) {
-        let mut delivery = self.delivery();
+        let mut delivery = self.delivery.lock();
         delivery.acknowledge(cursor);
         self.client.set_kept_bytes(delivery.bytes);
     }
@@ -202,7 +198,7 @@ impl PollSession {
     /// they end, and deliver nothing more.
     pub(super) fn abort(&self) {
         self.intake.close();
-        let mut delivery = self.delivery();
+        let mut delivery = self.delivery.lock();
         self.client.abort();
         let cursor = delivery.cursor;
         delivery.acknowledge(cursor);

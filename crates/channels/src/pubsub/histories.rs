@@ -6,15 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use tokio::time::Instant;
 use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{Payload, Topic, TopicPattern, events};
 use wingbeat_transport::{SendError, Workers};
 
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogLimits, LogMessage, LogShare, Patterns, now};
+use crate::history::{Feed, FeedSource, History, KeptBroadcast, LogLimits, LogShare, Patterns, now};
 use crate::times::MAX_OUTAGE;
 use crate::worker::{LocalDelivery, Missed, Removal};
 
@@ -80,11 +78,6 @@ impl Histories {
         self.driver.as_deref()
     }
 
-    /// Wraps `envelope` in a message for the shared log, and remembers that its sender `except` must not get it back.
-    pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>) -> LogMessage {
-        self.feed.prepare(envelope, except, now())
-    }
-
     /// Keeps a message on a node without a cluster, and sends it to all members of its topic except `except`.
     pub(crate) fn append(&self, message: KeptBroadcast<'_>, except: Option<SubscriberId>) -> Result<(), SendError> {
         let publish = |broadcast: &Broadcast| self.local.subscribers.deliver(broadcast);
@@ -96,11 +89,6 @@ impl Histories {
     pub(crate) fn append_always(&self, message: KeptBroadcast<'_>) -> Result<(), SendError> {
         self.feed.append_always(message, now(), |broadcast| self.local.subscribers.deliver(broadcast));
         self.local.deliver_history(&self.feed)
-    }
-
-    /// All kept messages of `topic`, oldest first.
-    pub(crate) fn recent(&self, topic: &Topic) -> Vec<Broadcast> {
-        self.feed.recent(topic, Instant::now().into_std())
     }
 }
 

@@ -17,7 +17,7 @@ use crate::cluster::{
     AdapterError, AppendError, ConfirmReceiver, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, TooLarge,
 };
 use crate::delivery::SubscriberId;
-use crate::history::{HistoryId, KeptBroadcast};
+use crate::history::{HistoryId, KeptBroadcast, now};
 use crate::worker::Removal;
 
 /// Events that have a meaning for clients, so applications must not broadcast them. The events that nodes use among
@@ -160,7 +160,7 @@ impl PubSub {
         };
         let envelope = cluster.envelope(topic, event, payload.borrow())?;
         TooLarge::check("a broadcast", envelope.len(), histories.feed().max_entry_bytes())?;
-        let confirmed = driver.push(histories.prepare(envelope, except))?;
+        let confirmed = driver.push(histories.feed().prepare(envelope, except, now()))?;
         cluster.send_copies(topic, event, payload.borrow());
         Ok(Some(confirmed))
     }

@@ -149,9 +149,9 @@ impl TestChannel {
     #[track_caller]
     pub fn broadcast_from(&self, event: &str, payload: impl IntoPayload) {
         let kit = &self.client.kit;
-        kit.recorder.state().is_paused = true;
+        kit.recorder.state.lock().is_paused = true;
         let sent = kit.handle.broadcast(self.topic.clone(), event, payload);
-        kit.recorder.state().is_paused = false;
+        kit.recorder.state.lock().is_paused = false;
         if let Err(error) = sent {
             panic!("{event:?} cannot be broadcast: {error}");
         }

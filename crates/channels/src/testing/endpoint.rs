@@ -127,7 +127,7 @@ impl TestEndpoint {
     pub fn subscribe(&self, topic: impl Into<Topic>) {
         let topic = topic.into();
         let interest = self.0.handle.pubsub().local().context.interests.add(&topic, 0);
-        self.0.recorder.state().subscribed.insert(topic, interest);
+        self.0.recorder.state.lock().subscribed.insert(topic, interest);
     }
 
     /// Awaits a future that is not from this module, and runs the worker meanwhile.

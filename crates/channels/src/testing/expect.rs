@@ -148,7 +148,7 @@ async fn broadcast(channel: &TestChannel, event: &str, pattern: PayloadPattern<'
         broadcast.topic == channel.topic && broadcast.event == event && (pattern.1)(&broadcast.payload).unwrap_or(false)
     };
     kit.drive(|_| {
-        let mut state = kit.recorder.state();
+        let mut state = kit.recorder.state.lock();
         let index = state.broadcasts.iter().position(is_wanted);
         match index.and_then(|index| state.broadcasts.remove(index)) {
             Some(broadcast) => Poll::Ready(broadcast.payload),
@@ -167,7 +167,7 @@ fn describe_frames(channel: &TestChannel, wanted: &Wanted<'_>, pattern: PayloadP
 }
 
 fn describe_broadcasts(channel: &TestChannel, event: &str, pattern: PayloadPattern<'_>) -> Vec<String> {
-    let state = channel.client.kit.recorder.state();
+    let state = channel.client.kit.recorder.state.lock();
     let describe = |broadcast: &RecordedBroadcast| {
         let RecordedBroadcast { topic, event: name, payload } = broadcast;
         let why = if *topic == channel.topic && name == event { why(payload, pattern) } else { String::new() };
@@ -194,7 +194,9 @@ fn hint(channel: &TestChannel, wanted: &Wanted<'_>, text: &mut String) {
     if client.unexpected().iter().any(has_crashed) {
         text.push_str("\nhint: the channel has crashed: a callback panicked, or does not know the event; see the log");
     }
-    if matches!(wanted, Wanted::Broadcast(_)) && !client.kit.recorder.state().subscribed.contains_key(&channel.topic) {
+    if matches!(wanted, Wanted::Broadcast(_))
+        && !client.kit.recorder.state.lock().subscribed.contains_key(&channel.topic)
+    {
         text.push_str(
             "\nhint: nobody listens to broadcasts of this topic: use subscribe_and_join, or TestEndpoint::subscribe",
         );

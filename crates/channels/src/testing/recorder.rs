@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Wake, Waker};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::ConnectionId;
 
@@ -61,7 +61,7 @@ pub(super) struct RecordedEvents {
 
 #[derive(Debug)]
 pub(super) struct TestRecorder {
-    state: Mutex<RecordedEvents>,
+    pub(super) state: Mutex<RecordedEvents>,
     waiters: Arc<Waiters>,
 }
 
@@ -73,34 +73,30 @@ impl TestRecorder {
     /// Returns and clears the latest refusal of `Socket::connect`, and the flag that a connecting client has exceeded a
     /// limit.
     pub(super) fn take_refusal(&self) -> (Option<Refusal>, bool) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         (state.refusal.take(), std::mem::take(&mut state.is_limited))
-    }
-
-    pub(super) fn state(&self) -> MutexGuard<'_, RecordedEvents> {
-        self.state.lock()
     }
 }
 
 impl Observer for TestRecorder {
     fn handle_connect(&self, connect: &ObservedConnect<'_>) {
         if let Verdict::Refused(refusal) = connect.result {
-            self.state().refusal = Some(refusal.clone());
+            self.state.lock().refusal = Some(refusal.clone());
         }
     }
 
     fn handle_limit(&self, limit: &ObservedLimit<'_>) {
-        self.state().is_limited |= limit.connection.is_none();
+        self.state.lock().is_limited |= limit.connection.is_none();
     }
 
     fn handle_join(&self, join: &ObservedJoin<'_>) {
         if let Verdict::Ok = join.result {
-            self.state().joined.push((join.connection, join.topic.clone()));
+            self.state.lock().joined.push((join.connection, join.topic.clone()));
         }
     }
 
     fn handle_broadcast(&self, topic: &Topic, event: &str, payload: &Payload) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.is_paused || !state.subscribed.contains_key(topic) {
             return;
         }
@@ -111,7 +107,7 @@ impl Observer for TestRecorder {
     }
 
     fn handle_terminate(&self, terminate: &ObservedTerminate<'_>) {
-        self.state().terminated.push((terminate.connection, terminate.topic.clone()));
+        self.state.lock().terminated.push((terminate.connection, terminate.topic.clone()));
         self.waiters.clone().wake();
     }
 }

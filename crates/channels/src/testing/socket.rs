@@ -304,7 +304,7 @@ impl TestSocketState {
     /// If the join of `topic` has succeeded, remembers its channel, so that `TestSocket::close` waits until it has
     /// terminated.
     fn note_join(&self, topic: &Topic) {
-        let joined = &mut self.kit.recorder.state().joined;
+        let joined = &mut self.kit.recorder.state.lock().joined;
         if let Some(index) = joined.iter().position(|(connection, of)| *connection == self.connection && of == topic) {
             self.joined.borrow_mut().push(joined.swap_remove(index).1);
         }
@@ -312,7 +312,7 @@ impl TestSocketState {
 
     /// Whether every channel that this client has joined has ended.
     fn has_terminated(&self) -> bool {
-        let mut state = self.kit.recorder.state();
+        let mut state = self.kit.recorder.state.lock();
         let mut joined = self.joined.borrow_mut();
         state.terminated.retain(|(connection, topic)| {
             let index = joined.iter().position(|joined| *connection == self.connection && joined == topic);

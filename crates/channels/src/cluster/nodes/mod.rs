@@ -83,7 +83,7 @@ impl Nodes {
     }
 
     pub(super) fn own(&self) -> Profile {
-        self.roster.read().own().clone()
+        self.roster.read().own.clone()
     }
 
     /// Whether the other nodes have had time to answer this node's first announcement.
@@ -138,7 +138,7 @@ impl Nodes {
             let histories = feed.patterns().iter().filter(|(_, history)| self.roster.read().has_unseen_strays(history));
             histories.for_each(|(history, _)| feed.handle_stray(history, None));
         }
-        self.roster.write().set_caught_up(true);
+        self.roster.write().own.has_caught_up = true;
         self.have_answered.store(true, Ordering::Release);
         self.log.get().inspect(|(_, wake)| wake.notify_one());
     }
@@ -161,7 +161,7 @@ impl Nodes {
     pub(crate) fn handle_disconnected(&self) {
         self.catch_up.handle_disconnected();
         self.is_known.store(false, Ordering::Relaxed);
-        self.roster.write().set_caught_up(false);
+        self.roster.write().own.has_caught_up = false;
     }
 
     /// Call this once a second.

@@ -12,7 +12,7 @@ const MAX_NODES: usize = 4_096;
 /// The settings of this node, and of the other nodes that have announced themselves lately.
 #[derive(Debug, Default)]
 pub(super) struct NodeRoster {
-    own: Profile,
+    pub(super) own: Profile,
     /// The settings of each node, and the number of seconds since its last announcement.
     nodes: HashMap<String, (Profile, u64)>,
     /// The warnings about settings in which the current nodes differ from this node. Each is logged once, however many
@@ -23,10 +23,6 @@ pub(super) struct NodeRoster {
 impl NodeRoster {
     pub(super) fn new(own: Profile) -> Self {
         Self { own, ..Self::default() }
-    }
-
-    pub(super) fn own(&self) -> &Profile {
-        &self.own
     }
 
     /// The number of nodes, including this one.
@@ -51,10 +47,6 @@ impl NodeRoster {
     pub(super) fn has_unseen_strays(&self, history: &HistorySummary) -> bool {
         self.others().any(|(_, node)| !node.has(history))
             && !self.others().any(|(_, node)| node.has(history) && node.has_caught_up)
-    }
-
-    pub(super) fn set_caught_up(&mut self, has_caught_up: bool) {
-        self.own.has_caught_up = has_caught_up;
     }
 
     /// Stores the settings of `node`. Returns the warnings about differing settings that have not been logged yet.

@@ -89,12 +89,12 @@ impl CheckpointLoader {
                     self.older.add_older(&self.topic, record, age, now.instant);
                 }
             }
-            CheckpointItem::Dropped { key, place } => self.older.dropped_mut().add(key, place.min(self.start)),
+            CheckpointItem::Dropped { key, place } => self.older.dropped.add(key, place.min(self.start)),
             CheckpointItem::Run(run) if run.first_offset <= self.start.offset => self.runs.push(run),
-            CheckpointItem::Bypassed { key, place } => self.older.bypassed_mut().add(key, place.min(self.start)),
+            CheckpointItem::Bypassed { key, place } => self.older.bypassed.add(key, place.min(self.start)),
             CheckpointItem::End { dropped, bypassed } => {
-                self.older.dropped_mut().raise_floor(dropped.min(self.start));
-                self.older.bypassed_mut().raise_floor(bypassed.min(self.start));
+                self.older.dropped.raise_floor(dropped.min(self.start));
+                self.older.bypassed.raise_floor(bypassed.min(self.start));
                 self.has_ended = true;
             }
             CheckpointItem::Run(_) | CheckpointItem::Unknown => {}

@@ -137,10 +137,10 @@ impl CheckpointWriter {
     }
 
     fn write_end(&mut self, memory: &HistoryMemory, runs: &MarkRuns) {
-        let dropped = memory.dropped().topics().map(|(key, place)| CheckpointItem::Dropped { key, place });
+        let dropped = memory.dropped.topics().map(|(key, place)| CheckpointItem::Dropped { key, place });
         let runs = runs.newest().take(self.max_runs).map(CheckpointItem::Run);
-        let bypassed = memory.bypassed().topics().map(|(key, place)| CheckpointItem::Bypassed { key, place });
-        let end = CheckpointItem::End { dropped: memory.dropped().floor(), bypassed: memory.bypassed().floor() };
+        let bypassed = memory.bypassed.topics().map(|(key, place)| CheckpointItem::Bypassed { key, place });
+        let end = CheckpointItem::End { dropped: memory.dropped.floor(), bypassed: memory.bypassed.floor() };
         dropped.chain(bypassed).chain(runs).chain([end]).for_each(|item| item.encode(&mut self.output));
     }
 }

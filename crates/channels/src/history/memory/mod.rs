@@ -45,10 +45,10 @@ pub(crate) struct HistoryMemory {
     /// The value of `bytes` after the newest message.
     filled_bytes: usize,
     /// The topics that have lost all their messages.
-    dropped: Losses,
+    pub(super) dropped: Losses,
     /// The topics with broadcasts that have [bypassed the log](super::strays), so that the history lacks them. These
     /// topics keep their other messages.
-    bypassed: Losses,
+    pub(super) bypassed: Losses,
 }
 
 /// An item of the heap that finds the oldest message: the topic in `slot` has no message before this offset and index.
@@ -133,14 +133,6 @@ impl HistoryMemory {
     pub(crate) fn drop_upto(&mut self, topic: &str, place: LogPlace) {
         let slot = self.slot(topic).unwrap_or_else(|| self.insert(TopicHistory::new(topic, None), place));
         self.change(slot, |recent| recent.drop_upto(place));
-    }
-
-    pub(super) fn bypassed(&self) -> &Losses {
-        &self.bypassed
-    }
-
-    pub(super) fn bypassed_mut(&mut self) -> &mut Losses {
-        &mut self.bypassed
     }
 
     /// Drops messages that are too old.
@@ -255,14 +247,6 @@ impl HistoryMemory {
     /// The first topic whose index is `slot` or higher, with that index. A topic keeps its index while it has messages.
     pub(super) fn topic_from(&self, slot: usize) -> Option<(usize, &TopicHistory)> {
         (slot..self.topics.capacity()).find_map(|slot| Some((slot, self.topics.get(slot)?)))
-    }
-
-    pub(super) fn dropped(&self) -> &Losses {
-        &self.dropped
-    }
-
-    pub(super) fn dropped_mut(&mut self) -> &mut Losses {
-        &mut self.dropped
     }
 
     /// An empty `HistoryMemory` into which a checkpoint loads the messages that are older than those that this node has
