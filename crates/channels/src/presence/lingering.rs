@@ -52,7 +52,12 @@ impl Lingering {
     pub(super) fn take(&mut self, key: &str, is_wanted: impl Fn(u64) -> bool) -> Option<(PresenceKey, u64)> {
         let (key, kept) = self.by_key.get_key_value(key)?;
         let (key, index) = (key.clone(), kept.iter().position(|(_, owner)| is_wanted(*owner)).unwrap_or(0));
-        let owner = self.remove(&key, index);
+        let kept = self.by_key.get_mut(&key).expect("it was found");
+        let (_, owner) = kept.remove(index);
+        if kept.is_empty() {
+            self.by_key.remove(&key);
+        }
+        self.len -= 1;
         Some((key, owner))
     }
 
@@ -72,9 +77,7 @@ impl Lingering {
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(PresenceKey, u64)> {
         self.next().filter(|next| *next <= now)?;
         let (_, key, owner) = self.ends.pop_front()?;
-        let index = self.by_key.get(&key)?.iter().position(|(_, other)| *other == owner)?;
-        self.remove(&key, index);
-        Some((key, owner))
+        self.take(&key, |other| other == owner)
     }
 
     /// When the next presence ends.
@@ -86,16 +89,6 @@ impl Lingering {
             self.ends.pop_front();
         }
         None
-    }
-
-    fn remove(&mut self, key: &PresenceKey, index: usize) -> u64 {
-        let kept = self.by_key.get_mut(key).expect("it was found");
-        let (_, owner) = kept.remove(index);
-        if kept.is_empty() {
-            self.by_key.remove(key);
-        }
-        self.len -= 1;
-        owner
     }
 }
 

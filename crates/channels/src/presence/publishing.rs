@@ -14,12 +14,10 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Topic};
 use wingbeat_transport::Workers;
 
-use super::consumer::TrackerRunner;
 use super::options::{FetchFor, PresenceMode, PresenceRule};
-use super::presences::{PresenceCount, PresenceDiff, Presences};
+use super::presences::{PresenceCount, PresenceDiff};
 use super::service::PresenceService;
 use super::shard::DueChanges;
-use super::window::JoinsAndLeaves;
 use super::{PRESENCE_COUNT, PRESENCE_DIFF};
 use crate::callback::poll_once;
 
@@ -90,17 +88,7 @@ impl DiffPublisher {
                 return;
             };
             if !to_publish.rule.asks_application() {
-                let JoinsAndLeaves { joins, leaves } = to_publish.changes;
-                let diff = PresenceDiff { topic: self.topic.clone(), joins, leaves };
-                send_to_clients(&self.service, &to_publish.rule, to_publish.count, &diff);
-                notify_trackers(
-                    &self.service,
-                    self.index,
-                    &to_publish.rule,
-                    &to_publish.consumers,
-                    &diff,
-                    &to_publish.presences,
-                );
+                announce(&self.service, self.index, self.topic.clone(), to_publish);
                 continue;
             }
             let mut publishing =
@@ -132,26 +120,20 @@ impl Drop for DiffPublisher {
 }
 
 /// Publishes one diff.
-async fn publish_one(service: Arc<PresenceService>, index: usize, topic: Topic, to_publish: DueChanges) {
-    let DueChanges { rule, consumers, changes, presences, count } = to_publish;
-    let joins = rule.fetch(FetchFor::Diff, &topic, changes.joins).await;
-    let leaves = rule.fetch(FetchFor::Diff, &topic, changes.leaves).await;
-    let diff = PresenceDiff { topic, joins, leaves };
-    send_to_clients(&service, &rule, count, &diff);
-    notify_trackers(&service, index, &rule, &consumers, &diff, &presences);
+async fn publish_one(service: Arc<PresenceService>, index: usize, topic: Topic, mut due: DueChanges) {
+    due.changes.joins = due.rule.fetch(FetchFor::Diff, &topic, due.changes.joins).await;
+    due.changes.leaves = due.rule.fetch(FetchFor::Diff, &topic, due.changes.leaves).await;
+    announce(&service, index, topic, due);
 }
 
 /// Each tracker gets the diffs in order, in a task of its own.
-fn notify_trackers(
-    service: &PresenceService,
-    index: usize,
-    rule: &PresenceRule,
-    consumers: &[Arc<TrackerRunner>],
-    diff: &PresenceDiff,
-    presences: &Presences,
-) {
+/// Sends the changes to the clients, and queues them for the trackers.
+fn announce(service: &PresenceService, index: usize, topic: Topic, due: DueChanges) {
+    let DueChanges { rule, consumers, changes, presences, count } = due;
+    let diff = PresenceDiff { topic, joins: changes.joins, leaves: changes.leaves };
+    send_to_clients(service, &rule, count, &diff);
     for consumer in consumers.iter().filter(|_| !diff.is_empty()) {
-        if let Some(task) = consumer.notify(diff, presences, rule.options.callback_timeout) {
+        if let Some(task) = consumer.notify(&diff, &presences, rule.options.callback_timeout) {
             service.spawn_guarded(index, task);
         }
     }

@@ -53,6 +53,10 @@ pub(super) fn hash(hasher: &RandomState, key: &str) -> u32 {
 }
 
 impl<M> KeyPresences<M> {
+    fn has(&self, dot: Dot) -> bool {
+        self.as_slice().iter().any(|member| member.dot == dot)
+    }
+
     fn as_slice(&self) -> &[StoredPresence<M>] {
         match self {
             Self::One(member) => slice::from_ref(member),
@@ -90,8 +94,7 @@ impl<M> TopicRoster<M> {
 
     /// Finds the presence that `dot` identifies. `hash` is the hash of its key.
     pub(super) fn by_dot(&self, hash: u32, dot: Dot) -> Option<(&PresenceKey, &StoredPresence<M>)> {
-        let has_dot = |slot: &KeySlot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
-        let (slot, _) = self.find(hash, has_dot)?;
+        let (slot, _) = self.find(hash, |slot| slot.members.has(dot))?;
         let slot = &self.slots[slot];
         slot.members.as_slice().iter().find(|member| member.dot == dot).map(|member| (&slot.key, member))
     }
@@ -134,20 +137,16 @@ impl<M> TopicRoster<M> {
         hash: u32,
         dot: Dot,
     ) -> Option<(PresenceKey, StoredPresence<M>)> {
-        let has_dot = |slot: &KeySlot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
-        let (slot, place) = self.find(hash, has_dot)?;
+        let (slot, place) = self.find(hash, |slot| slot.members.has(dot))?;
         self.members -= 1;
         if let KeyPresences::Many(members) = &mut self.slots[slot].members {
             let position = members.iter().position(|member| member.dot == dot).expect("it was found");
             let removed = members.remove(position);
-            let key = self.slots[slot].key.clone();
-            if let KeyPresences::Many(members) = &mut self.slots[slot].members
-                && members.len() == 1
-            {
+            if members.len() == 1 {
                 let last = members.pop().expect("there is one");
                 self.slots[slot].members = KeyPresences::One(last);
             }
-            return Some((key, removed));
+            return Some((self.slots[slot].key.clone(), removed));
         }
         let KeySlot { key, members: KeyPresences::One(removed) } = self.take_slot(hasher, slot, place) else {
             unreachable!("a key of many has returned above")
@@ -158,8 +157,7 @@ impl<M> TopicRoster<M> {
     /// Replaces the presence that `dot` identifies, and returns the old one; `None` if there is none. `hash` is the
     /// hash of its key.
     pub(super) fn replace(&mut self, hash: u32, dot: Dot, member: StoredPresence<M>) -> Option<StoredPresence<M>> {
-        let has_dot = |slot: &KeySlot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
-        let (slot, _) = self.find(hash, has_dot)?;
+        let (slot, _) = self.find(hash, |slot| slot.members.has(dot))?;
         let members = match &mut self.slots[slot].members {
             KeyPresences::One(member) => slice::from_mut(member),
             KeyPresences::Many(members) => members,
@@ -175,7 +173,7 @@ impl<M> TopicRoster<M> {
             self.vacate(hasher, place);
             let last = self.slots.len() - 1;
             if slot != last {
-                let place = self.place_of(hash(hasher, &self.slots[last].key), last);
+                let place = self.place_of(hash(hasher, &self.slots[last].key), last as u32);
                 self.table[place] = slot as u32;
             }
         }
@@ -209,21 +207,17 @@ impl<M> TopicRoster<M> {
         None
     }
 
-    fn place_of(&self, hash: u32, slot: usize) -> usize {
+    fn place_of(&self, hash: u32, slot: u32) -> usize {
         let mask = self.table.len() - 1;
         let mut place = hash as usize & mask;
-        while self.table[place] != slot as u32 {
+        while self.table[place] != slot {
             place = (place + 1) & mask;
         }
         place
     }
 
     fn place(&mut self, hash: u32, slot: usize) {
-        let mask = self.table.len() - 1;
-        let mut place = hash as usize & mask;
-        while self.table[place] != EMPTY {
-            place = (place + 1) & mask;
-        }
+        let place = self.place_of(hash, EMPTY);
         self.table[place] = slot as u32;
     }
 

@@ -54,15 +54,7 @@ struct KnownReplica<M> {
     /// replica, the map is filled only if the state is replicated.
     dots: BTreeMap<u64, RosterLocation>,
     /// The presences of the replica while it is down, by the clock value of their joins. They are not listed.
-    hidden: BTreeMap<u64, HiddenPresence<M>>,
-}
-
-/// A presence of a replica that is down.
-#[derive(Debug)]
-struct HiddenPresence<M> {
-    topic: Topic,
-    key: PresenceKey,
-    meta: M,
+    hidden: BTreeMap<u64, SentPresence<M>>,
 }
 
 /// The latest leaves of this node's own presences.
@@ -256,6 +248,10 @@ impl<M: Clone> PresenceSet<M> {
         self.replicas.iter().position(is_it).map(|index| ReplicaIndex(index as u16))
     }
 
+    fn index_of_other(&self, replica: &Replica) -> Option<ReplicaIndex> {
+        self.index_of(replica).filter(|index| *index != ReplicaIndex::OWN)
+    }
+
     /// The clock value up to which this node has seen all changes of `replica`.
     pub(crate) fn context(&self, replica: &Replica) -> Option<u64> {
         self.index_of(replica).map(|index| self.known(index).seen.context())
@@ -295,14 +291,8 @@ impl<M: Clone> PresenceSet<M> {
         };
         let known = self.known_mut(index);
         known.is_up = true;
-        for (clock, HiddenPresence { topic, key, meta }) in std::mem::take(&mut known.hidden) {
-            diff.joins.push(PresenceChange {
-                topic: topic.clone(),
-                key: key.clone(),
-                meta: meta.clone(),
-                is_back: true,
-            });
-            self.insert(&topic, &key, StoredPresence { dot: Dot::new(index, clock), owner: 0, meta });
+        for value in std::mem::take(&mut known.hidden).into_values() {
+            diff.joins.extend(self.add(index, value).map(|change| PresenceChange { is_back: true, ..change }));
         }
         diff
     }
@@ -310,18 +300,13 @@ impl<M: Clone> PresenceSet<M> {
     /// Marks the replica as down. Its presences are kept, but no longer listed.
     pub(crate) fn replica_down(&mut self, replica: &Replica) -> ShardDiff<M> {
         let mut diff = ShardDiff::default();
-        let Some(index) = self.index_of(replica).filter(|index| *index != ReplicaIndex::OWN) else { return diff };
+        let Some(index) = self.index_of_other(replica) else { return diff };
         self.known_mut(index).is_up = false;
         for (clock, place) in std::mem::take(&mut self.known_mut(index).dots) {
             let Some((topic, key, member)) = self.take(place, Dot::new(index, clock)) else { continue };
-            let meta = member.meta;
-            diff.leaves.push(PresenceChange {
-                topic: topic.clone(),
-                key: key.clone(),
-                meta: meta.clone(),
-                is_back: false,
-            });
-            self.known_mut(index).hidden.insert(clock, HiddenPresence { topic, key, meta });
+            let hidden = SentPresence { clock, topic: topic.clone(), key: key.clone(), meta: member.meta.clone() };
+            self.known_mut(index).hidden.insert(clock, hidden);
+            diff.leaves.push(PresenceChange { topic, key, meta: member.meta, is_back: false });
         }
         diff
     }
@@ -329,7 +314,7 @@ impl<M: Clone> PresenceSet<M> {
     /// Forgets the replica and all its presences.
     pub(crate) fn replica_permdown(&mut self, replica: &Replica) -> ShardDiff<M> {
         let diff = self.replica_down(replica);
-        if let Some(index) = self.index_of(replica).filter(|index| *index != ReplicaIndex::OWN) {
+        if let Some(index) = self.index_of_other(replica) {
             self.replicas[index.slot()] = None;
         }
         diff
@@ -340,7 +325,7 @@ impl<M: Clone> PresenceSet<M> {
     /// then not merge the later parts of the same split message, because they assume that this section's leaves were
     /// applied.
     pub(crate) fn can_merge(&self, section: &Section<M>) -> bool {
-        let Some(index) = self.index_of(&section.replica).filter(|index| *index != ReplicaIndex::OWN) else {
+        let Some(index) = self.index_of_other(&section.replica) else {
             return true;
         };
         let seen = &self.known(index).seen;
@@ -350,7 +335,7 @@ impl<M: Clone> PresenceSet<M> {
     /// Merges the changes from another node. Changes of unknown replicas, and of this replica itself, are ignored.
     pub(crate) fn merge(&mut self, section: Section<M>) -> ShardDiff<M> {
         let mut diff = ShardDiff::default();
-        let Some(index) = self.index_of(&section.replica).filter(|index| *index != ReplicaIndex::OWN) else {
+        let Some(index) = self.index_of_other(&section.replica) else {
             return diff;
         };
         if !self.can_merge(&section) {
@@ -397,7 +382,7 @@ impl<M: Clone> PresenceSet<M> {
         let SentPresence { clock, topic, key, meta } = value;
         let known = self.known_mut(index);
         if !known.is_up {
-            known.hidden.insert(clock, HiddenPresence { topic, key, meta });
+            known.hidden.insert(clock, SentPresence { clock, topic, key, meta });
             return None;
         }
         let change = PresenceChange { topic, key, meta: meta.clone(), is_back: false };
@@ -432,14 +417,8 @@ impl<M: Clone> PresenceSet<M> {
             let (topic, key, member) = self.rosters.by_dot(*place, Dot::new(index, *clock))?;
             Some(SentPresence { clock: *clock, topic: topic.clone(), key: key.clone(), meta: member.meta.clone() })
         });
-        let mut values: Vec<_> = values.collect();
-        let hidden = known.hidden.range(dots(from, to));
-        values.extend(hidden.map(|(clock, HiddenPresence { topic, key, meta })| SentPresence {
-            clock: *clock,
-            topic: topic.clone(),
-            key: key.clone(),
-            meta: meta.clone(),
-        }));
+        let hidden = known.hidden.range(dots(from, to)).map(|(_, value)| value.clone());
+        let values = values.chain(hidden).collect();
         Some(Section { replica: replica.clone(), from, to, removed, values })
     }
 }

@@ -43,11 +43,8 @@ impl<M: WireMeta> Replication<M> {
         } else if self.greeting.is_none() {
             self.greeting = Some(Greeting { since: now, asked: HashSet::new() });
             self.last_id += 1;
-            output.messages.push(self.message(
-                MessageTarget::All,
-                state,
-                ReplicationBody::Request { id: self.last_id, clocks: Vec::new() },
-            ));
+            let request = ReplicationBody::Request { id: self.last_id, clocks: Vec::new() };
+            output.messages.push(self.message(MessageTarget::All, state, request));
         }
         (false, output)
     }

@@ -311,11 +311,8 @@ impl<M: WireMeta> Replication<M> {
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| !peer.owes_answer()) else { return };
         self.last_id += 1;
         peer.expect_answer(self.last_id, now);
-        output.messages.push(self.message(
-            MessageTarget::Node(name),
-            state,
-            ReplicationBody::Request { id: self.last_id, clocks },
-        ));
+        let request = ReplicationBody::Request { id: self.last_id, clocks };
+        output.messages.push(self.message(MessageTarget::Node(name), state, request));
     }
 
     /// Answers a request with the changes of each replica in `clocks` after the given clock value. The answer has no
