@@ -117,11 +117,8 @@ impl Audience {
         let bytes @ Some(_) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot, is_unsaved)) else {
             return Some(RoomReply::Outcome(ServerRefusal::Busy.into()));
         };
-        self.send(
-            session,
-            &WireMessage::Entered { id, generation, bytes, binary: snapshot.as_binary().is_some() },
-            None,
-        );
+        let entered = WireMessage::Entered { id, generation, bytes, binary: snapshot.as_binary().is_some() };
+        self.send(session, &entered, None);
         is_unsaved.then_some(RoomReply::HeldSnapshot)
     }
 

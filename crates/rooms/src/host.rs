@@ -63,11 +63,8 @@ impl EnvelopeHandler<'_> {
             |topic: &str, generation| self.node.find(topic).is_some_and(|slot| slot.is_owned_despite(generation));
         match (message, received.session, body) {
             (WireMessage::Join { id, topic, socket_id }, Some(session), Some(meta)) => {
-                self.handle_join(
-                    session,
-                    Topic::from(&*topic),
-                    Member { id, socket_id: socket_id.map(Into::into), meta },
-                );
+                let member = Member { id, socket_id: socket_id.map(Into::into), meta };
+                self.handle_join(session, Topic::from(&*topic), member);
             }
             (WireMessage::Call { id, topic, member, if_loaded }, Some(session), Some(call)) => {
                 let route = if if_loaded { CallOrigin::RouteIfLoaded } else { CallOrigin::Route };

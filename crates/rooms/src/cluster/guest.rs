@@ -167,12 +167,8 @@ impl Guest {
         let (member, if_loaded) = (origin.member(), origin == CallOrigin::RouteIfLoaded);
         let (mut asked, answer) = self.ask(session, id, None);
         asked.call = Some((topic, member));
-        let is_sent = self.wire.send(
-            session,
-            SendLane::of(topic),
-            &WireMessage::Call { id, topic: topic.into(), member, if_loaded },
-            Some(call),
-        );
+        let message = WireMessage::Call { id, topic: topic.into(), member, if_loaded };
+        let is_sent = self.wire.send(session, SendLane::of(topic), &message, Some(call));
         if is_sent { answer.await.ok() } else { Some(RoomAnswer::MISS) }
     }
 

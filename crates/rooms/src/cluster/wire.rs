@@ -93,12 +93,8 @@ impl Wire {
             return (!session.is_silent()).then_some(*id);
         }
         let id = random_id();
-        self.transmit(
-            EnvelopeTarget::Node(node),
-            &WireHead { ack: true, ..WireHead::new(vec![(id, 0)], &WireMessage::Open) },
-            &[],
-        )
-        .then(|| {
+        let head = WireHead { ack: true, ..WireHead::new(vec![(id, 0)], &WireMessage::Open) };
+        self.transmit(EnvelopeTarget::Node(node), &head, &[]).then(|| {
             sessions.insert(id, WireSession::new(node.clone(), true));
             id
         })
@@ -225,12 +221,8 @@ impl Wire {
             && let Some(MessagePiece { message, kind, body, stream }) = queue.pop()
         {
             let split = stream.is_some() && message != WireMessage::Part;
-            self.transmit_next(
-                id,
-                session,
-                WireHead { split, body: kind, stream, ..WireHead::new(Vec::new(), &message) },
-                &body,
-            );
+            let head = WireHead { split, body: kind, stream, ..WireHead::new(Vec::new(), &message) };
+            self.transmit_next(id, session, head, &body);
         }
     }
 
@@ -265,11 +257,8 @@ impl Wire {
         session.sent += 1;
         let (window, bytes) = (session.pacing.as_mut().map(|pacing| &mut pacing.window), HEAD_BYTES + body.len());
         let ack = window.as_ref().is_some_and(|window| window.wants_ack(bytes));
-        let is_sent = self.transmit(
-            EnvelopeTarget::Node(&session.node),
-            &WireHead { to: vec![(id, session.sent)], ack, ..head },
-            body,
-        );
+        let head = WireHead { to: vec![(id, session.sent)], ack, ..head };
+        let is_sent = self.transmit(EnvelopeTarget::Node(&session.node), &head, body);
         if let Some(window) = window.filter(|_| is_sent) {
             window.handle_sent(session.sent, bytes, || Instant::now().into_std());
         }
@@ -335,11 +324,8 @@ impl Wire {
         }
         if !sessions.is_empty() {
             let to = sessions.iter().map(|(id, session)| (*id, session.sent)).collect();
-            self.transmit(
-                EnvelopeTarget::All,
-                &WireHead { all: true, ..WireHead::new(to, &WireMessage::Heartbeat) },
-                &[],
-            );
+            let head = WireHead { all: true, ..WireHead::new(to, &WireMessage::Heartbeat) };
+            self.transmit(EnvelopeTarget::All, &head, &[]);
         }
         self.repeat_kicks(&sessions);
         ended
@@ -375,11 +361,8 @@ impl Wire {
     /// with the session.
     fn send_kicks(&self, session: SessionId, members: &[u64]) {
         for kicked in members.chunks(self.max_body_bytes().div_ceil(ID_BYTES)).map(<[_]>::to_vec) {
-            self.transmit(
-                EnvelopeTarget::All,
-                &WireHead { kicked, ..WireHead::new(vec![(session, 0)], &WireMessage::Reset) },
-                &[],
-            );
+            let head = WireHead { kicked, ..WireHead::new(vec![(session, 0)], &WireMessage::Reset) };
+            self.transmit(EnvelopeTarget::All, &head, &[]);
         }
     }
 

@@ -169,11 +169,10 @@ impl Runner {
         }
         next.and_then(Work::into_request).into_iter().chain(self.slot.end()).for_each(|request| request.miss(None));
         if end == RoomEnd::Hung {
-            let (room, topic, text) = (
-                self.slot.kind.type_name,
-                self.slot.topic.as_str(),
-                "a callback of a room has not returned in time, and is cancelled; the room is saved and loaded again",
-            );
+            let room = self.slot.kind.type_name;
+            let topic = self.slot.topic.as_str();
+            let text =
+                "a callback of a room has not returned in time, and is cancelled; the room is saved and loaded again";
             report!(self.node.summary, Hung, error, room, topic, "{text}");
         }
         if end == RoomEnd::Lost {

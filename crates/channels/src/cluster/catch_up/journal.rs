@@ -214,10 +214,8 @@ impl Journal {
         for (&run, source) in &mut self.sources {
             if source.series.lacks_some() && source.offered_by.is_some() && !source.has_asked {
                 source.has_asked = true;
-                messages.push((
-                    source.offered_by.clone(),
-                    CatchUpMessage::Ask { run, after: source.series.complete.number },
-                ));
+                let question = CatchUpMessage::Ask { run, after: source.series.complete.number };
+                messages.push((source.offered_by.clone(), question));
             }
         }
         messages

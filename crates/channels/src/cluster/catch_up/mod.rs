@@ -162,10 +162,8 @@ impl Cluster {
         }
         catch_up.change(|journal, now| journal.add(label, removal, now));
         if route.is_some() && adapter.routes_by_topic() {
-            let copy = CatchUpMessage::Copy {
-                run: label.run,
-                record: RemovalRecord::new(AgedNumber(label.number, 0), removal),
-            };
+            let record = RemovalRecord::new(AgedNumber(label.number, 0), removal);
+            let copy = CatchUpMessage::Copy { run: label.run, record };
             self.send_announcement(None, &Announcement::Removals(copy));
         }
         sent

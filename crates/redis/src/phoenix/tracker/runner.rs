@@ -54,12 +54,8 @@ pub(super) fn start<E: Engine>(
 ) -> GoodbyeGuard<E> {
     let incarnation = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i128;
     let random = random_u64() as u32;
-    let machine = TrackerMachine::new(
-        TrackerReplica { name: shared.name.clone(), incarnation },
-        structs,
-        shared.atom_keys.clone(),
-        random,
-    );
+    let replica = TrackerReplica { name: shared.name.clone(), incarnation };
+    let machine = TrackerMachine::new(replica, structs, shared.atom_keys.clone(), random);
     let sender = Arc::new(TrackerSender { shared, link, goodbye: Mutex::new(Some(machine.goodbye())) });
     let runner = TrackerThread {
         machine,
