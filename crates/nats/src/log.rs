@@ -116,7 +116,8 @@ impl SharedLog for BrokerLog {
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         let (stream, lost) = (self.stream.clone(), self.lost.clone());
         Box::pin(self.calls.call(move |connection| async move {
-            let mut reader = match connection.take_reader().filter(|reader| reader.after() == after) {
+            let kept = connection.reader.lock().take();
+            let mut reader = match kept.filter(|reader| reader.after() == after) {
                 Some(reader) => reader,
                 None => JetStreamReader::new(&connection.jetstream, stream.name(), after).await?,
             };
@@ -134,7 +135,7 @@ impl SharedLog for BrokerLog {
             lost.forget_if(|offset| entries.last().is_some_and(|entry| entry.offset >= offset));
             // Only a completed read keeps its reader. A cancelled read drops it, because the reader may have taken
             // entries that the caller never got.
-            connection.keep_reader(reader);
+            *connection.reader.lock() = Some(reader);
             Ok(entries)
         }))
     }

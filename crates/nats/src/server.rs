@@ -58,18 +58,7 @@ pub(crate) struct BrokerConnection {
     pub(crate) jetstream: jetstream::Context,
     pub(crate) leases: Arc<LeaseClient>,
     /// The reader of the shared log, stored between two reads. `None` before the first read, and while a read uses it.
-    reader: Arc<Mutex<Option<JetStreamReader>>>,
-}
-
-impl BrokerConnection {
-    pub(crate) fn take_reader(&self) -> Option<JetStreamReader> {
-        self.reader.lock().take()
-    }
-
-    /// Stores the reader for the next read.
-    pub(crate) fn keep_reader(&self, reader: JetStreamReader) {
-        *self.reader.lock() = Some(reader);
-    }
+    pub(crate) reader: Arc<Mutex<Option<JetStreamReader>>>,
 }
 
 impl Engine for BrokerEngine {

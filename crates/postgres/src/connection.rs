@@ -41,7 +41,7 @@ pub(crate) struct ServerRun {
 #[derive(Clone, Debug)]
 pub(crate) struct SqlConnection {
     client: Arc<tokio::sync::Mutex<Client>>,
-    run: Arc<ServerRun>,
+    pub(crate) run: Arc<ServerRun>,
     session: Session,
     is_for_leases: bool,
 }
@@ -104,10 +104,6 @@ impl SqlConnection {
     /// Locks the connection. All other statements on it wait until the guard is dropped.
     pub(crate) async fn take(&self) -> OwnedMutexGuard<Client> {
         self.client.clone().lock_owned().await
-    }
-
-    pub(crate) fn run(&self) -> &ServerRun {
-        &self.run
     }
 
     /// Calls a function of the schema that does not take the lock for writers (`take_turn` in `schema/session.sql`).

@@ -85,7 +85,7 @@ impl SharedLog for BrokerLog {
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         let limits = *self.limits.lock();
         Box::pin(self.calls.call(async move |open| {
-            if let Some(first) = entries.first().filter(|_| !open.log.connection.run().has_batches) {
+            if let Some(first) = entries.first().filter(|_| !open.log.connection.run.has_batches) {
                 let arguments = vec![first.id.into(), first.entry.to_vec().into()];
                 let answer = open.log.write("append_entry", limits, arguments).await?;
                 return Ok(vec![answer.get::<Option<i64>>("last_entry")?.is_some()]);
@@ -101,7 +101,7 @@ impl SharedLog for BrokerLog {
     fn trim(&self, first: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(self.calls.call(async move |open| {
             let connection = &open.log.connection;
-            let mut has_more = connection.run().has_batches;
+            let mut has_more = connection.run.has_batches;
             while has_more {
                 has_more = connection.commit("trim_log", vec![first.into()]).await?.get("has_more")?;
             }

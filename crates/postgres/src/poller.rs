@@ -79,7 +79,7 @@ impl DatabasePoller {
         let arguments = vec![self.node.clone().into(), after.into(), String::new().into()];
         let answer = self.connection.call("poll", arguments).await?;
         let clock = answer.get("clock")?;
-        *self.connection.run().clock.lock() = (asked_at, clock);
+        *self.connection.run.clock.lock() = (asked_at, clock);
         let has_entries = self.log.handle_poll(answer.get("last_entry")?, answer.get("has_messages")?);
 
         if let packets @ 1_i64.. = answer.get("missed")? {

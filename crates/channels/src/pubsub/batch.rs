@@ -82,7 +82,11 @@ impl PubSub {
                 }
                 _ => cluster.adapter().broadcast(topic, envelope)?,
             }
-            forward(cluster, &messages);
+            // Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because Wingbeat
+            // nodes never depend on Phoenix.
+            for BatchMessage { topic, event, payload } in &messages {
+                let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
+            }
         }
         messages.into_iter().for_each(|message| self.deliver_always(message));
         Ok(None)
@@ -141,13 +145,5 @@ impl PubSub {
             self.telemetry().note_broadcast(&topic, &event, &Payload::Json(payload));
         }
         Ok(confirmed)
-    }
-}
-
-/// Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because Wingbeat
-/// nodes never depend on Phoenix.
-fn forward(cluster: &Cluster, messages: &[BatchMessage]) {
-    for BatchMessage { topic, event, payload } in messages {
-        let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
     }
 }
