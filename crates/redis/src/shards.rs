@@ -22,6 +22,7 @@ const MAX_REDIRECTS: usize = 5;
 /// A command for the channel of a topic: `SPUBLISH` if it has a payload, otherwise `SSUBSCRIBE`.
 type ShardCommand<'a> = (TopicKey, Option<&'a [u8]>);
 
+/// Publishes and subscribes to topics on the shards of a Redis Cluster, for one session.
 impl ShardMap {
     pub(crate) fn is_down(&self, key: TopicKey) -> bool {
         self.lock()[group(key)].is_down()

@@ -126,8 +126,7 @@ async fn publish_one(service: Arc<PresenceService>, index: usize, topic: Topic, 
     announce(&service, index, topic, due);
 }
 
-/// Each tracker gets the diffs in order, in a task of its own.
-/// Sends the changes to the clients, and queues them for the trackers.
+/// Sends the changes to the clients and the trackers. Each tracker gets the diffs in order, in a task of its own.
 fn announce(service: &PresenceService, index: usize, topic: Topic, due: DueChanges) {
     let DueChanges { rule, consumers, changes, presences, count } = due;
     let diff = PresenceDiff { topic, joins: changes.joins, leaves: changes.leaves };

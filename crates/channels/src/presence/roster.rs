@@ -207,6 +207,7 @@ impl<M> TopicRoster<M> {
         None
     }
 
+    /// The first place from `hash` on that holds `slot`, which may be `EMPTY`.
     fn place_of(&self, hash: u32, slot: u32) -> usize {
         let mask = self.table.len() - 1;
         let mut place = hash as usize & mask;

@@ -82,8 +82,8 @@ impl PubSub {
                 }
                 _ => cluster.adapter().broadcast(topic, envelope)?,
             }
-            // Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored, because Wingbeat
-            // nodes never depend on Phoenix.
+            // Sends the messages to Phoenix nodes one by one, because Phoenix has no batches. Errors are ignored,
+            // because Wingbeat nodes never depend on Phoenix.
             for BatchMessage { topic, event, payload } in &messages {
                 let _ = cluster.forward(topic, event, PayloadRef::Json(payload));
             }

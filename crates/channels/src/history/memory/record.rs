@@ -94,6 +94,7 @@ impl KeptRecord {
     }
 
     pub(super) fn set_expiry(&mut self, expiry: Duration) {
+        // This saturates at 584 years, which serves as "never".
         self.0[..OFFSET].copy_from_slice(&nanos(expiry).to_be_bytes());
     }
 
