@@ -150,16 +150,12 @@ impl PollMountState {
     /// Opens a session for a client that has none.
     async fn open(&self, mut request: Request, mut params: Params, is_counted: bool) -> Response {
         if [CURSOR, BINARY].iter().any(|name| params.get(name).is_some()) {
-            params = match forget(&mut request, is_ours) {
-                Ok(params) => params,
-                Err(_) => return answer::failed(StatusCode::BAD_REQUEST),
-            };
+            let Ok(rest) = forget(&mut request, is_ours) else { return answer::failed(StatusCode::BAD_REQUEST) };
+            params = rest;
         }
         if let Some(token) = params.get("token").filter(|token| PollSessions::is_token(&self.tokens, token)) {
-            params = match forget_token(&mut request, token) {
-                Ok(params) => params,
-                Err(_) => return answer::failed(StatusCode::BAD_REQUEST),
-            };
+            let Ok(rest) = forget_token(&mut request, token) else { return answer::failed(StatusCode::BAD_REQUEST) };
+            params = rest;
         }
         let id = match self.accept(&request, params).await {
             Ok(id) => id,
@@ -167,14 +163,8 @@ impl PollMountState {
         };
         let token = self.sessions.token(&self.tokens, id, self.options.max_age);
         let messages = PolledMessages { messages: &[], marks_bytes: true };
-        PollResponse {
-            binary: None,
-            cursor: is_counted.then_some(0),
-            messages,
-            status: PollStatus::Gone,
-            token: &token,
-        }
-        .respond()
+        let cursor = is_counted.then_some(0);
+        PollResponse { binary: None, cursor, messages, status: PollStatus::Gone, token: &token }.respond()
     }
 
     async fn accept(&self, request: &Request, params: Params) -> Result<PollSessionId, http::Response<Bytes>> {

@@ -36,12 +36,8 @@ where
         Box::pin(async move {
             let (handler, options) = (self.open)(request)?.into_parts();
             let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
-            Ok(AcceptedHandler {
-                handler,
-                options: own.unwrap_or_else(|| self.options.clone()),
-                hooks: None,
-                serializer: None,
-            })
+            let options = own.unwrap_or_else(|| self.options.clone());
+            Ok(AcceptedHandler { handler, options, hooks: None, serializer: None })
         })
     }
 }

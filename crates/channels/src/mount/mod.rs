@@ -177,13 +177,8 @@ impl MountState {
         }
         let serializer = &**self.serializers.get(serializer);
         let socket_id = connected.as_ref().and_then(|connected| connected.as_ref().ok()?.socket_id());
-        connecting.end(
-            if info.is_sse() { sse::NAME } else { transport.name() },
-            params,
-            serializer,
-            socket_id,
-            Verdict::of(connected.as_ref()),
-        );
+        let name = if info.is_sse() { sse::NAME } else { transport.name() };
+        connecting.end(name, params, serializer, socket_id, Verdict::of(connected.as_ref()));
         connected
     }
 

@@ -70,12 +70,8 @@ impl<S: Socket> Opener for SocketMount<S> {
             let handler = accepted.map_err(|refusal| response_to(refusal.as_ref()))?;
             let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
             let (options, serializer) = (self.0.polled_options.clone(), self.0.serializers.get(serializer).clone());
-            Ok(AcceptedHandler {
-                handler,
-                options,
-                hooks: Some(SocketHooks { send_positions, has_ended }),
-                serializer: Some(serializer),
-            })
+            let hooks = Some(SocketHooks { send_positions, has_ended });
+            Ok(AcceptedHandler { handler, options, hooks, serializer: Some(serializer) })
         })
     }
 }

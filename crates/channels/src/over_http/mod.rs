@@ -30,10 +30,8 @@ pub(crate) async fn accept(
 /// The response for a client whose connection the server cannot open.
 pub(crate) fn not_opened(error: OpenError) -> Response<Bytes> {
     let is_too_many = error == OpenError::TooMany;
-    refuse(
-        if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE },
-        &error.to_string(),
-    )
+    let status = if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE };
+    refuse(status, &error.to_string())
 }
 
 /// Spreads connections evenly over the workers.

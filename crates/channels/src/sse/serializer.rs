@@ -107,12 +107,8 @@ fn write_reply(topic: &str, message_ref: &str, status: &str, response: &Payload,
             write!(output, r#","status":"{shown}"}}}}"#).expect("a vector takes any bytes");
         }
         events::HEARTBEAT => {
-            LineHead::write(
-                LineKind::Heartbeat,
-                &response.parse::<PositionPayload>().unwrap_or_default().at,
-                topic,
-                output,
-            );
+            let PositionPayload { at, .. } = response.parse().unwrap_or_default();
+            LineHead::write(LineKind::Heartbeat, &at, topic, output);
         }
         _ => LineHead::write(LineKind::Hidden, "", topic, output),
     }

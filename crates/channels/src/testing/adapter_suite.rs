@@ -71,7 +71,7 @@ const LOG_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(600), 1 << 20);
 /// If a test fails. The message says what was expected and what came.
 pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A) {
     let cluster = async |case: &str| {
-        let [run] = random();
+        let run = random();
         let cluster = format!("suite-{run:08x}-{case}");
         let connect = async |node: &str, workers| {
             SuiteNode::start(connect(cluster.clone(), node.to_owned()).await, node, workers)
@@ -86,7 +86,7 @@ pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> 
     bytes_and_unicode(&cluster("bytes").await).await;
     a_disconnect_reaches_every_node(&cluster("disconnect").await).await;
     a_closed_adapter_returns_errors(&cluster("leave").await).await;
-    let [run] = random();
+    let run = random();
     let connect = async |case: &str, node: &str| connect(format!("suite-{run:08x}-{case}"), node.into()).await;
     if connect("log?", "a").await.log(LOG_LIMITS).is_some() {
         retries::run(&connect).await;
@@ -115,6 +115,13 @@ impl<A: Adapter> SuiteCluster<A> {
 
     async fn subscribe(&self, topic: &str) -> [Subscription; 3] {
         [self.a.subscribe(topic).await, self.b.subscribe(topic).await, self.c.subscribe(topic).await]
+    }
+
+    /// Expects the broadcast with the number `n` as the next one on every node.
+    async fn expect_everywhere(&self, heard: &mut [Subscription; 3], n: usize) {
+        for (subscription, node) in heard.iter_mut().zip(self.nodes()) {
+            expect(subscription, &node.name, &[n]).await;
+        }
     }
 }
 
@@ -180,8 +187,8 @@ impl<A> Drop for SuiteNode<A> {
     }
 }
 
-fn random() -> [u32; 1] {
-    [u32::from_be_bytes(random_bytes())]
+fn random() -> u32 {
+    u32::from_be_bytes(random_bytes())
 }
 
 async fn next(subscription: &mut Subscription, who: &str) -> Broadcast {
@@ -238,9 +245,7 @@ async fn every_node_receives_once<A: Adapter>(cluster: &SuiteCluster<A>) {
         }
     }
     cluster.a.say(3);
-    for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {
-        expect(subscription, &node.name, &[3]).await;
-    }
+    cluster.expect_everywhere(&mut heard, 3).await;
     // Subscribers of other topics get nothing.
     let mut other = cluster.b.subscribe("suite:2").await;
     cluster.a.say(4);
@@ -272,9 +277,7 @@ async fn direct_broadcasts_reach_one<A: Adapter>(cluster: &SuiteCluster<A>) {
         expect(subscription, &node.name, &[n]).await;
     }
     cluster.a.say(4);
-    for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {
-        expect(subscription, &node.name, &[4]).await;
-    }
+    cluster.expect_everywhere(&mut heard, 4).await;
 }
 
 /// Ten thousand broadcasts of one sender, to two topics, keep their order.
@@ -373,9 +376,7 @@ async fn a_disconnect_reaches_every_node<A: Adapter>(cluster: &SuiteCluster<A>) 
 async fn a_closed_adapter_returns_errors<A: Adapter>(cluster: &SuiteCluster<A>) {
     let mut heard = cluster.subscribe(TOPIC).await;
     cluster.a.say(1);
-    for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {
-        expect(subscription, &node.name, &[1]).await;
-    }
+    cluster.expect_everywhere(&mut heard, 1).await;
     cluster.c.adapter.shutdown();
     cluster.c.adapter.shutdown();
     for sent in [

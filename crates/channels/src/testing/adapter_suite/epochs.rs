@@ -31,7 +31,7 @@ use crate::cluster::Claim;
 /// # Panics
 /// If the adapter has no leases, or a test fails. The message says what was expected and what came.
 pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A, lose: impl AsyncFnOnce(String)) {
-    let [run] = random();
+    let run = random();
     let cluster = format!("suite-{run:08x}-epochs");
     let start = async |node: &str| LeaseHolder::start(connect(cluster.clone(), node.into()).await, LONG).await;
     // Each check uses its own node. After the broker has refused one call, an adapter may refuse further calls for that

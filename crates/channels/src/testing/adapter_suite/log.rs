@@ -41,11 +41,8 @@ pub(super) async fn all_hear_one_order<A: Adapter>(connect: &impl AsyncFn(&str, 
     let expected = hear(&mut subscriptions[0], "a", 3 * COUNT).await;
     for (subscription, node) in subscriptions[1..].iter_mut().zip(&nodes[1..]) {
         let heard = hear(subscription, &node.name, 3 * COUNT).await;
-        expect_sequence(
-            format!("node {} must read the shared log in the same order as node a", node.name),
-            &expected,
-            &heard,
-        );
+        let rule = format!("node {} must read the shared log in the same order as node a", node.name);
+        expect_sequence(rule, &expected, &heard);
     }
     for (index, node) in nodes.iter().enumerate() {
         let own = expected.iter().copied().filter(|number| number / COUNT == index);
