@@ -82,7 +82,7 @@ pub fn kept_at(broadcast: &Broadcast) -> Option<KeptAt> {
 
 /// Adds a configuration error, with which the start of `endpoint` will fail.
 pub fn add_fault<A: Send + Sync + 'static>(endpoint: &mut Endpoint<A>, fault: Error) {
-    endpoint.add_fault(fault);
+    endpoint.faults.push(fault);
 }
 
 /// The extension that `extend` has added to an endpoint, such as the service that runs its rooms. `None` if the

@@ -25,12 +25,6 @@ pub(crate) struct LoginFiles {
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
-/// Certificates and a key, as strict PEM.
-struct StrictPem {
-    roots: Option<String>,
-    identity: Option<(String, String)>,
-}
-
 impl LoginFiles {
     /// Reads the files as they are now, and adds them to `options`.
     pub(crate) fn apply(&self, mut options: ConnectOptions) -> Result<ConnectOptions, Fault> {
@@ -54,7 +48,7 @@ impl LoginFiles {
             options = options.credentials(&credentials).map_err(unreadable)?;
         }
         if !is_strict {
-            return Ok(options.tls_client_config(StrictPem { roots, identity }.config()?));
+            return Ok(options.tls_client_config(tls_config(roots.as_deref(), identity.as_ref())?));
         }
         if let Some(path) = self.root_certificates.clone() {
             options = options.add_root_certificates(path);
@@ -76,21 +70,20 @@ fn is_read_alike(file: &[u8], strict: &str) -> bool {
     }
 }
 
-impl StrictPem {
-    fn config(&self) -> Result<ClientConfig, Fault> {
-        let parse = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
-        let mut roots = RootCertStore::empty();
-        match &self.roots {
-            Some(pem) => parse(pem)?.into_iter().try_for_each(|root| roots.add(root))?,
-            None => _ = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs),
-        }
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
-        Ok(match &self.identity {
-            Some((chain, key)) => {
-                builder.with_client_auth_cert(parse(chain)?, PrivateKeyDer::from_pem_slice(key.as_bytes())?)?
-            }
-            None => builder.with_no_client_auth(),
-        })
+/// Builds the configuration from certificates and a key in strict PEM.
+fn tls_config(authorities: Option<&str>, identity: Option<&(String, String)>) -> Result<ClientConfig, Fault> {
+    let parse = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
+    let mut roots = RootCertStore::empty();
+    match authorities {
+        Some(pem) => parse(pem)?.into_iter().try_for_each(|root| roots.add(root))?,
+        None => _ = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs),
     }
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
+    Ok(match identity {
+        Some((chain, key)) => {
+            builder.with_client_auth_cert(parse(chain)?, PrivateKeyDer::from_pem_slice(key.as_bytes())?)?
+        }
+        None => builder.with_no_client_auth(),
+    })
 }

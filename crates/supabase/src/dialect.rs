@@ -178,7 +178,7 @@ impl Supabase {
             .socket_with::<RealtimeSocket<A>>(&path, options.clone())
             .socket_with::<RealtimeSocket<A>>(&format!("{path}/socket"), options)
             .with_server(|server| {
-                let mount = BroadcastMount::new(dialect.clone(), handle);
+                let mount = BroadcastMount { dialect: dialect.clone(), handle };
                 server
                     .http(&format!("{path}/api/broadcast"), mount.clone())
                     .http(&format!("{path}/api/broadcast/:topic/events/:event"), mount)

@@ -20,25 +20,17 @@ use crate::user_broadcast::{BROADCAST, binary_broadcast, is_json, raw_json_broad
 
 /// Answers the HTTP requests that broadcast messages.
 #[derive(Clone)]
-pub(crate) struct BroadcastMount(Arc<BroadcastHandler>);
-
-struct BroadcastHandler {
-    dialect: Arc<RealtimeState>,
-    handle: EndpointHandle,
+pub(crate) struct BroadcastMount {
+    pub(crate) dialect: Arc<RealtimeState>,
+    pub(crate) handle: EndpointHandle,
 }
 
 /// The status and the body of the response to a refused request.
 type RefusedRequest = (StatusCode, Value);
 
-impl BroadcastMount {
-    pub(crate) fn new(dialect: Arc<RealtimeState>, handle: EndpointHandle) -> Self {
-        Self(Arc::new(BroadcastHandler { dialect, handle }))
-    }
-}
-
 impl HttpMount for BroadcastMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
-        let handler = self.0.clone();
+        let handler = self.clone();
         Box::pin(async move {
             let (status, body) = match request.head.method {
                 Method::OPTIONS => (StatusCode::NO_CONTENT, None),
@@ -53,7 +45,7 @@ impl HttpMount for BroadcastMount {
     }
 }
 
-impl BroadcastHandler {
+impl BroadcastMount {
     async fn handle_post(&self, request: &Request, body: RequestBody) -> Result<(), RefusedRequest> {
         let claims = self.bearer(&request.head.headers)?;
         self.dialect.policy.connect(&claims).await.map_err(|denied| (denied.status, message(&denied.error)))?;

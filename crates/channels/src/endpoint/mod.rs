@@ -49,7 +49,7 @@ pub struct Endpoint<A = ()> {
     pub(crate) shared: Arc<EndpointState<A>>,
     /// Configuration errors. They are reported when the endpoint starts, so that the builder methods need not return a
     /// `Result`.
-    faults: Vec<Error>,
+    pub(crate) faults: Vec<Error>,
     observers: Vec<Arc<dyn Observer>>,
     /// Where each type of socket is mounted.
     sockets: SocketPaths,
@@ -348,10 +348,6 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     pub fn with_observer(mut self, observer: Arc<dyn Observer>) -> Self {
         self.observers.push(observer);
         self
-    }
-
-    pub(crate) fn add_fault(&mut self, fault: Error) {
-        self.faults.push(fault);
     }
 
     pub(crate) fn presences(&self) -> &PresenceService {

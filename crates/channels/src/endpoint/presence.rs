@@ -78,7 +78,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     pub fn with_presence_replication(mut self, options: ReplicationOptions) -> Self {
         match options.check() {
             Ok(()) => drop(self.presences().replication.set(options)),
-            Err(error) => self.add_fault(error.into()),
+            Err(error) => self.faults.push(error.into()),
         }
         self
     }

@@ -126,7 +126,11 @@ impl PresenceShard {
         self.check_space(topic, &key, rule)?;
         if let Some((key, old_owner)) = self.take_lingering(topic, &key, &object) {
             self.state.hand_over(topic, &key, old_owner, owner);
-            let phx_ref = self.take_over(topic, &key, owner, &object, refs, moment);
+            // The lingering presence gets the data of its new owner. If that differs, clients get an update.
+            let phx_ref = match self.state.meta(topic, owner, &key) {
+                Some(meta) if meta.object() == object => meta.phx_ref(),
+                _ => self.update(topic, owner, &key, &object, refs, moment).expect("what lingers is there"),
+            };
             self.end_inherited(topic, &key, moment);
             return Ok((key, phx_ref));
         }
@@ -154,23 +158,6 @@ impl PresenceShard {
             return Err(TrackError::TooManyMetasOfKey(max));
         }
         Ok(())
-    }
-
-    /// Gives a lingering presence the data of its new `owner`, and returns its ref. If `object` differs from the old
-    /// data, clients get an update.
-    fn take_over(
-        &mut self,
-        topic: &Topic,
-        key: &PresenceKey,
-        owner: u64,
-        object: &MetaObject,
-        refs: &Refs,
-        moment: ShardContext<'_>,
-    ) -> PhxRef {
-        match self.state.meta(topic, owner, key) {
-            Some(meta) if meta.object() == *object => meta.phx_ref(),
-            _ => self.update(topic, owner, key, object, refs, moment).expect("what lingers is there"),
-        }
     }
 
     /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,

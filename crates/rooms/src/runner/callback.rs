@@ -31,17 +31,14 @@ pub(super) enum Interruption {
     LeaseLost,
 }
 
-/// The values that decide how long a `handle_*` callback may wait.
-pub(super) struct CallbackLimits<'a> {
-    pub(super) node: &'a NodeRooms,
-    pub(super) options: &'a RoomOptions,
-    pub(super) tenure: Option<&'a RoomOwnership>,
-}
-
 /// Runs a `handle_*` callback. In a drain, its time limit is only the timeout of its caller, which leaves time for a
 /// save.
-pub(super) async fn run<T>(limits: CallbackLimits<'_>, callback: BoxFuture<'_, T>) -> Result<T, Interruption> {
-    let CallbackLimits { node, options, tenure } = limits;
+pub(super) async fn run<T>(
+    node: &NodeRooms,
+    options: &RoomOptions,
+    tenure: Option<&RoomOwnership>,
+    callback: BoxFuture<'_, T>,
+) -> Result<T, Interruption> {
     guard(callback, move |waited| {
         let limit = if node.is_draining() { options.timeout } else { options.timeout.max(TIME_LIMIT) };
         match tenure {

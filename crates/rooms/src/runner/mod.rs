@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
-use callback::{CallbackLimits, Interruption};
+use callback::Interruption;
 use wingbeat_channels::hooks;
 use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_transport::TaskGuard;
@@ -298,9 +298,7 @@ impl Runner {
         begin: impl FnOnce(&'a mut dyn Instance) -> BoxFuture<'a, T>,
     ) -> impl Future<Output = Result<T, Interruption>> {
         self.instance.audience().is_changing = true;
-        let limits =
-            CallbackLimits { node: &self.node, options: &self.slot.kind.options, tenure: self.tenure.as_ref() };
-        callback::run(limits, begin(&mut *self.instance))
+        callback::run(&self.node, &self.slot.kind.options, self.tenure.as_ref(), begin(&mut *self.instance))
     }
 
     /// Whether the room may end soon, because the node drains or a renewal of its lease is overdue. Changes are then
