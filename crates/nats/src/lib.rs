@@ -118,6 +118,7 @@ pub struct Nats {
     adapter: BrokerAdapter<Options>,
 }
 
+#[derive(Default)]
 struct Options {
     servers: String,
     connect: ConnectOptions,
@@ -142,12 +143,7 @@ impl Nats {
     /// - `domain=NAME`: keeps the shared log of histories, and the leases of rooms, in this JetStream domain.
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
-        let options = Options {
-            servers: servers.into(),
-            connect: ConnectOptions::new(),
-            files: LoginFiles::default(),
-            log_replicas: 1,
-        };
+        let options = Options { servers: servers.into(), log_replicas: 1, ..Options::default() };
         let mut adapter = BrokerAdapter::new(options);
         adapter.settings.max_envelope_bytes = MAX_ENVELOPE_BYTES;
         Self { adapter }

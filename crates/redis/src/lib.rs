@@ -97,6 +97,7 @@ pub struct Redis {
 
 wingbeat_base::unwind_safe!(Redis);
 
+#[derive(Default)]
 struct Options {
     servers: String,
     user: Option<(String, String)>,
@@ -123,13 +124,7 @@ impl Redis {
     /// - one or more servers of a Redis Cluster.
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
-        let options = Options {
-            servers: servers.into(),
-            user: None,
-            root_certificates: None,
-            client_certificate: None,
-            phoenix: None,
-        };
+        let options = Options { servers: servers.into(), ..Options::default() };
         Self { adapter: BrokerAdapter::new(options) }
     }
 

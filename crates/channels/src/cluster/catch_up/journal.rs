@@ -68,7 +68,7 @@ struct RunRemovals {
 }
 
 /// The recent logouts and kicks of all nodes, and the state of fetching those that this node has missed.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Journal {
     own: NodeRunId,
     sources: BTreeMap<NodeRunId, RunRemovals>,
@@ -89,18 +89,8 @@ pub(super) struct Journal {
 
 impl Journal {
     pub(super) fn new(own: NodeRunId) -> Self {
-        Self {
-            own,
-            sources: BTreeMap::from([(own, RunRemovals::default())]),
-            bytes: 0,
-            is_status_due: false,
-            announced: 0,
-            questions: BTreeMap::new(),
-            cut: BrokerCutoff::default(),
-            starting_for: STARTING_FOR,
-            miss: None,
-            logins_since: 0,
-        }
+        let sources = BTreeMap::from([(own, RunRemovals::default())]);
+        Self { own, sources, starting_for: STARTING_FOR, ..Self::default() }
     }
 
     /// The id in the cluster for the next removal that this node makes.

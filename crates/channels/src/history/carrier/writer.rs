@@ -34,7 +34,7 @@ fn max_runs(max_bytes: u64) -> usize {
 }
 
 /// Encodes the checkpoint of one history, a part at a time; see the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CheckpointWriter {
     id: u64,
     /// The checkpoint has the messages up to this place in the log.
@@ -54,16 +54,7 @@ impl CheckpointWriter {
     /// Begins the checkpoint `id`, with the messages up to `upto`. `max_bytes` is the memory limit of the history.
     pub(super) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
         let next = Some((0, LogPlace::default()));
-        Self {
-            id,
-            upto,
-            max_runs: max_runs(max_bytes),
-            next,
-            last_id: None,
-            output: BytesMut::new(),
-            parts: 0,
-            taken_bytes: 0,
-        }
+        Self { id, upto, max_runs: max_runs(max_bytes), next, ..Self::default() }
     }
 
     /// The size of the parts that [`take_part`](Self::take_part) has returned so far, in bytes.
