@@ -325,9 +325,7 @@ impl<M: Clone> PresenceSet<M> {
     /// then not merge the later parts of the same split message, because they assume that this section's leaves were
     /// applied.
     pub(crate) fn can_merge(&self, section: &Section<M>) -> bool {
-        let Some(index) = self.index_of_other(&section.replica) else {
-            return true;
-        };
+        let Some(index) = self.index_of_other(&section.replica) else { return true };
         let seen = &self.known(index).seen;
         section.from <= seen.context() || seen.cloud_len() + section.removed.len() < MAX_CLOUD
     }
@@ -335,9 +333,7 @@ impl<M: Clone> PresenceSet<M> {
     /// Merges the changes from another node. Changes of unknown replicas, and of this replica itself, are ignored.
     pub(crate) fn merge(&mut self, section: Section<M>) -> ShardDiff<M> {
         let mut diff = ShardDiff::default();
-        let Some(index) = self.index_of_other(&section.replica) else {
-            return diff;
-        };
+        let Some(index) = self.index_of_other(&section.replica) else { return diff };
         if !self.can_merge(&section) {
             return diff;
         }

@@ -141,10 +141,6 @@ impl RouteOptions {
     pub(crate) fn event_rate(&self, event: &str) -> Option<Rate> {
         self.events.iter().find(|(name, _)| **name == *event).map(|(_, rate)| *rate)
     }
-
-    fn is_limited(&self) -> bool {
-        self.topic.is_some() || !self.events.is_empty()
-    }
 }
 
 /// The function that joins a topic of a route, for a channel or for a raw channel.
@@ -292,6 +288,6 @@ impl RouteTable {
 
     /// Whether any route has a rate limit.
     pub(crate) fn are_limited(&self) -> bool {
-        self.routes.iter().any(|route| route.options.is_limited())
+        self.max_buckets_per_topic() > 0
     }
 }
