@@ -29,7 +29,7 @@ use crate::refusal::Refusal;
 pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
 #[cfg(feature = "testing")]
-pub use crate::testing::expect::{Wanted, assert_message, matches_json, matches_pattern, refute_message};
+pub use crate::testing::expect::{Wanted, assert_message, matches_json, refute_message};
 pub use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
@@ -37,9 +37,6 @@ pub use crate::worker::post::job as post_job;
 
 /// The event name of the messages that an [`Extension`] exchanges between nodes.
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();
-
-/// The application's state of an endpoint.
-pub type State<A> = Arc<dyn AsRef<A> + Send + Sync>;
 
 impl<A> AsRef<A> for EndpointState<A> {
     fn as_ref(&self) -> &A {
@@ -67,7 +64,7 @@ pub fn log_failed_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &st
 pub fn extend<A: Send + Sync + 'static, E: Extension>(
     endpoint: &mut Endpoint<A>,
     new: impl FnOnce(EndpointHandle) -> E,
-) -> (Arc<E>, State<A>) {
+) -> (Arc<E>, Arc<dyn AsRef<A> + Send + Sync>) {
     let handle = endpoint.handle();
     let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
@@ -85,18 +82,18 @@ pub fn kept_at(broadcast: &Broadcast) -> Option<KeptAt> {
 
 /// Adds a configuration error, with which the start of `endpoint` will fail.
 pub fn add_fault<A: Send + Sync + 'static>(endpoint: &mut Endpoint<A>, fault: Error) {
-    endpoint.add_fault(fault);
+    endpoint.faults.push(fault);
 }
 
-/// The extension that `extend` has added to an endpoint, such as the service that runs its rooms. `None` before the
-/// endpoint has started.
-pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Option<Arc<E>> {
-    downcast(endpoint.pubsub().extension()?)
-}
-
-/// Whether the endpoint has started, and its extension, such as the service that runs its rooms, has not been dropped.
-pub fn is_running(endpoint: &EndpointHandle) -> bool {
-    endpoint.workers().is_some() && !endpoint.pubsub().has_extension_ended()
+/// The extension that `extend` has added to an endpoint, such as the service that runs its rooms. `None` if the
+/// endpoint has none.
+///
+/// # Errors
+/// The endpoint has not started, or its extension has been dropped.
+pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Result<Option<Arc<E>>, SendError> {
+    let extension = endpoint.pubsub().extension().and_then(downcast);
+    let is_running = endpoint.workers().is_some() && !endpoint.pubsub().has_extension_ended();
+    if is_running { Ok(extension) } else { Err(SendError::Closed) }
 }
 
 fn downcast<E: Extension>(extension: Arc<dyn Extension>) -> Option<Arc<E>> {
@@ -122,6 +119,29 @@ pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, Broadcas
 
 #[doc(hidden)]
 impl Inbound {
+    /// Reports that the adapter has connected again, so it may have missed envelopes. The node also polls
+    /// [`Adapter::is_connected`](crate::pubsub::Adapter::is_connected), but would not notice a short outage that way.
+    pub fn handle_reconnected(&self) {
+        self.nodes.handle_disconnected();
+        self.nodes.asked.notify_one();
+    }
+
+    /// Whether a client or a task of this node needs a broadcast.
+    pub fn needs(&self, topic: &str, event: &str) -> bool {
+        // A logout is always needed, because a socket with this id may be connecting and not be registered yet.
+        event == events::DISCONNECT || self.local.has_subscribers(topic)
+    }
+
+    /// Whether a history would keep this broadcast if a node of the cluster made it.
+    pub fn has_history(&self, topic: &str, event: &str) -> bool {
+        self.nodes.feed().is_some_and(|feed| feed.patterns().find_keeping(topic, event).is_some())
+    }
+
+    /// Counts a packet of a Phoenix node that was dropped.
+    pub fn count_phoenix_dropped(&self) {
+        self.local.context.telemetry.shared_tally().phoenix_dropped.increment();
+    }
+
     /// Delivers a broadcast of a Phoenix node on this node. Logs it if the inbox of a worker is full.
     ///
     /// # Errors

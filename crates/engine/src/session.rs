@@ -14,13 +14,12 @@ use tokio::time::{sleep, timeout};
 use wingbeat_base::{OutageCauses, random_fraction, warn_throttled};
 use wingbeat_channels::pubsub::Inbound;
 
-use crate::Engine;
-use crate::backoff;
 use crate::link::{LinkState, OpenConnection};
 use crate::outbox::{OutboxBatch, OutboxReceiver, OutboxState};
 use crate::packet::{pack, unpack};
 use crate::routing::TopicKey;
 use crate::subscriptions::Subscriptions;
+use crate::{Engine, backoff};
 
 /// How long a closed link still sends its queue.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,7 +87,7 @@ impl Session {
     /// subscribes again.
     pub fn handle_unsubscribed(&self, key: TopicKey) {
         if let Some(subscriptions) = &self.subscriptions {
-            subscriptions.handle_unsubscribed(key);
+            subscriptions.change(|interest| interest.handle_unsubscribed(key));
         }
     }
 
@@ -96,7 +95,7 @@ impl Session {
     #[doc(hidden)]
     pub fn handle_unsubscribed_if(&self, is_lost: impl Fn(TopicKey) -> bool) {
         if let Some(subscriptions) = &self.subscriptions {
-            subscriptions.handle_unsubscribed_if(is_lost);
+            subscriptions.change(|interest| interest.handle_unsubscribed_if(is_lost));
         }
     }
 

@@ -25,6 +25,7 @@ use super::options::{PresenceMode, PresenceRule, PresenceRules};
 use super::presences::{Listed, PresenceCount, Presences};
 use super::state::PresenceSet;
 use super::window::{DiffWindow, JoinsAndLeaves};
+use crate::delivery::shrink;
 
 /// One group of topics that share a lock: their presences, and the changes that are not published yet; see the
 /// [module](self).
@@ -125,7 +126,11 @@ impl PresenceShard {
         self.check_space(topic, &key, rule)?;
         if let Some((key, old_owner)) = self.take_lingering(topic, &key, &object) {
             self.state.hand_over(topic, &key, old_owner, owner);
-            let phx_ref = self.take_over(topic, &key, owner, &object, refs, moment);
+            // The lingering presence gets the data of its new owner. If that differs, clients get an update.
+            let phx_ref = match self.state.meta(topic, owner, &key) {
+                Some(meta) if meta.object() == object => meta.phx_ref(),
+                _ => self.update(topic, owner, &key, &object, refs, moment).expect("what lingers is there"),
+            };
             self.end_inherited(topic, &key, moment);
             return Ok((key, phx_ref));
         }
@@ -153,23 +158,6 @@ impl PresenceShard {
             return Err(TrackError::TooManyMetasOfKey(max));
         }
         Ok(())
-    }
-
-    /// Gives a lingering presence the data of its new `owner`, and returns its ref. If `object` differs from the old
-    /// data, clients get an update.
-    fn take_over(
-        &mut self,
-        topic: &Topic,
-        key: &PresenceKey,
-        owner: u64,
-        object: &MetaObject,
-        refs: &Refs,
-        moment: ShardContext<'_>,
-    ) -> PhxRef {
-        match self.state.meta(topic, owner, key) {
-            Some(meta) if meta.object() == *object => meta.phx_ref(),
-            _ => self.update(topic, owner, key, object, refs, moment).expect("what lingers is there"),
-        }
     }
 
     /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,
@@ -434,9 +422,7 @@ impl PresenceShard {
         if self.active_topics.get(topic).is_some_and(is_over) {
             let at = self.active_topics.remove(topic).and_then(|active| active.due_at);
             at.into_iter().for_each(|at| self.agenda.remove(at, topic));
-            if self.active_topics.capacity() > 4 * self.active_topics.len() + 64 {
-                self.active_topics.shrink_to_fit();
-            }
+            shrink(&mut self.active_topics);
         }
         self.update_agenda(topic, moment.now);
         false

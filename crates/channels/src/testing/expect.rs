@@ -51,11 +51,6 @@ fn is_like(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-/// Whether a payload can be deserialized as the type of the pattern, and matches it.
-pub fn matches_pattern<'a, T: serde::Deserialize<'a>>(payload: &'a Payload, matches: impl FnOnce(&T) -> bool) -> Match {
-    payload.parse().map(|value| matches(&value))
-}
-
 impl Wanted<'_> {
     /// Whether `frame` is the expected message, with any payload.
     fn is_named(&self, channel: &TestChannel, frame: &ServerMessage) -> bool {
@@ -153,7 +148,7 @@ async fn broadcast(channel: &TestChannel, event: &str, pattern: PayloadPattern<'
         broadcast.topic == channel.topic && broadcast.event == event && (pattern.1)(&broadcast.payload).unwrap_or(false)
     };
     kit.drive(|_| {
-        let mut state = kit.recorder.state();
+        let mut state = kit.recorder.state.lock();
         let index = state.broadcasts.iter().position(is_wanted);
         match index.and_then(|index| state.broadcasts.remove(index)) {
             Some(broadcast) => Poll::Ready(broadcast.payload),
@@ -172,7 +167,7 @@ fn describe_frames(channel: &TestChannel, wanted: &Wanted<'_>, pattern: PayloadP
 }
 
 fn describe_broadcasts(channel: &TestChannel, event: &str, pattern: PayloadPattern<'_>) -> Vec<String> {
-    let state = channel.client.kit.recorder.state();
+    let state = channel.client.kit.recorder.state.lock();
     let describe = |broadcast: &RecordedBroadcast| {
         let RecordedBroadcast { topic, event: name, payload } = broadcast;
         let why = if *topic == channel.topic && name == event { why(payload, pattern) } else { String::new() };
@@ -199,7 +194,9 @@ fn hint(channel: &TestChannel, wanted: &Wanted<'_>, text: &mut String) {
     if client.unexpected().iter().any(has_crashed) {
         text.push_str("\nhint: the channel has crashed: a callback panicked, or does not know the event; see the log");
     }
-    if matches!(wanted, Wanted::Broadcast(_)) && !client.kit.recorder.state().subscribed.contains_key(&channel.topic) {
+    if matches!(wanted, Wanted::Broadcast(_))
+        && !client.kit.recorder.state.lock().subscribed.contains_key(&channel.topic)
+    {
         text.push_str(
             "\nhint: nobody listens to broadcasts of this topic: use subscribe_and_join, or TestEndpoint::subscribe",
         );

@@ -34,7 +34,7 @@ fn max_runs(max_bytes: u64) -> usize {
 }
 
 /// Encodes the checkpoint of one history, a part at a time; see the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CheckpointWriter {
     id: u64,
     /// The checkpoint has the messages up to this place in the log.
@@ -54,16 +54,7 @@ impl CheckpointWriter {
     /// Begins the checkpoint `id`, with the messages up to `upto`. `max_bytes` is the memory limit of the history.
     pub(super) fn new(id: u64, upto: LogPlace, max_bytes: u64) -> Self {
         let next = Some((0, LogPlace::default()));
-        Self {
-            id,
-            upto,
-            max_runs: max_runs(max_bytes),
-            next,
-            last_id: None,
-            output: BytesMut::new(),
-            parts: 0,
-            taken_bytes: 0,
-        }
+        Self { id, upto, max_runs: max_runs(max_bytes), next, ..Self::default() }
     }
 
     /// The size of the parts that [`take_part`](Self::take_part) has returned so far, in bytes.
@@ -137,10 +128,10 @@ impl CheckpointWriter {
     }
 
     fn write_end(&mut self, memory: &HistoryMemory, runs: &MarkRuns) {
-        let dropped = memory.dropped().topics().map(|(key, place)| CheckpointItem::Dropped { key, place });
+        let dropped = memory.dropped.topics().map(|(key, place)| CheckpointItem::Dropped { key, place });
         let runs = runs.newest().take(self.max_runs).map(CheckpointItem::Run);
-        let bypassed = memory.bypassed().topics().map(|(key, place)| CheckpointItem::Bypassed { key, place });
-        let end = CheckpointItem::End { dropped: memory.dropped().floor(), bypassed: memory.bypassed().floor() };
+        let bypassed = memory.bypassed.topics().map(|(key, place)| CheckpointItem::Bypassed { key, place });
+        let end = CheckpointItem::End { dropped: memory.dropped.floor(), bypassed: memory.bypassed.floor() };
         dropped.chain(bypassed).chain(runs).chain([end]).for_each(|item| item.encode(&mut self.output));
     }
 }
