@@ -1,4 +1,4 @@
-// Tests that the standalone server takes over what an earlier release has stored, and shares revocations with it.
+// Tests that the standalone server takes over what an earlier release has stored, and works beside it.
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
@@ -7,7 +7,7 @@ import { test } from "node:test";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign } from "../standalone/server.js";
+import { api, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
@@ -18,10 +18,10 @@ const NAMES = ["nats", "redis", "postgres"];
 const note = (n) => ({ topic: "inbox:ann", event: "note", payload: { n } });
 
 /** Starts a broker, and returns the functions that start a node of each release. */
-async function prepare(t, name) {
+async function prepare(t, name, variables = {}) {
   const broker = await Broker.start(t, name);
   const flags = `--allow inbox:{sub} --history inbox:*=5/1h/4MiB ${optionOf(name)} ${broker.url}`;
-  return { startOld: () => serve(t, flags, {}, earlier), startNew: () => serve(t, flags) };
+  return { startOld: () => serve(t, flags, variables, earlier), startNew: () => serve(t, flags, variables) };
 }
 
 /** Revokes a user, and returns a token from before that. */
@@ -99,5 +99,25 @@ for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
       assert.ok(user.all("inbox:bob", "phx_history").every(({ state }) => state !== "gap"));
     }
     for (const node of [...nodes, await startOld(), await startNew()]) await expectKept(node, tokens, at);
+  });
+
+  test(`online reports continue through a deploy and its rollback beside ${release}`, { ...limit, skip }, async (t) => {
+    const backend = await startBackend(t);
+    const { startOld, startNew } = await prepare(t, name, { ...backend.variables, WINGBEAT_OFFLINE_AFTER: "1s" });
+    const visitor = (node, sub) => User.connect(node, sign({ sub }));
+    const reported = (event) => eventually(event, () => backend.events().includes(event));
+    let node = await startOld();
+    await visitor(node, "stays");
+    for (const [sub, start] of [["ann", startNew], ["bob", startOld]]) {
+      await visitor(node, sub);
+      await reported(`user.online ${sub}`);
+      const next = await start();
+      await visitor(next, "stays");
+      await node.stop("SIGTERM");
+      await reported(`user.offline ${sub}`);
+      node = next;
+    }
+    const expected = ["offline ann", "offline bob", "online ann", "online bob", "online stays"];
+    assert.deepEqual(backend.events().toSorted(), expected.map((event) => `user.${event}`));
   });
 }

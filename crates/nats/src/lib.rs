@@ -261,10 +261,12 @@ impl Nats {
 }
 
 impl AdapterWrapper for Nats {
+    type Inner = dyn Adapter;
+
     // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
-    fn inner(&self) -> &(impl Adapter + ?Sized) {
-        &self.adapter as &dyn Adapter
+    fn inner(&self) -> &dyn Adapter {
+        &self.adapter
     }
 }
 

@@ -160,10 +160,12 @@ impl fmt::Debug for Postgres {
 }
 
 impl AdapterWrapper for Postgres {
+    type Inner = dyn Adapter;
+
     // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
-    fn inner(&self) -> &(impl Adapter + ?Sized) {
-        &self.adapter as &dyn Adapter
+    fn inner(&self) -> &dyn Adapter {
+        &self.adapter
     }
 }
 

@@ -223,10 +223,12 @@ impl Redis {
 }
 
 impl AdapterWrapper for Redis {
+    type Inner = dyn Adapter;
+
     // If this function were inlined, each application would compile the whole adapter again.
     #[inline(never)]
-    fn inner(&self) -> &(impl Adapter + ?Sized) {
-        &self.adapter as &dyn Adapter
+    fn inner(&self) -> &dyn Adapter {
+        &self.adapter
     }
 }
 

@@ -12,8 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::failure::ApiFailure;
 use super::request::InvalidField;
-use crate::cluster::BatchMessage;
-use crate::cluster::ConfirmReceiver;
+use crate::cluster::{BatchMessage, ConfirmReceiver};
 use crate::pubsub::{BatchAttempt, BatchError};
 
 pub(super) const HEADER: &str = "Idempotency-Key";

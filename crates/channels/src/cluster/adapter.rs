@@ -164,13 +164,18 @@ pub trait Adapter: Send + Sync + 'static {
 /// A type that is an [`Adapter`] because it contains one. The orphan rule lets only this crate implement `Adapter` for
 /// the types of several other crates at once.
 pub trait AdapterWrapper: Send + Sync + 'static {
+    /// The type of the adapter.
+    type Inner: Adapter + ?Sized;
+
     /// The adapter that gets all calls.
-    fn inner(&self) -> &(impl Adapter + ?Sized);
+    fn inner(&self) -> &Self::Inner;
 }
 
 impl<T: Adapter + ?Sized> AdapterWrapper for Arc<T> {
-    fn inner(&self) -> &(impl Adapter + ?Sized) {
-        &**self
+    type Inner = T;
+
+    fn inner(&self) -> &T {
+        self
     }
 }
 

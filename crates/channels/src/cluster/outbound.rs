@@ -131,7 +131,7 @@ impl Cluster {
         }
     }
 
-    /// Gives a broadcast to the [bridge] to Phoenix nodes, if there is one. If the bridge drops the broadcast, counts
+    /// Gives a broadcast to the [bridge](super::bridge) to Phoenix nodes, if there is one. If the bridge drops the broadcast, counts
     /// that in the metrics.
     pub(crate) fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
         let Some(bridge) = self.adapter.bridge() else { return Ok(()) };
