@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The time between two renewals.
 pub const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-/// From then on, rooms save their changes without their usual delay, and online reports pause.
+/// From then on, rooms save their changes without their usual delay.
 pub(crate) const LEASE_IN_DOUBT: Duration = Duration::from_millis(2_500);
 /// How long the broker may take to answer a request about a lease.
 pub(crate) const LEASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -43,6 +43,9 @@ pub(crate) const PRESENCE_GONE_AFTER: Duration = Duration::from_secs(30);
 
 /// How often a node handles its messages, and sends its changes.
 pub(crate) const ONLINE_TICK: Duration = Duration::from_millis(250);
+/// After this long without a renewal, reports pause as in an outage. That delays them by a whole lease, which costs more
+/// than the early save of a room, so a short stall of the broker must not cause it.
+pub(crate) const ONLINE_PAUSES_AFTER: Duration = LEASE_RENEWAL_INTERVAL.saturating_add(LEASE_REQUEST_TIMEOUT);
 /// A node that is silent for this long counts as crashed.
 pub(crate) const ONLINE_GONE_AFTER: Duration = Duration::from_secs(10);
 
@@ -67,8 +70,8 @@ const _: () = {
     assert!(is_less(LEASE_SERVES, LEASE_DURATION));
     // Nodes give a silent node up only when it no longer reports, and when its rooms can be claimed.
     assert!(is_less(LEASE_SERVES, ONLINE_GONE_AFTER) && is_less(LEASE_DURATION, ROOMS_GONE_AFTER));
-    // A node notices that its lease is in doubt before it gives up the other nodes.
-    assert!(is_less(LEASE_IN_DOUBT.saturating_add(ONLINE_TICK), ONLINE_GONE_AFTER));
+    // A node notices its own outage before it gives up the other nodes.
+    assert!(is_less(ONLINE_PAUSES_AFTER.saturating_add(ONLINE_TICK), ONLINE_GONE_AFTER));
     // A node that sends its heartbeats is not gone, even if some of them are late.
     assert!(is_less(ANNOUNCEMENT_INTERVAL.saturating_mul(3), NODE_GONE_AFTER));
     assert!(is_less(PRESENCE_PERIOD.saturating_mul(PRESENCE_SILENT_PERIODS), PRESENCE_GONE_AFTER));

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use wingbeat_base::OutageCauses;
 
 use crate::cluster::{Claim, Lease, LeaseKeeper, LeaseState};
-use crate::times::LEASE_RENEWAL_INTERVAL;
+use crate::times::{LEASE_RENEWAL_INTERVAL, ONLINE_PAUSES_AFTER};
 
 /// The length of the topic name that nodes claim to become the reporting node. Nodes of different releases must agree
 /// on it.
@@ -37,7 +37,7 @@ impl Election {
     /// The lease of this node, while its renewals succeed.
     pub(super) fn sound_lease(&self) -> Option<Arc<Lease>> {
         let LeaseState::Holding(lease) = self.keeper.state() else { return None };
-        (lease.serves() && !lease.is_in_doubt()).then_some(lease)
+        (lease.serves() && lease.renewed_at().elapsed() < ONLINE_PAUSES_AFTER).then_some(lease)
     }
 
     /// Claims the topic again and again while this node is a candidate.

@@ -140,7 +140,7 @@ pub trait Tracker: Send + 'static {
     ///
     /// Only one call runs at a time, even for different topics. `diff` is the difference between `presences` and the
     /// list of the topic's previous call. So the tracker gets a leave only after its join, and does not see a presence
-    /// that both joined and left between two calls.
+    /// that both joined and left between two calls. As for clients, `diff` lacks what [`Presence::fetch`] has removed.
     ///
     /// Neither clients nor other trackers wait for a call. A call that takes longer than
     /// [`PresenceOptions::callback_timeout`] is dropped at its `await`. A drain waits for the last diffs.

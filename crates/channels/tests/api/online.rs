@@ -29,7 +29,7 @@ fn connect(node: &Node, user: usize) -> Client {
 fn the_pages_have_each_user_once_until_the_user_goes_offline() {
     let node = Node::start(with_list().with_online(Duration::ZERO, Down));
     let page = |query| node.get(&format!("/api/online?{query}")).body;
-    assert_eq!(page(""), json!({ "users": [], "next": null }));
+    eventually("the node has started", || page("") == json!({ "users": [], "next": null }));
     let mut clients = Vec::from([7, 10, 7, 8, 9].map(|user| connect(&node, user)));
     eventually("all are listed", || page("")["users"] == json!(["users:10", "users:7", "users:8", "users:9"]));
     assert_eq!(page("limit=2"), json!({ "users": ["users:10", "users:7"], "next": "users:7" }));

@@ -206,6 +206,20 @@ async fn a_restart_of_all_nodes_repeats_online_and_loses_offline() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn renewals_that_are_two_seconds_late_delay_no_report() {
+    let mut world = World::of(1).await;
+    world.connect(0, "ann").await;
+    assert_eq!(world.reports_after(1.0).await, "+ann");
+    world.close(0, "ann").await;
+    world.pass(0.9).await;
+    // The hub refuses the node, whose cable still seems connected.
+    world.nodes[&0].cable.shutdown();
+    world.pass(2.5).await;
+    world.nodes[&0].cable.mend();
+    assert_eq!(world.reports_after(3.0).await, "-ann");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_others_cannot_reach_keeps_no_lease() {
     let world = two_nodes().await;
     world.nodes[&0].cable.state.is_cut.store(true, Relaxed);

@@ -95,7 +95,7 @@ impl Lease {
         self.rooms.closed().await;
     }
 
-    fn renewed_at(&self) -> Instant {
+    pub(crate) fn renewed_at(&self) -> Instant {
         self.begun_at + Duration::from_millis(self.renewed_after.load(Ordering::Relaxed))
     }
 }

@@ -1,5 +1,6 @@
 //! Runs the state machines of up to four nodes through deploys, crashes and outages, on a network that delays and loses
-//! messages. Users come, go and move meanwhile, and the backend is slow or fails.
+//! messages. Users come, go and move meanwhile, and the backend is slow or fails. The `world` stands in for
+//! everything that does IO; the tests in `tests/online` cover the driver, the election and the lease.
 //!
 //! `ONLINE_SEED=n` runs only the schedule with this seed, and `ONLINE_SCHEDULES=n` runs n schedules. Each [`OnlineBug`]
 //! breaks a rule on purpose, and the simulation must notice it.

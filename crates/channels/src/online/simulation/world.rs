@@ -19,7 +19,7 @@ use crate::online::link::CONFIRM_TIMEOUT;
 use crate::online::node::{OnlineNode, Standing};
 use crate::online::sockets::{OnlineSocket, Sockets};
 use crate::presence::Replica;
-use crate::times::{LEASE_DURATION, LEASE_IN_DOUBT, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ONLINE_TICK};
+use crate::times::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, ONLINE_PAUSES_AFTER, ONLINE_TICK};
 
 pub(super) type Millis = u64;
 
@@ -222,7 +222,7 @@ impl Node {
     fn standing(&self, now: Millis) -> Standing {
         let renewed_within = |time| self.lease.filter(|lease| now < lease.renewed_at + ms(time));
         Standing {
-            lease: renewed_within(LEASE_IN_DOUBT).filter(|_| now >= self.cut_until).map(|lease| lease.id),
+            lease: renewed_within(ONLINE_PAUSES_AFTER).filter(|_| now >= self.cut_until).map(|lease| lease.id),
             generation: renewed_within(LEASE_SERVES).and_then(|lease| lease.generation),
         }
     }
