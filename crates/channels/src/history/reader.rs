@@ -61,6 +61,8 @@ pub(crate) struct SharedLogReader {
     unread: Arc<Mutex<UnreadEntries>>,
     /// When the reader last asked the broker for the log's bounds: its first and last offset.
     asked_at: Instant,
+    /// When the reader last got an answer that continued the log that it knows.
+    read_at: Instant,
     /// The offset of the log's newest entry, as the broker has last reported it. `None` once the node has read that
     /// entry.
     due: Option<u64>,
@@ -141,6 +143,7 @@ impl SharedLogReader {
             former: None,
             unread: outbox.unread.clone(),
             asked_at: now,
+            read_at: now,
             due: None,
             needs_after: None,
             started_at: Some(now),
@@ -194,7 +197,7 @@ impl SharedLogReader {
             self.due = Some(bounds.last);
             return;
         }
-        self.forget_log(feed, is_behind);
+        self.forget_log(feed, is_behind, now);
         // Stop waiting to read back the entries that this node has appended. The log may have dropped them because they
         // were too old, and the node need not report that to the other nodes as a loss.
         self.unread.lock().forget_confirmed_before(self.asked_at);
@@ -251,13 +254,14 @@ impl SharedLogReader {
                     self.losses.extend(unreadable.map(Loss::Unreadable));
                 }
                 EntryMatch::Known => {}
-                EntryMatch::Lost => return self.forget_log(feed, is_behind),
+                EntryMatch::Lost => return self.forget_log(feed, is_behind, now.instant),
             }
             if !self.is_live && cursor.is_ready() {
                 self.is_live = true;
                 feed.resume();
             }
         }
+        self.read_at = now.instant;
     }
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
@@ -295,9 +299,11 @@ impl SharedLogReader {
     }
 
     /// Forgets the entries that the node has read, because it has fallen behind, or the broker now has another log.
-    fn forget_log(&mut self, feed: &Feed, is_behind: bool) {
+    fn forget_log(&mut self, feed: &Feed, is_behind: bool, now: Instant) {
         if self.cursor.take().is_some() && std::mem::take(&mut self.is_live) {
-            self.losses.extend((!is_behind).then_some(Loss::OtherLog));
+            // After so long, the former log would have dropped what this node has missed. The new log cannot show that.
+            let is_late = feed.has_unkept() && now > self.read_at + MAX_OUTAGE;
+            self.losses.extend((!is_behind).then_some(if is_late { Loss::Behind } else { Loss::OtherLog }));
             self.former = Some(FormerLog::new(feed.restart(0)));
         }
     }
@@ -319,11 +325,13 @@ mod tests {
     enum LogAnswer {
         Bounds(u64, u64),
         Read(u64, u64),
+        /// No answer for six minutes.
+        Silence,
     }
-    use LogAnswer::{Bounds, Read};
+    use LogAnswer::{Bounds, Read, Silence};
 
     fn losses(answers: &[LogAnswer], has_unkept: bool) -> String {
-        let now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
+        let mut now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
         let feed = Feed::new(
             Patterns::new(Vec::new()),
             FeedSource::Shared(LogShare::without_minimum()),
@@ -336,6 +344,7 @@ mod tests {
             |offset| LogEntry { offset, entry: EntryContent { mark: offset as u32, messages: Vec::new() }.encode() };
         for &answer in answers {
             match answer {
+                Silence => now.instant += Duration::from_secs(360),
                 Bounds(first, last) => reader.handle_bounds(LogBounds { first, last }, &feed, now.instant),
                 Read(first, last) => {
                     reader.handle_entries(&Vec::from_iter((first..=last).map(entry)), &feed, now, |_| {});
@@ -388,6 +397,9 @@ mod tests {
             (&[Bounds(50, 60), Read(50, 60), Bounds(1, 0), Bounds(1, 1), Read(1, 1)], "[OtherLog]"),
             (&[Bounds(50, 60), Read(50, 60), Bounds(20, 30), Read(25, 30)], "[OtherLog]"),
             (&[Bounds(50, 60), Read(50, 60), Bounds(1, 2), Read(1, 2), Read(4, 5)], "[OtherLog, Behind]"),
+            // The log is replaced during a long outage, or only after it.
+            (&[Bounds(1, 3), Read(1, 5), Silence, Bounds(1, 2)], "[Behind]"),
+            (&[Bounds(1, 3), Read(1, 5), Silence, Bounds(1, 9), Read(5, 9), Bounds(1, 2)], "[OtherLog]"),
         ] {
             assert_eq!(losses(answers, true), expected, "{answers:?}");
             assert!(!losses(answers, false).contains("Behind"), "{answers:?}");
