@@ -164,7 +164,10 @@ impl LeaseKeeper {
                 }
                 Ok(Ok(false)) if !lease.serves() => break,
                 Ok(Ok(false)) => {
-                    tracing::warn!("the broker has lost the lease of this node; its {purpose} end");
+                    tracing::warn!(
+                        rooms = lease.rooms(),
+                        "the broker has lost the lease of this node; its {purpose} end"
+                    );
                     return LeaseEnd::Forgotten;
                 }
                 Ok(Err(failure)) => {
@@ -175,7 +178,8 @@ impl LeaseKeeper {
             }
         }
         if Instant::now() >= lease.serves_until() {
-            tracing::error!(error, "this node has not renewed its lease in time; its {purpose} end");
+            let rooms = lease.rooms();
+            tracing::error!(rooms, error, "this node has not renewed its lease in time; its {purpose} end");
             outage.get_or_insert_default().admit(&error, Instant::now().into());
             *self.state.lock() = LeaseState::BrokerAway;
         }

@@ -90,6 +90,11 @@ impl Lease {
         self.rooms.subscribe()
     }
 
+    /// The number of rooms for the log, if there are any.
+    pub(super) fn rooms(&self) -> Option<usize> {
+        Some(self.rooms.receiver_count()).filter(|count| *count > 0)
+    }
+
     /// Waits until all rooms under this lease have ended.
     pub(super) async fn unused(&self) {
         self.rooms.closed().await;
