@@ -118,6 +118,8 @@ for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
       node = next;
     }
     const expected = ["offline ann", "offline bob", "online ann", "online bob", "online stays"];
-    assert.deepEqual(backend.events().toSorted(), expected.map((event) => `user.${event}`));
+    // The next node may repeat an event that a shutdown has cancelled, with the same id.
+    const byId = new Map(backend.events().map((event, at) => [backend.requests[at].headers["webhook-id"], event]));
+    assert.deepEqual([...byId.values()].toSorted(), expected.map((event) => `user.${event}`));
   });
 }

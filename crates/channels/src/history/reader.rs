@@ -61,7 +61,9 @@ pub(crate) struct SharedLogReader {
     unread: Arc<Mutex<UnreadEntries>>,
     /// When the reader last asked the broker for the log's bounds: its first and last offset.
     asked_at: Instant,
-    /// When the reader last got an answer that continued the log that it knows.
+    /// When the reader last asked for entries, and when it did so for those that it has last read. The process may have
+    /// been paused before it handled that answer.
+    polled_at: Instant,
     read_at: Instant,
     /// The offset of the log's newest entry, as the broker has last reported it. `None` once the node has read that
     /// entry.
@@ -143,6 +145,7 @@ impl SharedLogReader {
             former: None,
             unread: outbox.unread.clone(),
             asked_at: now,
+            polled_at: now,
             read_at: now,
             due: None,
             needs_after: None,
@@ -175,7 +178,10 @@ impl SharedLogReader {
             }
             _ if now < self.not_before => ReadStep::Wait(self.not_before),
             (ReaderPhase::Reading, Some(_)) if feed.is_full() => ReadStep::Wait(now + CHECK_INTERVAL),
-            (ReaderPhase::Reading, Some(cursor)) => ReadStep::Entries { after: cursor.after() },
+            (ReaderPhase::Reading, Some(cursor)) => {
+                self.polled_at = now;
+                ReadStep::Entries { after: cursor.after() }
+            }
             _ => {
                 (self.asked_at, self.due) = (now, None);
                 ReadStep::Bounds
@@ -261,7 +267,7 @@ impl SharedLogReader {
                 feed.resume();
             }
         }
-        self.read_at = now.instant;
+        self.read_at = self.polled_at;
     }
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
@@ -347,6 +353,7 @@ mod tests {
                 Silence => now.instant += Duration::from_secs(360),
                 Bounds(first, last) => reader.handle_bounds(LogBounds { first, last }, &feed, now.instant),
                 Read(first, last) => {
+                    reader.poll_step(&feed, now.instant);
                     reader.handle_entries(&Vec::from_iter((first..=last).map(entry)), &feed, now, |_| {});
                 }
             }

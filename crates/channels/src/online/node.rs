@@ -38,6 +38,10 @@ const LISTEN_WITHOUT_LEDGER: Duration = Duration::from_secs(2);
 /// duration of a lease, instead of `LISTEN_FOR`, before it may report who is online.
 const START_WITHIN: Duration = Duration::from_secs(5);
 
+/// Heartbeats that follow a silence of this length may come from a backlog, whose newer part is still on its way. So they
+/// count only from the next tick on.
+const BACKLOG_AFTER: Duration = ONLINE_TICK.saturating_mul(3);
+
 /// What the broker grants to a node at the moment.
 #[derive(Clone, Copy)]
 pub(super) struct Standing {
@@ -63,6 +67,8 @@ pub(super) struct OnlineNode {
     /// Before this time, other nodes may not have reached the broker yet. Until then, this node does not run for
     /// election, and reports nobody offline.
     settled_from: Duration,
+    /// The latest result of [`ConnectedUsers::complete_until`] while this node was reporting.
+    heard_until: Duration,
 }
 
 enum ReportingRole {
@@ -93,6 +99,7 @@ impl OnlineNode {
             role: ReportingRole::Following,
             now: Duration::ZERO,
             settled_from: LISTEN_FOR,
+            heard_until: Duration::ZERO,
         }
     }
 
@@ -161,7 +168,9 @@ impl OnlineNode {
         let complete_until = if planted!(IgnoresLateNodes) { Some(self.now) } else { complete_until };
         self.update_role(standing.generation, complete_until);
         if let (ReportingRole::Reporting(reporting), Some(complete_until)) = (&mut self.role, complete_until) {
-            let due = if self.now >= self.settled_from { complete_until } else { Duration::ZERO };
+            let heard_before = std::mem::replace(&mut self.heard_until, complete_until);
+            let due = if complete_until >= heard_before + BACKLOG_AFTER { heard_before } else { complete_until };
+            let due = if self.now >= self.settled_from { due } else { Duration::ZERO };
             let change = |id: &str, is_online| ChangeRecord::new(id, is_online, moment.wall, self.random);
             reporting.unconfirmed.extend(self.differences.queue(&mut self.copies, due, change, &mut self.output));
         }

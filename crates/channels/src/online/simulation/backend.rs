@@ -51,6 +51,13 @@ impl Backend {
         if change.is_online() {
             return Ok(());
         }
+        if self.has_seen_failure {
+            // A visit that began and ended while messages were lost can go unseen, which joins the absences around it.
+            // But a user who has returned in time, and has stayed, must not be reported.
+            let from = user.absences.first().map_or(Millis::MAX, |absence| absence.start + OFFLINE_AFTER);
+            let was_absent = |absence: &Range<Millis>| absence.start.max(from) <= absence.end.min(millis(change));
+            return check(user.absences.iter().any(was_absent), OnlineRule::Absence);
+        }
         // Each absence justifies one report.
         let is_long = |absence: &Range<Millis>| absence.start + OFFLINE_AFTER <= absence.end.min(millis(change));
         let absence = user.absences.iter().position(is_long).map(|index| user.absences.remove(index));

@@ -129,8 +129,10 @@ impl Script {
     }
 
     fn close(&mut self, id: &str) {
-        self.world.nodes.iter_mut().for_each(|node| node.open.retain(|(other, _)| *other != id));
-        self.tell_backend(id);
+        let nodes = self.world.nodes.iter_mut();
+        if nodes.flat_map(|node| node.open.extract_if(.., |(other, _)| *other == id)).count() > 0 {
+            self.tell_backend(id);
+        }
     }
 
     fn tell_backend(&mut self, id: &str) {
