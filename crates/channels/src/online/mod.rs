@@ -34,7 +34,7 @@
 macro_rules! planted {
     ($bug:ident) => {{
         #[cfg(test)]
-        let is_planted = super::simulation::OnlineBug::$bug.is_planted();
+        let is_planted = crate::online::simulation::OnlineBug::$bug.is_planted();
         #[cfg(not(test))]
         let is_planted = false;
         is_planted
