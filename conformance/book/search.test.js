@@ -29,7 +29,7 @@ function setters() {
   const crates = new URL("../../crates/", import.meta.url);
   const sources = readdirSync(crates).flatMap((crate) =>
     readdirSync(new URL(`${crate}/src`, crates), { recursive: true })
-      .filter((path) => path.endsWith(".rs"))
+      .filter((path) => path.endsWith(".rs") && path !== "hooks.rs")
       .map((path) => readFileSync(new URL(`${crate}/src/${path}`, crates), "utf8")),
   );
   // The second form is that of the macro `setters!`.

@@ -76,8 +76,8 @@ fn paths(file: &str, text: &str) -> Vec<Vec<String>> {
     let mut found = Vec::new();
     for (start, base) in [("crate::", Vec::new()), ("super::", parent), ("self::", own)] {
         for (at, _) in text.match_indices(start) {
-            let is_whole =
-                !text[..at].ends_with(|before: char| before.is_alphanumeric() || before == '_' || before == ':');
+            // `$crate::` is no import: it is the path by which a user's crate calls back from an exported macro.
+            let is_whole = !text[..at].ends_with(|before: char| before.is_alphanumeric() || "_:$".contains(before));
             if is_whole {
                 take_tree(&text[at + start.len()..], &base, &mut found);
             }

@@ -60,7 +60,11 @@ pub(super) fn read(workspace: &Workspace) -> Result<Vec<Item>, Failure> {
                 modules.push((module, fs::read_to_string(path)?));
             }
         }
-        items.extend(exported(&library.name, &modules));
+        // A private module may pass a hook on with `pub use`, which does not make it public.
+        let hooks = fs::read_to_string(folder.join("hooks.rs")).unwrap_or_default();
+        let reexports = hooks.split("pub use ").skip(1).filter_map(|rest| rest.split(';').next());
+        let hooks: BTreeSet<&str> = reexports.flat_map(|code| code.split(is_separator)).collect();
+        items.extend(exported(&library.name, &modules).into_iter().filter(|item| !hooks.contains(item.name.as_str())));
     }
     items.sort_by_key(|item| (item.library.clone(), item.name.clone(), item.member.clone()));
     items.dedup_by_key(|item| item.id());
