@@ -15,8 +15,8 @@ use crate::{
 
 #[doc(hidden)]
 impl Context<'_> {
-    /// For `wingbeat-channels`: if so much output is queued that the server does not read from the peer, returns a
-    /// future. The future is ready when the server reads again or the connection ends.
+    /// Returns a future if the server has stopped reading from the peer because too much output is queued. The future
+    /// is ready when the server reads again or the connection ends.
     #[inline]
     pub fn wait_for_space(&mut self) -> Option<impl Future<Output = ()> + Send + use<>> {
         if !self.is_congested() || !self.is_open() || self.connection_ref().has_space() {

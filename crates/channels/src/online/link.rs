@@ -1,4 +1,4 @@
-//! What online reports need of a broker: messages between the nodes, and an election.
+//! Connects online reports to the broker, which carries their messages and decides their election.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -42,7 +42,7 @@ const START_WITHIN: Duration = Duration::from_secs(5);
 /// count only from the next tick on.
 const BACKLOG_AFTER: Duration = ONLINE_TICK.saturating_mul(3);
 
-/// What the broker grants to a node at the moment.
+/// The current state of a node's lease and of its election.
 #[derive(Clone, Copy)]
 pub(super) struct Standing {
     /// The id of the node's lease, while the broker is available.

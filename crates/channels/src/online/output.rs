@@ -1,4 +1,4 @@
-//! What a node has to send to the other nodes, and to write to its log. This file does no IO.
+//! The messages and log lines that wait for the driver. This file does no IO.
 
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use wingbeat_phoenix::Topic;
 use super::meta::{Meta, PhxRef};
 use super::presences::{Listed, PresenceDiff, Presences};
 
-/// What one tracker knows of one topic. It holds no presence that is in neither list.
+/// The list that one tracker has of one topic, and its differences from the current list.
 #[derive(Default)]
 pub(super) struct TrackerView {
     /// The tracker's list: it has got the joins of these presences, and not their leaves.

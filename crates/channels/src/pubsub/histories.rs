@@ -25,7 +25,7 @@ pub(crate) struct Histories {
     feed: Arc<Feed>,
     local: Arc<LocalDelivery>,
     driver: Option<Arc<SharedLogDriver>>,
-    /// What the node misses if it falls behind the shared log, apart from the messages for which clients get a gap.
+    /// The kind of messages that the node misses if it falls behind the shared log. Histories report their own gaps.
     missed_if_behind: Missed,
 }
 

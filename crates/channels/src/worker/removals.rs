@@ -105,7 +105,7 @@ pub(crate) struct Removals {
     misses: watch::Sender<MissCounts>,
 }
 
-/// What a node may have missed, without knowing whom it concerns.
+/// The kind of messages that a node may have missed. The node does not know which clients they were for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Missed {
     /// Logouts or kicks. They name an id, so they cannot concern a socket without one.

@@ -23,7 +23,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// One lease after the other, and the requests to the broker about them. The text of an error is for the log.
 pub struct LeaseKeeper {
-    /// What needs the lease, as a plural for the log.
+    /// The feature that needs the lease, such as "rooms". Log lines use it as a plural noun.
     purpose: &'static str,
     adapter: Arc<dyn Adapter>,
     leases: Arc<dyn Leases>,

@@ -13,7 +13,7 @@ use std::cell::Cell;
 
 const SCHEDULES: u64 = 200;
 
-/// What the manual promises.
+/// A promise of the manual that the simulation checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OnlineRule {
     /// The reports of a user come one at a time, and alternate between online and offline.

@@ -1,4 +1,4 @@
-//! What surrounds the state machines: the clock, the network, the broker's leases, and the calls of the backend.
+//! Simulates the clock, the network, the broker's leases, and the calls of the backend.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
