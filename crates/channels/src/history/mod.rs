@@ -21,7 +21,7 @@
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
-//! to the workers, `cluster/driver.rs` to the broker, and `multiplexer/recovery.rs` to clients.
+//! to the workers, `cluster/driver` to the broker, and `multiplexer/recovery.rs` to clients.
 
 mod authors;
 mod carrier;

@@ -1,5 +1,8 @@
-//! Connects a node to the shared log: a thread makes the calls that the [`Outbox`], the [`SharedLogReader`] and the
-//! [`LogUpkeep`] ask for, and gives them the results.
+//! Connects a node to the shared log, with three tasks on one thread. This file has their common state, and the task
+//! that appends the entries of the [`Outbox`]. The other two are in `reading` and `upkeep`.
+
+mod reading;
+mod upkeep;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -7,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
-use tokio::time::{sleep_until, timeout, timeout_at};
+use tokio::time::{timeout, timeout_at};
 use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
 use wingbeat_phoenix::Topic;
 
@@ -19,9 +22,7 @@ use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
-use crate::history::{
-    Feed, LogMessage, LogUpkeep, Loss, NewEntry, Outbox, ReadStep, SendStep, SharedLogReader, UpkeepStep, now,
-};
+use crate::history::{Feed, LogMessage, LogUpkeep, NewEntry, Outbox, SendStep, now};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the broker's next confirmation. The time is short, because the program is about to end,
@@ -30,15 +31,6 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The time between two warnings that the node has given up appending messages, or has fallen behind the shared log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
-
-/// The time between two warnings that the broker does not trim the log.
-const WARN_OF_TRIM_EVERY: Duration = Duration::from_secs(3_600);
-
-/// How long the broker may take to name the log's bounds. A shutdown waits for this answer.
-const BOUNDS_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How long the broker may take to name its capacity, or to trim the log.
-const UPKEEP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Tells the sender of a message whether the broker has appended it to the shared log.
 type ConfirmSender = oneshot::Sender<Result<(), AppendError>>;
@@ -64,7 +56,7 @@ pub(crate) trait Destination: Send + 'static {
     /// Makes the workers deliver the messages that the node has read so far.
     fn wake_workers(&self);
 
-    /// The node has [fallen behind](Loss::Behind) the log.
+    /// The node has [fallen behind](crate::history::Loss::Behind) the log.
     fn handle_fallen_behind(&self);
 
     /// Closes the sockets with this id, on this node only.
@@ -89,7 +81,7 @@ pub(crate) struct SharedLogDriver {
     upkeep: Mutex<LogUpkeep>,
     /// Wakes the task that maintains the log.
     upkeep_due: Notify,
-    /// Whether the reader [is in step](SharedLogReader::is_in_step) with the broker.
+    /// Whether the reader [is in step](crate::history::SharedLogReader::is_in_step) with the broker.
     is_in_step: AtomicBool,
     /// Whether the reader has read the old entries of the log.
     has_read: AtomicBool,
@@ -303,50 +295,6 @@ impl SharedLogDriver {
         Some(())
     }
 
-    /// Keeps the log within its share of the broker. Never returns.
-    async fn maintain(&self) {
-        let feed = &*self.feed;
-        let trim_warnings = LogThrottle::new(WARN_OF_TRIM_EVERY);
-        let mut has_trim_failed = false;
-        loop {
-            let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), now());
-            // The last step, or the time alone, may have made a note due, or may allow a shutdown to continue.
-            self.filled.notify_one();
-            self.settled.notify_waiters();
-            let result = match step {
-                UpkeepStep::Wait(until) => {
-                    drop(timeout_at(until.into(), self.upkeep_due.notified()).await);
-                    continue;
-                }
-                UpkeepStep::Capacity => within(UPKEEP_TIMEOUT, self.log.capacity())
-                    .await
-                    .map(|capacity| self.upkeep.lock().handle_capacity(capacity, feed, Instant::now())),
-                UpkeepStep::Bounds => within(BOUNDS_TIMEOUT, self.log.bounds())
-                    .await
-                    .map(|bounds| self.upkeep.lock().handle_bounds(bounds, feed, now())),
-                UpkeepStep::Trim { first } => {
-                    let trimmed = within(UPKEEP_TIMEOUT, self.log.trim(first)).await;
-                    // The broker has named its bounds between two trims, so a second failure is no outage.
-                    if std::mem::replace(&mut has_trim_failed, trimmed.is_err())
-                        && let Err(error) = &trimmed
-                        && trim_warnings.admit().is_some()
-                    {
-                        tracing::warn!(
-                            %error,
-                            "cannot trim the shared log, so it grows up to its limits: check this user's rights in the broker"
-                        );
-                    }
-                    trimmed.map(|()| feed.handle_trimmed(first))
-                }
-            };
-            if let Err(error) = result {
-                // The other tasks warn of an outage, and the broker's own limits still bound the log.
-                tracing::debug!(%error, ?step, "a call to the shared log failed; trying again later");
-                self.upkeep.lock().handle_failure();
-            }
-        }
-    }
-
     /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the
     /// adapter is closed.
     fn queue_note(&self) -> Option<Instant> {
@@ -410,78 +358,6 @@ impl SharedLogDriver {
         if self.outage.lock().handle_success(call) {
             tracing::warn!("the broker accepts the shared log again");
         }
-    }
-
-    /// Reads the log into the feed, until the adapter is closed.
-    async fn read(&self, destination: &impl Destination) {
-        let Some(mut reader) = self.with_outbox(|outbox, now| SharedLogReader::new(outbox, now)) else { return };
-        let (feed, behind_warnings) = (&*self.feed, LogThrottle::new(WARN_EVERY));
-        loop {
-            let step = reader.poll_step(feed, Instant::now());
-            for loss in reader.take_losses() {
-                self.telemetry.shared_tally().shared_log_losses.increment();
-                let is_behind = matches!(loss, Loss::Behind);
-                // Throttle the warning about falling behind, because a node that stays too slow falls behind with each
-                // read.
-                if !is_behind || behind_warnings.admit().is_some() {
-                    tracing::warn!("{loss}");
-                }
-                if is_behind {
-                    destination.handle_fallen_behind();
-                }
-            }
-            let result = match step {
-                ReadStep::Wait(until) => {
-                    sleep_until(until.into()).await;
-                    continue;
-                }
-                ReadStep::Fill => {
-                    match feed.first_note(self.max_entry_bytes(), now(), random_u64()) {
-                        Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
-                        None => self.with_outbox(Outbox::request_entry),
-                    };
-                    self.filled.notify_one();
-                    continue;
-                }
-                ReadStep::Notice { id } => {
-                    self.with_outbox(|outbox, _| outbox.request_notice(id));
-                    self.filled.notify_one();
-                    continue;
-                }
-                ReadStep::Bounds => {
-                    self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
-                }
-                ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
-                    self.note_success(SharedLogCall::Read);
-                    reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
-                    feed.take_logouts().into_iter().for_each(|id| destination.log_out(id));
-                }),
-            };
-            match result {
-                Ok(()) => destination.wake_workers(),
-                Err(AdapterError::Closed) => return,
-                Err(error) => {
-                    self.note_failure(SharedLogCall::Read, &error);
-                    reader.handle_failure(Instant::now());
-                }
-            }
-            self.note_progress(&reader);
-        }
-    }
-
-    /// Tells the other tasks how far the reader has come.
-    fn note_progress(&self, reader: &SharedLogReader) {
-        self.has_read.store(reader.is_live(), Ordering::Relaxed);
-        if self.is_in_step.swap(reader.is_in_step(), Ordering::Relaxed) != reader.is_in_step() {
-            self.upkeep_due.notify_one();
-        }
-        if self.may_settle() && !self.feed.is_settled() {
-            // Check in this task, too, whether the wait for checkpoints is over. The task that appends may be waiting
-            // for a broker that refuses its entries.
-            self.feed.handle_time(Instant::now());
-        }
-        self.note_liveness();
-        self.filled.notify_one();
     }
 }
 

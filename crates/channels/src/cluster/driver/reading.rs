@@ -1,0 +1,86 @@
+//! The task that reads the shared log, and passes its messages to this node's tasks and workers.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use tokio::time::sleep_until;
+use wingbeat_base::{LogThrottle, random_u64};
+
+use super::{Destination, SharedLogDriver, WARN_EVERY};
+use crate::cluster::adapter::AdapterError;
+use crate::cluster::outage::SharedLogCall;
+use crate::history::{Loss, Outbox, ReadStep, SharedLogReader, now};
+
+impl SharedLogDriver {
+    /// Reads the log into the feed, until the adapter is closed.
+    pub(super) async fn read(&self, destination: &impl Destination) {
+        let Some(mut reader) = self.with_outbox(|outbox, now| SharedLogReader::new(outbox, now)) else { return };
+        let (feed, behind_warnings) = (&*self.feed, LogThrottle::new(WARN_EVERY));
+        loop {
+            let step = reader.poll_step(feed, Instant::now());
+            for loss in reader.take_losses() {
+                self.telemetry.shared_tally().shared_log_losses.increment();
+                let is_behind = matches!(loss, Loss::Behind);
+                // Throttle the warning about falling behind, because a node that stays too slow falls behind with each
+                // read.
+                if !is_behind || behind_warnings.admit().is_some() {
+                    tracing::warn!("{loss}");
+                }
+                if is_behind {
+                    destination.handle_fallen_behind();
+                }
+            }
+            let result = match step {
+                ReadStep::Wait(until) => {
+                    sleep_until(until.into()).await;
+                    continue;
+                }
+                ReadStep::Fill => {
+                    match feed.first_note(self.max_entry_bytes(), now(), random_u64()) {
+                        Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
+                        None => self.with_outbox(Outbox::request_entry),
+                    };
+                    self.filled.notify_one();
+                    continue;
+                }
+                ReadStep::Notice { id } => {
+                    self.with_outbox(|outbox, _| outbox.request_notice(id));
+                    self.filled.notify_one();
+                    continue;
+                }
+                ReadStep::Bounds => {
+                    self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
+                }
+                ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
+                    self.note_success(SharedLogCall::Read);
+                    reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
+                    feed.take_logouts().into_iter().for_each(|id| destination.log_out(id));
+                }),
+            };
+            match result {
+                Ok(()) => destination.wake_workers(),
+                Err(AdapterError::Closed) => return,
+                Err(error) => {
+                    self.note_failure(SharedLogCall::Read, &error);
+                    reader.handle_failure(Instant::now());
+                }
+            }
+            self.note_progress(&reader);
+        }
+    }
+
+    /// Tells the other tasks how far the reader has come.
+    fn note_progress(&self, reader: &SharedLogReader) {
+        self.has_read.store(reader.is_live(), Ordering::Relaxed);
+        if self.is_in_step.swap(reader.is_in_step(), Ordering::Relaxed) != reader.is_in_step() {
+            self.upkeep_due.notify_one();
+        }
+        if self.may_settle() && !self.feed.is_settled() {
+            // Check in this task, too, whether the wait for checkpoints is over. The task that appends may be waiting
+            // for a broker that refuses its entries.
+            self.feed.handle_time(Instant::now());
+        }
+        self.note_liveness();
+        self.filled.notify_one();
+    }
+}
