@@ -135,7 +135,7 @@ const PURE_FOLDER: &str = "This folder does no IO.";
 /// own.
 const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["clock.rs", "closed.rs", "id.rs", "message.rs", "observer", "send_error.rs", "system"],
-    &["budget.rs", "budget"],
+    &["budget"],
     &["stream"],
     &["output"],
     &["connection", "options"],

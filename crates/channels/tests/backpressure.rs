@@ -205,22 +205,48 @@ async fn a_short_budget_slows_only_the_clients_above_their_share() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_budget_ends_the_client_with_the_most_and_its_callback() {
+async fn large_pushes_wait_for_the_callbacks_of_earlier_ones() {
     let endpoint = start_with_budget(MB);
-    let largest = holding(&endpoint, "work:largest", 1, 3 * MB).await;
-    let others = [holding(&endpoint, "work:a", 1, 600 * KB).await, holding(&endpoint, "work:b", 1, 600 * KB).await];
-    assert_eq!(largest.socket().close_code(), Some(CloseCode::TRY_AGAIN_LATER));
-    for channel in &others {
+    let begun = Instant::now();
+    let mut channels = Vec::new();
+    for bytes in [3 * MB, 600 * KB, 600 * KB] {
+        channels.push(holding(&endpoint, "work:large", 1, bytes).await);
+    }
+    for channel in &channels {
         expect_all(channel, 1).await;
     }
-    assert_eq!(handled_until_end(&largest), None, "the callback had no grace period");
+    assert_eq!(begun.elapsed().as_secs(), 12, "one after another");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pushes_before_a_refused_one_are_still_handled() {
+    let endpoint = start_with_budget(MB);
+    let holder = join(&endpoint, "work:holder").await;
+    push_all(&holder, 1, 50_000, 700 * KB);
+    endpoint.run(sleep(SECOND)).await;
+    let refused = join(&endpoint, "work:refused").await;
+    push_all(&refused, 18, 1000, 0);
+    push_all(&refused, 1, 0, 700 * KB);
+    endpoint.run(sleep(30 * SECOND)).await;
+    assert_eq!(refused.socket().close_code(), Some(CloseCode::TRY_AGAIN_LATER));
+    assert_eq!(handled_until_end(&refused), Some(Vec::from_iter(0..18)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_callback_that_hangs_for_a_minute_is_ended_when_its_memory_is_needed() {
+    let endpoint = start_with_budget(MB);
+    let hanging = join(&endpoint, "work:hanging").await;
+    push_all(&hanging, 1, 3_600_000, 3 * MB);
+    refute_push!(hanging, "phx_error", within = 70 * SECOND);
+    assert_eq!(hanging.socket().close_code(), None);
+    expect_all(&holding(&endpoint, "work:next", 1, 600 * KB).await, 1).await;
+    assert_eq!(hanging.socket().close_code(), Some(CloseCode::TRY_AGAIN_LATER));
+    assert_eq!(handled_until_end(&hanging), None, "the callback had no grace period");
 }
 
 #[tokio::test(start_paused = true)]
 async fn pushes_that_outlive_their_connection_still_count() {
-    for (topic, rejoins, others, handled) in
-        [("work:kept", false, 1, Some(vec![0])), ("work:lost", false, 2, None), ("work:rejoined", true, 2, None)]
-    {
+    for (topic, rejoins) in [("work:kept", false), ("work:rejoined", true)] {
         let endpoint = start_with_budget(MB);
         let gone = holding(&endpoint, topic, 1, 3 * MB).await;
         if rejoins {
@@ -228,12 +254,9 @@ async fn pushes_that_outlive_their_connection_still_count() {
         }
         gone.socket().__memory_client().close(CloseCode::NORMAL, "");
         gone.socket().closed().await;
-        let mut channels = Vec::new();
-        for _ in 0..others {
-            channels.push(holding(&endpoint, "work:other", 1, 600 * KB).await);
-        }
-        endpoint.run(sleep(10 * SECOND)).await;
-        assert_eq!(handled_until_end(&gone), handled, "{topic}");
+        let other = holding(&endpoint, "work:other", 1, 600 * KB).await;
+        assert!(time_to_read(&other).await > 7 * SECOND, "{topic}: it waits for both callbacks");
+        assert_eq!(handled_until_end(&gone), Some(vec![0]), "{topic}");
     }
 }
 

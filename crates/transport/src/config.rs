@@ -4,21 +4,16 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::budget::Budgets;
+use crate::budget::{CONNECTION_BYTES, Newcomer, OutputBudget, ServerMemory};
 use crate::http::config::{Http2Config, IDLE_TIMEOUT};
 use crate::observer::redaction::Redaction;
 use crate::server::listener::Listener;
-use crate::system::memory_limit;
+use crate::system::{machine_memory, memory_limit};
 
 /// The maximum of [`Config::spin`].
 pub(crate) const MAX_SPIN: Duration = Duration::from_micros(50);
 
-/// The default of [`Config::memory_bytes`] if the process has no memory limit.
-const DEFAULT_MEMORY_BYTES: usize = 1 << 30;
-
-/// By default, each worker gets the memory for output divided by the number of workers, but the divisor is at most this
-/// number. A smaller share could not hold the 24 MiB that one connection may queue in a burst.
-const MAX_OUTPUT_SHARES: usize = 8;
+const DEFAULT_MAX_CONNECTIONS: usize = 1_000_000;
 
 /// The options of a server: its addresses, limits and timeouts. The defaults suit a public server.
 #[derive(Clone, Debug)]
@@ -42,7 +37,8 @@ pub struct Config {
     /// 128 KiB or more.
     pub threads: usize,
     /// The maximum number of open connections of all workers together. Further ones get a 503 response, or are closed
-    /// without a response if they use TLS. Default: 1,000,000.
+    /// without a response if they use TLS. Default: 1,000,000. A server with an HTTP API for its backend keeps a
+    /// reserve of connections for that API beyond this limit.
     pub max_connections: usize,
     /// The maximum number of open connections from one address (IPv6: from one /64). Further ones get a 429 response;
     /// if they use TLS, they are usually closed without a response. If a trusted proxy names the client's address, that
@@ -77,25 +73,30 @@ pub struct Config {
     /// The size of the operating system's send buffer for each TCP connection (SO_SNDBUF). The system treats it as a
     /// hint. Default: `None`, the system decides. It may then buffer megabytes for a peer that does not read.
     pub send_buffer_bytes: Option<usize>,
-    /// The memory that the process may use, in bytes. Default: the limit of its cgroup on Linux, or 1 GiB if it has
-    /// none. A quarter of it is the default for the [output](Self::output_budget_bytes) of all workers.
+    /// The memory that the process may use, in bytes. Default: the limit of its cgroup on Linux. If it has none: 1 GiB,
+    /// or the memory of a smaller machine.
     ///
-    /// Another quarter is the budget for input: messages that are arriving or wait to be handled, and the bodies that
-    /// mounts read. When that is exceeded, the server closes the connection that holds the most with 1013, or refuses
-    /// the request with [`BodyError::Busy`](crate::BodyError::Busy). The largest holder may exceed the budget while all
-    /// others fit into it. Up to 16 KiB for each connection do not count.
+    /// Connections, joins and presences may keep half of it. Beyond that, new clients get 503 with `Retry-After`. If
+    /// neither a cgroup nor the application has stated the memory, they may fill the machine instead.
+    ///
+    /// Of the memory that they leave, a quarter is for the [output](Self::output_budget_bytes), and a quarter for the
+    /// server's own queues. Another quarter is the budget for input: messages that are arriving or wait to be handled,
+    /// and the bodies that mounts read. A message above 64 KiB waits for about 10 s until its whole size fits. After
+    /// that, the server closes the connection with 1013, or refuses the request with
+    /// [`BodyError::Busy`](crate::BodyError::Busy). Up to 16 KiB for each connection do not count.
     pub memory_bytes: usize,
-    /// The memory for all output that waits for the peers of one worker, in bytes. Default: `None`, which divides a
+    /// The default of `memory_bytes`, unless a cgroup or [`with_memory_bytes`](Self::with_memory_bytes) has stated it.
+    assumed_memory_bytes: Option<usize>,
+    /// The memory for all output that waits for the peers of one worker, in bytes. Default: `None`, which divides the
     /// quarter of [`memory_bytes`](Self::memory_bytes) among the workers, but gives each at least an eighth of that
-    /// quarter. A message for many connections counts once. The copies that long polling makes count, too, and may take
-    /// half of the budgets of all workers.
+    /// quarter. A message for many connections counts once.
     ///
-    /// Beyond it the worker drops the connections whose peers have read nothing for the longest time, without a Close.
-    /// Their handlers get [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It never drops the only connection that
-    /// has output waiting.
+    /// Beyond it the worker drops connections without a Close: first those whose peers have stopped reading, then those
+    /// with the most output. It spares connections that take little of the budget. The handlers get
+    /// [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It never drops the only connection that has output waiting.
     pub output_budget_bytes: Option<usize>,
-    /// The maximum number of commands from other threads in one worker's inbox. Default: 1,048,576. Beyond it:
-    /// [`SendError::Busy`](crate::SendError::Busy).
+    /// The maximum number of commands from other threads in one worker's inbox. Default: 1,048,576. Beyond it, or
+    /// if their messages fill the [memory](Self::memory_bytes) for queues: [`SendError::Busy`](crate::SendError::Busy).
     pub max_inbox_commands: usize,
     /// How long a worker without work polls for new work before it sleeps. Default: zero, it sleeps at once. See
     /// [`with_spin`](Self::with_spin).
@@ -114,12 +115,14 @@ pub struct Config {
 
 impl Default for Config {
     fn default() -> Self {
+        let stated_bytes = memory_limit();
+        let assumed_bytes = machine_memory().unwrap_or(usize::MAX).min(ServerMemory::DEFAULT_BYTES);
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], 4000)),
             listeners: Vec::new(),
             shared_port: false,
             threads: std::thread::available_parallelism().map_or(1, usize::from),
-            max_connections: 1_000_000,
+            max_connections: DEFAULT_MAX_CONNECTIONS,
             max_connections_per_address: None,
             exempts_private_addresses: false,
             handshake_timeout: Duration::from_secs(10),
@@ -128,7 +131,8 @@ impl Default for Config {
             max_headers: 100,
             read_buffer_bytes: 512 << 10,
             send_buffer_bytes: None,
-            memory_bytes: memory_limit().unwrap_or(DEFAULT_MEMORY_BYTES),
+            memory_bytes: stated_bytes.unwrap_or(assumed_bytes),
+            assumed_memory_bytes: stated_bytes.is_none().then_some(assumed_bytes),
             output_budget_bytes: None,
             max_inbox_commands: 1 << 20,
             spin: Duration::ZERO,
@@ -157,8 +161,6 @@ impl Config {
         fn with_read_buffer_bytes(read_buffer_bytes: usize);
         /// Sets the size of the operating system's send buffer for each TCP connection; `None` lets the system decide.
         fn with_send_buffer_bytes(send_buffer_bytes: Option<usize>);
-        /// Sets the memory that the process may use, from which the budgets for input and output follow.
-        fn with_memory_bytes(memory_bytes: usize);
         /// Sets the memory for all output that waits for the peers of one worker.
         fn with_output_budget_bytes(output_budget_bytes: usize);
         /// Sets the maximum number of commands from other threads in one worker's inbox.
@@ -175,17 +177,40 @@ impl Config {
         fn with_redaction(redaction: Redaction);
     }
 
-    /// The budget for the output of each worker, in bytes.
-    pub(crate) fn worker_output_bytes(&self) -> usize {
-        self.output_budget_bytes.unwrap_or(self.memory_bytes / 4 / self.threads.clamp(1, MAX_OUTPUT_SHARES))
+    /// Sets the [memory](Self::memory_bytes) that the process may use, from which all large limits follow.
+    #[must_use]
+    pub fn with_memory_bytes(self, memory_bytes: usize) -> Self {
+        Self { memory_bytes, assumed_memory_bytes: None, ..self }
     }
 
-    /// Creates the memory limits that all workers share: for input, and for the copies of output that long polling
-    /// makes.
-    pub(crate) fn budgets(&self) -> Budgets {
-        let quarter = self.memory_bytes / 4;
-        let output_bytes = self.output_budget_bytes.map_or(quarter, |each| each.saturating_mul(self.threads.max(1)));
-        Budgets::new(quarter, output_bytes / 2)
+    fn has_stated_memory(&self) -> bool {
+        self.assumed_memory_bytes != Some(self.memory_bytes)
+    }
+
+    pub(crate) fn memory(&self) -> ServerMemory {
+        match self.has_stated_memory() {
+            true => ServerMemory::new(self.memory_bytes),
+            false => ServerMemory::on_machine(self.memory_bytes, machine_memory().unwrap_or(usize::MAX)),
+        }
+    }
+
+    pub(crate) fn output_budget(&self, memory: &ServerMemory) -> OutputBudget {
+        OutputBudget::new(memory, self.threads, self.output_budget_bytes)
+    }
+
+    /// Logs the server's `memory`, and the limits that do not fit into it.
+    pub(crate) fn report_memory(&self, memory: &ServerMemory) {
+        let is_stated = self.has_stated_memory();
+        let max_client_bytes = memory.max_client_bytes(Newcomer::Client);
+        let clients_mib = (is_stated || machine_memory().is_some()).then_some(max_client_bytes >> 20);
+        tracing::info!(assumed_mib = memory.assumed_bytes() >> 20, is_stated, clients_mib, "memory");
+        if ![DEFAULT_MAX_CONNECTIONS, usize::MAX].contains(&self.max_connections) {
+            let bytes = self.max_connections.saturating_mul(CONNECTION_BYTES);
+            ServerMemory::warn_unless_fits("max_connections", bytes, max_client_bytes);
+        }
+        let limit = if self.output_budget_bytes.is_some() { "output_budget_bytes" } else { "threads" };
+        let bytes = self.output_budget(memory).max_bytes().saturating_mul(self.threads);
+        ServerMemory::warn_unless_fits(limit, bytes, memory.max_client_bytes(Newcomer::Connection));
     }
 
     /// Adds an address to listen on. [`listen`](Self::listen) is then ignored.
@@ -221,13 +246,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_output_budget_follows_the_memory() {
-        for (memory_bytes, threads, mib) in
-            [(DEFAULT_MEMORY_BYTES, 1, 256), (DEFAULT_MEMORY_BYTES, 64, 32), (512 << 20, 2, 64), (512 << 20, 64, 16)]
-        {
-            let config = Config::default().with_memory_bytes(memory_bytes).with_threads(threads);
-            assert_eq!(config.worker_output_bytes(), mib << 20);
-            assert_eq!(config.with_output_budget_bytes(7).worker_output_bytes(), 7);
-        }
+    fn the_memory_is_stated_by_the_method_or_by_another_value_in_the_field() {
+        let assumed = Config { memory_bytes: 1 << 30, assumed_memory_bytes: Some(1 << 30), ..Config::default() };
+        assert!(!assumed.has_stated_memory());
+        assert!(assumed.clone().with_memory_bytes(1 << 30).has_stated_memory());
+        assert!(Config { memory_bytes: 1 << 29, ..assumed }.has_stated_memory());
     }
 }

@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-pub use crate::budget::Claim;
+pub use crate::budget::{Claim, ClientCharge, Newcomer, QueueAccount, QueueCharge, ServerMemory};
 pub use crate::http::endless::note_endless_wait;
+pub use crate::mount::refusal::refuse_for_now;
 pub use crate::observer::limits::{count_limit, note_limit};
 use crate::server::last_task::LastTask;
+pub use crate::stream::memory::SharedMessage;
 use crate::worker::held_output::Holds;
 use crate::worker::watchdog::WorkerActivity;
 use crate::{
     ConnectionHandle, Context, EncodedMessage, MemoryClient, Redaction, Request, SendError, Server, SocketOptions,
-    WorkerId, Workers,
+    Turn, WorkerId, Workers,
 };
 
 #[doc(hidden)]
@@ -66,10 +68,25 @@ impl ConnectionHandle {
 #[doc(hidden)]
 impl Workers {
     /// For long polling: counts the memory of `client` in the server's budgets. If the client holds too much, `end` is
-    /// called with the name of the limit, and must drop the client soon. Any thread may call `end`, even while it holds
-    /// a lock.
+    /// called with the name of the limit, and must free the client's messages at once.
     pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {
-        client.set_budgets(self.budgets().clone(), Arc::new(end));
+        client.count_memory(self.budgets().clients.clone(), Arc::new(end));
+    }
+
+    /// As [`run_in_order`](Self::run_in_order), for a job that holds messages of `bytes`. With `is_refusable` unset, a
+    /// full inbox accepts the job.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    #[inline]
+    pub fn deliver_in_order(
+        &self,
+        worker: WorkerId,
+        bytes: usize,
+        is_refusable: bool,
+        job: impl FnOnce(&mut Turn) + Send + 'static,
+    ) -> Result<(), SendError> {
+        self.inbox(worker).post_in_order(Box::new(job), bytes, is_refusable)
     }
 
     /// The time that a drain or shutdown still has; `None` if none has begun.
@@ -102,6 +119,12 @@ impl SocketOptions {
 
 #[doc(hidden)]
 impl Server {
+    /// The memory of the server, in which other crates count their queues and what their clients keep.
+    #[must_use]
+    pub fn memory(&self) -> &ServerMemory {
+        &self.memory
+    }
+
     /// Sets the task that a drain or shutdown runs after the workers have ended.
     pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
         self.last_task = LastTask::new(Box::pin(task));

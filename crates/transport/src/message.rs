@@ -38,6 +38,11 @@ const RSV1: u8 = 0x40;
 const INITIAL_FRAME_BYTES: usize = 128;
 
 impl EncodedMessage {
+    /// The memory of the message, divided by the number of its clones.
+    pub(crate) fn share_bytes(&self) -> usize {
+        (size_of::<EncodedFrames>() + self.frames.plain.len()) / Arc::strong_count(&self.frames)
+    }
+
     /// Encodes a text message.
     #[must_use]
     pub fn text(text: &str) -> Self {

@@ -1,11 +1,13 @@
-//! The server's budget for input. A server with 4 MiB of memory has 1 MiB for it.
+//! The server's budget for input. A server with 4 MiB of memory has 1 MiB for it, and admits large messages to
+//! three quarters of that.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
+use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
-use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
+use wingbeat_testkit::{PATIENCE, Peer, eventually};
 use wingbeat_transport::{
     BodyError, Cause, DeflateConfig, HttpAnswer, HttpMount, MemoryLimits, Message, MessageKind, Request, RequestBody,
     ResponseBody, Server, Upgrade, WebSocket, memory,
@@ -28,33 +30,52 @@ fn begin_upload(server: &TestServer, peer: &mut Peer, bytes: usize) -> u8 {
     last
 }
 
+/// Sends the beginning of a message that finds no memory, and returns its rest.
+fn begin_waiting(server: &TestServer, peer: &mut Peer, bytes: usize) -> Vec<u8> {
+    let mut frame = masked(FIN | BINARY, &vec![0; bytes]);
+    let rest = frame.split_off(40 * KB);
+    peer.write(&frame);
+    server.pause_clock().advance(Duration::ZERO);
+    rest
+}
+
 #[test]
-fn the_largest_unfinished_message_is_ended_and_the_others_finish() {
+fn a_begun_message_finishes_while_a_large_one_waits_and_a_small_one_passes() {
     let (open, events) = probe(silent);
     let server = TestServer::start(server().handler("/", options(), open));
-    let mut peers = [600, 900, 300, 200].map(|kb| (server.open("/"), kb * KB));
-    let last_bytes = peers.each_mut().map(|(peer, bytes)| begin_upload(&server, peer, *bytes));
-    assert_eq!(peers[1].0.recv_close(), 1013);
+    let [mut first, mut second, mut small] = [(); 3].map(|()| server.open("/"));
+    (0..3).for_each(|_| drop(events.opened()));
+    let last_byte = begin_upload(&server, &mut first, 750 * KB);
+    let rest = begin_waiting(&server, &mut second, 70 * KB);
+    second.write(&rest);
+    small.send_binary(&vec![0; 60 * KB]);
+    let expect = |kb| assert!(matches!(events.next(), Event::Binary(bytes) if bytes.len() == kb * KB));
+    expect(60);
+    first.write(&[last_byte]);
+    expect(750);
+    expect(70);
+}
+
+#[test]
+fn a_silent_sender_makes_way_for_one_that_waits() {
+    let (open, events) = probe(silent);
+    let server = TestServer::start(server().handler("/", options(), open));
+    let [mut silent, mut waiting] = [(); 2].map(|()| server.open("/"));
+    begin_upload(&server, &mut silent, 600 * KB);
+    let rest = begin_waiting(&server, &mut waiting, 700 * KB);
+    assert!(server.pause_clock().advance_until_input(&silent) < Duration::from_secs(7));
+    assert_eq!(silent.recv_close(), 1013);
     assert_eq!(events.until_closed().cause, Cause::TooBig);
-    // The peer that got the Close is still connected, but the server has freed its memory.
-    let mut late = server.open("/");
-    events.opened();
-    peers[0].0.write(&last_bytes[..1]);
-    assert!(matches!(events.next(), Event::Binary(bytes) if bytes.len() == 600 * KB));
-    late.send_binary(&vec![0; 1000 * KB]);
-    assert!(matches!(events.next(), Event::Binary(bytes) if bytes.len() == 1000 * KB));
-    for index in [2, 3] {
-        peers[index].0.write(&[last_bytes[index]]);
-        assert!(matches!(events.next(), Event::Binary(bytes) if bytes.len() == peers[index].1));
-    }
+    waiting.write(&rest);
+    assert!(matches!(events.next(), Event::Binary(bytes) if bytes.len() == 700 * KB));
 }
 
 #[test]
 fn a_message_counts_with_its_inflated_size_and_nothing_behind_it_is_delivered() {
     let (open, events) = probe(silent);
     let server = TestServer::start(server().handler("/", options().with_deflate(DeflateConfig::DEFAULT), open));
-    let mut uploads = [(); 2].map(|()| server.open("/"));
-    uploads.iter_mut().for_each(|peer| _ = begin_upload(&server, peer, 600 * KB));
+    let mut upload = server.open("/");
+    begin_upload(&server, &mut upload, 1000 * KB);
     let (mut peer, _) = Peer::open_deflating(server.addr(), "/", DeflateConfig::DEFAULT);
     let release = crate::support::hold(server.running().workers());
     peer.send_binary(&vec![0; 700 * KB]);
@@ -69,20 +90,20 @@ fn a_message_counts_with_its_inflated_size_and_nothing_behind_it_is_delivered() 
 fn fragments_of_unchecked_text_count() {
     let (open, _events) = probe(silent);
     let server = TestServer::start(server().handler("/", options().with_checked_text(false), open));
-    let mut peers = [2000, 600, 600].map(|kb| {
-        let mut peer = server.open("/");
-        peer.send_fragment(MessageKind::Text, &vec![b'x'; kb * KB], false);
-        peer
-    });
-    eventually("one is closed", || peers.iter().any(Peer::has_input));
-    assert_eq!(peers.iter_mut().find(|peer| peer.has_input()).map(Peer::recv_close), Some(1013));
+    let [mut silent, mut waiting] = [(); 2].map(|()| server.open("/"));
+    silent.send_fragment(MessageKind::Text, &vec![b'x'; 600 * KB], false);
+    eventually("the fragment is read", || server.running().stats().bytes_received > 600_000);
+    waiting.send_fragment(MessageKind::Text, &vec![b'x'; 70 * KB], false);
+    server.pause_clock().advance_until_input(&silent);
+    assert_eq!(silent.recv_close(), 1013);
 }
 
 #[test]
 fn messages_that_wait_for_a_loop_count() {
     let server = TestServer::start(server());
     let workers = server.running().workers();
-    let clients = [3000, 600, 600].map(|kb| {
+    let clock = server.pause_clock();
+    let clients = [3000, 600].map(|kb| {
         let handler = WebSocket::handler(async |socket| {
             let _socket = socket;
             std::future::pending::<()>().await;
@@ -91,11 +112,13 @@ fn messages_that_wait_for_a_loop_count() {
         let upgrade = Upgrade::without_handshake(Box::new(handler), Arc::new(options()));
         workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("space");
         client.send(Message::Binary(&vec![0; kb * KB])).expect("space");
-        let ping = client.ping().expect("open");
-        let _ = block_on(std::future::poll_fn(|cx| client.poll_pong(ping, cx)));
+        let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
+        eventually("the first is read", || kb == 600 || client.poll_ready(&mut cx).is_ready());
         client
     });
-    eventually("the largest is closed", || clients[0].closed().is_some_and(|close| close.code().value() == 1013));
+    let waited = clock.advance_until("the second is refused", || clients[1].closed().is_some());
+    assert!((10..17).contains(&waited.as_secs()), "{waited:?}");
+    assert_eq!(clients.map(|client| client.closed().map(|close| close.code().value())), [None, Some(1013)]);
 }
 
 /// A mount that sends each request body to the test. A body counts in the budget for as long as the test keeps it.
@@ -115,13 +138,21 @@ impl HttpMount for Uploads {
 fn bodies_count_until_they_are_dropped() {
     let (sender, results) = channel();
     let server = TestServer::start(server().http("/", Uploads(sender)));
-    let mut peer = server.connect();
-    let mut post = |bytes| {
-        peer.ask(&format!("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: {bytes}\r\n\r\n{}", "x".repeat(bytes)));
-        results.recv_timeout(PATIENCE).expect("a result")
+    let clock = server.pause_clock();
+    let post = |bytes| {
+        let mut peer = server.connect();
+        peer.write(
+            format!("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: {bytes}\r\n\r\n{}", "x".repeat(bytes)).as_bytes(),
+        );
+        peer
     };
-    let kept = [(); 4].map(|()| post(600 * KB));
-    assert!(matches!(kept, [Ok(_), Ok(_), _, Err(BodyError::Busy)]));
+    let next = || results.recv_timeout(PATIENCE).expect("a result");
+    let _first = post(750 * KB);
+    let kept = next();
+    assert!(clock.advance_until_input(&post(70 * KB)) >= Duration::from_secs(10));
+    assert!(matches!(next(), Err(BodyError::Busy)));
+    let _waiting = post(70 * KB);
+    clock.advance(Duration::from_secs(1));
     drop(kept);
-    assert_eq!(post(900 * KB).expect("space").len(), 900 * KB);
+    assert_eq!(next().expect("space").len(), 70 * KB);
 }

@@ -64,6 +64,14 @@ impl Assembler {
         self.payload.capacity()
     }
 
+    pub(crate) fn received_bytes(&self) -> usize {
+        self.payload.len()
+    }
+
+    pub(crate) fn is_in_last_frame(&self) -> bool {
+        self.frame.as_ref().is_some_and(|frame| frame.fin)
+    }
+
     /// The size that the message will have when its current frame is complete.
     pub(crate) fn announced_bytes(&self) -> usize {
         self.payload.len() + self.frame.as_ref().map_or(0, PartialFrame::remaining_bytes)

@@ -30,7 +30,7 @@ pub(crate) use options::KEY_VARIABLE;
 use pages::PageRequest;
 use request::{ApiMessage, InvalidField};
 use wingbeat_phoenix::events;
-use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
+use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, timeout};
 
 use crate::cluster::{AppendError, BatchMessage};
 use crate::handle::EndpointHandle;
@@ -141,6 +141,15 @@ impl HttpMount for ApiMount {
             telemetry::count_api_call(response.status());
             response
         })
+    }
+
+    fn turn_away(&self, _: &Request, refusal: http::Response<bytes::Bytes>) -> http::Response<ResponseBody> {
+        telemetry::count_api_call(refusal.status());
+        refusal.map(ResponseBody::new)
+    }
+
+    fn serves_backend(&self) -> bool {
+        true
     }
 }
 

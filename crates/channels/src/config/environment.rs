@@ -55,7 +55,7 @@ impl Config {
             config.transport.threads = threads.get();
         }
         if let Some(MemorySize::<{ 16 << 20 }>(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
-            config.transport.memory_bytes = bytes;
+            config.transport = config.transport.with_memory_bytes(bytes);
         }
         if let Some(MemorySize::<MIN_SHARED_LOG_BYTES>(bytes)) = read(&variable, "WINGBEAT_SHARED_LOG_SIZE")? {
             config = config.with_shared_log_bytes(bytes);

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use wingbeat_base::error_throttled;
 use wingbeat_phoenix::{Outgoing, Payload, Topic, events};
 use wingbeat_transport::EncodedMessage;
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::frames::BroadcastFrames;
 use super::interests::Interests;
@@ -55,6 +56,7 @@ pub(crate) struct BroadcastContext {
     pub(crate) serializers: Arc<Serializers>,
     pub(crate) interests: Arc<Interests>,
     pub(crate) telemetry: Arc<Telemetry>,
+    pub(crate) memory: ServerMemory,
 }
 
 impl BroadcastContext {

@@ -29,6 +29,10 @@ impl WorkerSet {
         Self(1 << (worker % u64::BITS as usize))
     }
 
+    pub(crate) fn count(self) -> usize {
+        self.0.count_ones() as usize
+    }
+
     pub(crate) fn contains(self, worker: usize) -> bool {
         self.0 & Self::of(worker).0 != 0
     }

@@ -97,12 +97,12 @@ impl Endpoint {
         let (tokens, secret) = tokens(config.secret_key_base);
         let faults = secret.map_err(Error::from).err().into_iter().collect();
         let telemetry = Telemetry::new(config.transport.redaction.clone());
+        let server = assets::mount(Server::new(config.transport));
         let shared = Arc::new(EndpointState {
             state: (),
-            handle: EndpointHandle::new(tokens, telemetry),
+            handle: EndpointHandle::new(tokens, telemetry, server.memory().clone()),
             rate_limits: config.rate_limits,
         });
-        let server = assets::mount(Server::new(config.transport));
         let (histories, intercepting) = (Vec::new(), Vec::new());
         Self {
             server,

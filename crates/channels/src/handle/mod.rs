@@ -13,6 +13,7 @@ use listing::SocketListers;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
 use tasks::EarlyTasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::{ConnectionId, Workers};
 
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
@@ -71,8 +72,8 @@ struct EndpointServices {
 }
 
 impl EndpointHandle {
-    pub(crate) fn new(tokens: Tokens, telemetry: Telemetry) -> Self {
-        let pubsub = Arc::new(PubSub::new(Arc::new(telemetry)));
+    pub(crate) fn new(tokens: Tokens, telemetry: Telemetry, memory: ServerMemory) -> Self {
+        let pubsub = Arc::new(PubSub::new(Arc::new(telemetry), memory));
         let presence = Arc::new(PresenceService::new(pubsub.clone()));
         let (online, listing, tasks) = Default::default();
         Self(Arc::new(EndpointServices { pubsub, presence, online, tokens, listing, tasks }))

@@ -1,14 +1,18 @@
 //! The responses: JSON with a status, readable by pages of any origin, and never cached. Clients read the status in the
 //! body, so the HTTP status is 200 even for most errors, as in Phoenix.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use std::ops::Range;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::{ACCESS_CONTROL_EXPOSE_HEADERS, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use serde::{Serialize, Serializer};
-use wingbeat_transport::{Message, OwnedMessage, ResponseBody};
+use wingbeat_transport::ResponseBody;
+use wingbeat_transport::hooks::ServerMemory;
 
+use super::encoder::{MessageEncoder, PIECE_BYTES};
+use super::session::PollSession;
 use crate::over_http::cors::{JSON, Response, bare};
 
 /// The field `status` in the JSON body of a long-poll response. Clients read it instead of the HTTP status.
@@ -43,39 +47,36 @@ pub(super) struct PollResponse<'a> {
     /// `_wingbeat_cursor` get this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cursor: Option<u64>,
-    pub(super) messages: PolledMessages<'a>,
+    /// Empty here; [`respond_with`](Self::respond_with) writes the messages between its brackets.
+    pub(super) messages: [(); 0],
     pub(super) status: PollStatus,
     pub(super) token: &'a str,
-}
-
-/// The messages of a response, as a JSON array. Text messages are strings. Binary messages are `{"binary": "<base64>"}`
-/// if `marks_bytes` is set. Otherwise they are strings of base64, for clients that decode every string that does not
-/// begin like JSON.
-pub(super) struct PolledMessages<'a> {
-    pub(super) messages: &'a [OwnedMessage],
-    pub(super) marks_bytes: bool,
-}
-
-impl Serialize for PolledMessages<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        #[serde(untagged)]
-        enum JsonMessage<'a> {
-            Text(&'a str),
-            Plain(String),
-            Marked { binary: String },
-        }
-        serializer.collect_seq(self.messages.iter().map(|message| match message.as_message() {
-            Message::Text(text) => JsonMessage::Text(text),
-            Message::Binary(bytes) if self.marks_bytes => JsonMessage::Marked { binary: STANDARD.encode(bytes) },
-            Message::Binary(bytes) => JsonMessage::Plain(STANDARD.encode(bytes)),
-        }))
-    }
 }
 
 impl PollResponse<'_> {
     pub(super) fn respond(&self) -> Response {
         json(self)
+    }
+
+    /// The response with the session's messages of these `numbers`, of which there must be at least one. It is cut off
+    /// if the session drops them meanwhile.
+    pub(super) fn respond_with(&self, session: Arc<PollSession>, mut numbers: Range<u64>) -> Response {
+        let mut piece = serde_json::to_vec(self).expect("strings and numbers are JSON");
+        let end = piece.split_off(piece.iter().position(|byte| *byte == b']').expect("the end of the messages"));
+        let mut encoder = MessageEncoder::new(self.binary.is_some() || self.cursor.is_none());
+        // A comma follows each message but the last.
+        let sizes = numbers.clone().filter_map(|number| session.with_message(number, |it| encoder.measure(it) + 1));
+        let bytes = piece.len() + sizes.sum::<usize>() - 1 + end.len();
+        with_json(ResponseBody::in_pieces(bytes, move || {
+            while piece.len() < PIECE_BYTES && !numbers.is_empty() {
+                if session.with_message(numbers.start, |message| encoder.encode(message, &mut piece))? {
+                    numbers.start += 1;
+                    piece.extend_from_slice(if numbers.is_empty() { &end } else { b"," });
+                }
+            }
+            session.note_progress();
+            Some(std::mem::take(&mut piece).into())
+        }))
     }
 }
 
@@ -91,6 +92,14 @@ pub(super) fn status(status: PollStatus) -> Response {
 /// A response with an HTTP error and an empty body.
 pub(super) fn failed(status: StatusCode) -> Response {
     bare(status, ResponseBody::default())
+}
+
+/// The response to a POST that the server has no memory for.
+pub(super) fn busy() -> Response {
+    let mut response = failed(StatusCode::SERVICE_UNAVAILABLE);
+    response.headers_mut().insert(RETRY_AFTER, ServerMemory::RETRY_AFTER.as_secs().into());
+    response.headers_mut().append(ACCESS_CONTROL_EXPOSE_HEADERS, RETRY_AFTER.into());
+    response
 }
 
 /// Refuses a session with the status and header fields of `refusal`, the response that a WebSocket would get. Phoenix
@@ -125,8 +134,11 @@ pub(super) fn not_base64() -> Response {
 }
 
 fn json(body: &impl Serialize) -> Response {
-    let body = serde_json::to_vec(body).expect("strings and numbers are JSON");
-    let mut response = bare(StatusCode::OK, ResponseBody::new(body));
+    with_json(ResponseBody::new(serde_json::to_vec(body).expect("strings and numbers are JSON")))
+}
+
+fn with_json(body: ResponseBody) -> Response {
+    let mut response = bare(StatusCode::OK, body);
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     response
 }

@@ -12,6 +12,7 @@
 
 mod answer;
 mod batch;
+mod encoder;
 mod handler;
 mod intake;
 mod options;
@@ -30,7 +31,7 @@ use tracing::{Instrument as _, Span};
 use wingbeat_transport::hooks::note_limit;
 use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, refuse};
 
-use self::answer::{PollResponse, PollStatus, PolledMessages};
+use self::answer::{PollResponse, PollStatus};
 use self::batch::FrameError;
 pub(crate) use self::handler::SessionHandler;
 pub use self::options::LongPollOptions;
@@ -123,7 +124,7 @@ impl PollMountState {
         };
         let was_ending = session.intake.has_ended();
         let batch = session.poll(counted, self.options.window).await;
-        let is_empty = batch.messages.is_empty();
+        let is_empty = batch.numbers.is_empty();
         // A POST reports the end of a session before the worker has closed the connection. A poll in between gets the
         // same answer as a later one.
         if was_ending && is_empty && self.find(&request, &params).is_none() {
@@ -132,19 +133,22 @@ impl PollMountState {
         let binary = params.get(BINARY).filter(|form| *form == OBJECT);
         let polled = PollResponse {
             binary,
-            cursor: counted.map(|_| batch.cursor),
-            messages: PolledMessages { messages: &batch.messages, marks_bytes: binary.is_some() || counted.is_none() },
+            cursor: counted.map(|_| batch.numbers.end),
+            messages: [],
             status: if is_empty { PollStatus::Nothing } else { PollStatus::Ok },
             token: &token,
         };
-        let response = polled.respond().map(|body| session.count_response(body));
+        if is_empty {
+            return polled.respond();
+        }
+        let response = polled.respond_with(session.clone(), batch.numbers.clone());
         session.handle_response(response.body().size_hint().lower());
-        if is_empty || counted.is_some() {
+        if counted.is_some() {
             return response;
         }
         // A client that sends no `_wingbeat_cursor` never confirms messages, so they count as received when the
         // response has been written.
-        response.map(|body| body.on_taken(move || session.acknowledge(batch.cursor)))
+        response.map(|body| body.on_taken(move || session.acknowledge(&batch)))
     }
 
     /// Opens a session for a client that has none.
@@ -162,9 +166,8 @@ impl PollMountState {
             Err(refusal) => return answer::refused(refusal),
         };
         let token = self.sessions.token(&self.tokens, id, self.options.max_age);
-        let messages = PolledMessages { messages: &[], marks_bytes: true };
         let cursor = is_counted.then_some(0);
-        PollResponse { binary: None, cursor, messages, status: PollStatus::Gone, token: &token }.respond()
+        PollResponse { binary: None, cursor, messages: [], status: PollStatus::Gone, token: &token }.respond()
     }
 
     async fn accept(&self, request: &Request, params: Params) -> Result<PollSessionId, http::Response<Bytes>> {
@@ -196,10 +199,10 @@ impl PollMountState {
         body: RequestBody,
         begun_at: Instant,
     ) -> Response {
-        let body = body.with_max_pause(self.options.body_timeout);
+        let body = body.with_max_pause(self.options.body_timeout).with_copy();
         let body = match body.read(self.options.max_body_bytes, self.options.max_body_time()).await {
             Ok(body) => body,
-            Err(BodyError::Busy) => return answer::failed(StatusCode::SERVICE_UNAVAILABLE),
+            Err(BodyError::Busy) => return answer::busy(),
             Err(error) => {
                 tracing::debug!(%error, "cannot read the body of a request");
                 if matches!(error, BodyError::TooLarge(_) | BodyError::TooSlow) {

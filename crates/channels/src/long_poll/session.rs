@@ -10,16 +10,16 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http_body::Body as _;
 use parking_lot::Mutex;
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
-use wingbeat_transport::hooks::Claim;
-use wingbeat_transport::{MemoryClient, Message, OwnedMessage, ResponseBody, SendError, timeout};
+use wingbeat_transport::hooks::SharedMessage;
+use wingbeat_transport::{MemoryClient, Message, SendError, timeout};
 
 use super::answer::PollStatus;
 use super::intake::Intake;
@@ -54,60 +54,43 @@ struct PollDelivery {
     /// The number of messages that were sent in responses so far.
     cursor: u64,
     /// The messages that were sent in responses, but that the client may not have received yet.
-    unacknowledged: VecDeque<OwnedMessage>,
+    unacknowledged: VecDeque<SharedMessage>,
     bytes: usize,
 }
 
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
 pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 
-/// Exists while a poll request is open. Dropping it tells the connection that the client no longer polls, so this also
-/// happens if the client cancels the request.
-struct OpenPoll<'a> {
-    session: &'a PollSession,
+/// The result of a poll.
+pub(super) struct PollBatch {
+    /// The session's messages are numbered from 0. The end of this range is the client's next cursor.
+    pub(super) numbers: Range<u64>,
     poll: u64,
 }
 
-impl Drop for OpenPoll<'_> {
-    fn drop(&mut self) {
-        let delivery = self.session.delivery.lock();
-        if delivery.poll == self.poll {
-            self.session.client.set_polling(false);
-        }
-    }
-}
-
-/// The result of a poll.
-pub(super) struct PollBatch {
-    pub(super) messages: Vec<OwnedMessage>,
-    pub(super) cursor: u64,
-}
-
 impl PollDelivery {
+    /// The number of messages that the client has received.
+    fn acknowledged(&self) -> u64 {
+        self.cursor - self.unacknowledged.len() as u64
+    }
+
     /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
-    fn acknowledge(&mut self, cursor: u64) {
-        while self.cursor - (self.unacknowledged.len() as u64) < cursor
-            && let Some(message) = self.unacknowledged.pop_front()
-        {
-            self.bytes -= message.as_message().as_bytes().len();
-        }
+    fn acknowledge(&mut self, cursor: u64, client: &MemoryClient) {
+        let count = cursor.min(self.cursor).saturating_sub(self.acknowledged()) as usize;
+        client.release(self.unacknowledged.drain(..count).inspect(|message| self.bytes -= message.bytes()));
         if self.unacknowledged.is_empty() {
             self.unacknowledged = VecDeque::new();
         }
     }
 
-    fn push(&mut self, message: OwnedMessage) {
-        self.bytes += message.as_message().as_bytes().len();
+    fn push(&mut self, message: SharedMessage) {
+        self.bytes += message.bytes();
         self.cursor += 1;
         self.unacknowledged.push_back(message);
     }
 
     fn has_space(&self) -> bool {
         self.bytes < MAX_BATCH_BYTES && self.unacknowledged.len() < MAX_BATCH_MESSAGES
-    }
-
-    fn batch(&self) -> PollBatch {
-        PollBatch { messages: self.unacknowledged.iter().cloned().collect(), cursor: self.cursor }
     }
 }
 
@@ -130,15 +113,11 @@ impl PollSession {
         let (poll, old_cursor) = {
             let mut delivery = self.delivery.lock();
             if let Some(cursor) = cursor {
-                delivery.acknowledge(cursor);
-                self.client.set_kept_bytes(delivery.bytes);
+                delivery.acknowledge(cursor, &self.client);
             }
             delivery.poll += 1;
-            self.client.set_polling(true);
-            let acknowledged = delivery.cursor - delivery.unacknowledged.len() as u64;
-            (delivery.poll, cursor.map_or(acknowledged, |cursor| cursor.min(delivery.cursor)))
+            (delivery.poll, cursor.map_or(delivery.acknowledged(), |cursor| cursor.min(delivery.cursor)))
         };
-        let _open = OpenPoll { session: self, poll };
         // A poll shows that the client is alive, both when it begins and when it ends. So at both times, a Ping
         // restarts the connection's idle timeout.
         let _ = self.client.ping();
@@ -147,7 +126,7 @@ impl PollSession {
         let _ = self.client.ping();
         // An empty result has the count of messages that the client had confirmed when this poll began. Another poll
         // may have got new messages meanwhile, and the current cursor would make the client confirm them unseen.
-        batch.ok().flatten().unwrap_or(PollBatch { messages: Vec::new(), cursor: old_cursor })
+        batch.ok().flatten().unwrap_or(PollBatch { numbers: old_cursor..old_cursor, poll })
     }
 
     fn poll_batch(&self, poll: u64, cx: &mut Context<'_>) -> Poll<Option<PollBatch>> {
@@ -156,18 +135,18 @@ impl PollSession {
             return Poll::Ready(None);
         }
         while delivery.has_space()
-            && let Some(message) = self.client.try_recv()
+            && let Some(message) = self.client.take_shared()
         {
             delivery.push(message);
         }
         if delivery.unacknowledged.is_empty() {
-            match self.client.poll_recv(cx) {
+            match self.client.poll_shared(cx) {
                 Poll::Ready(Some(message)) => delivery.push(message),
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending => return Poll::Pending,
             }
         }
-        Poll::Ready(Some(delivery.batch()))
+        Poll::Ready(Some(PollBatch { numbers: delivery.acknowledged()..delivery.cursor, poll }))
     }
 
     /// Keeps the session open while the client receives a response of this size, because the client polls again only
@@ -178,20 +157,23 @@ impl PollSession {
         }
     }
 
-    /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
-    pub(super) fn acknowledge(&self, cursor: u64) {
+    /// Drops the messages of a response that was written, unless the response to a newer poll has them, too.
+    pub(super) fn acknowledge(&self, batch: &PollBatch) {
         let mut delivery = self.delivery.lock();
-        delivery.acknowledge(cursor);
-        self.client.set_kept_bytes(delivery.bytes);
+        if delivery.poll == batch.poll {
+            delivery.acknowledge(batch.numbers.end, &self.client);
+        }
     }
 
-    /// Makes a large response count towards the server's memory budget for output.
-    pub(super) fn count_response(&self, body: ResponseBody) -> ResponseBody {
-        let is_large = body.size_hint().lower() > Claim::UNCOUNTED_BYTES as u64;
-        match is_large.then(|| self.client.claim_output()).flatten() {
-            Some(claim) => body.with_claim(claim),
-            None => body,
-        }
+    /// Calls `read` with the message of this number; `None` if the session has dropped that message.
+    pub(super) fn with_message<R>(&self, number: u64, read: impl FnOnce(&SharedMessage) -> R) -> Option<R> {
+        let delivery = self.delivery.lock();
+        delivery.unacknowledged.get(number.checked_sub(delivery.acknowledged())? as usize).map(read)
+    }
+
+    /// Records that the client has read a piece of a response.
+    pub(super) fn note_progress(&self) {
+        self.client.note_progress();
     }
 
     /// Frees the messages of a session that was removed from the table. Running requests may still hold the session;
@@ -200,8 +182,7 @@ impl PollSession {
         self.intake.close();
         let mut delivery = self.delivery.lock();
         self.client.abort();
-        let cursor = delivery.cursor;
-        delivery.acknowledge(cursor);
+        delivery.acknowledge(u64::MAX, &self.client);
         delivery.poll += 1;
     }
 
@@ -302,9 +283,9 @@ mod tests {
     }
 
     async fn poll(session: &PollSession, cursor: Option<u64>) -> (Vec<String>, u64) {
-        let PollBatch { messages, cursor } = session.poll(cursor, WINDOW).await;
-        let text = |message: OwnedMessage| String::from_utf8(message.as_message().as_bytes().to_vec()).expect("text");
-        (messages.into_iter().map(text).collect(), cursor)
+        let PollBatch { numbers, .. } = session.poll(cursor, WINDOW).await;
+        let text = |message: &SharedMessage| String::from_utf8(message.beginning().as_bytes().to_vec()).expect("text");
+        (numbers.clone().map(|number| session.with_message(number, text).expect("it is kept")).collect(), numbers.end)
     }
 
     /// Passes a POST with one message to the session, and returns the status of its response.
@@ -338,7 +319,9 @@ mod tests {
         // messages again, and a new one.
         send_texts(&mut stream, &["c"]).await;
         assert_eq!(poll(&session, None).await, expected(&["a", "b", "c"], 3));
-        session.acknowledge(3);
+        session.acknowledge(&PollBatch { numbers: 0..2, poll: 1 });
+        assert!(session.with_message(0, |_| ()).is_some(), "the second response still needs it");
+        session.acknowledge(&PollBatch { numbers: 0..3, poll: 2 });
         let begun = Instant::now();
         assert_eq!(poll(&session, None).await, expected(&[], 3));
         assert_eq!(begun.elapsed(), WINDOW, "there is nothing to say");
@@ -394,7 +377,7 @@ mod tests {
         drop(stream);
         assert!(!session.is_over(), "something is to be told");
         assert_eq!(poll(&session, None).await, expected(&["last"], 1));
-        session.acknowledge(1);
+        session.acknowledge(&PollBatch { numbers: 0..1, poll: 1 });
         assert!(session.is_over());
         let begun = Instant::now();
         assert_eq!(poll(&session, None).await, expected(&[], 1));

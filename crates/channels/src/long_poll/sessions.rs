@@ -86,13 +86,15 @@ impl PollSessions {
         let AcceptedHandler { handler, options, hooks, serializer } = opened;
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
-        let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
-        let end = move |limit| Self::end_for_budget(&sessions, id, limit, &runtime);
-        request.workers.count_memory_of(&client, end);
-        let mut owned = PollSession::new(client, serializer);
-        *owned.name =
-            ClientName { peer: PeerIp::new(request.peer_addr), socket_id: handler.socket_id().map(Into::into) };
-        let owned = Arc::new(owned);
+        let owned = Arc::new_cyclic(|session| {
+            let session = session.clone();
+            let sessions = Arc::downgrade(self);
+            request.workers.count_memory_of(&client, move |limit| Self::end_for_budget(&sessions, id, &session, limit));
+            let mut owned = PollSession::new(client, serializer);
+            *owned.name =
+                ClientName { peer: PeerIp::new(request.peer_addr), socket_id: handler.socket_id().map(Into::into) };
+            owned
+        });
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
         // The session is now in the table. Dropping the `SessionHandler` that is created below removes it again, also
@@ -128,17 +130,13 @@ impl PollSessions {
         });
     }
 
-    /// Removes a session with all its messages, because a memory budget of the server is used up. The removal runs in a
-    /// task, because the caller may hold a lock of the session.
-    fn end_for_budget(sessions: &Weak<Self>, id: PollSessionId, limit: &'static str, runtime: &Handle) {
-        let Some(sessions) = sessions.upgrade() else { return };
-        runtime.spawn(async move {
-            let session = sessions.shard(id).remove(&id);
-            if let Some(session) = session {
-                client_span(session.name.peer, session.name.socket_id.as_deref()).in_scope(|| note_limit(limit, None));
-                session.abort();
-            }
-        });
+    /// Removes a session with all its messages, because a memory budget of the server is used up. The session may
+    /// have left the table before, while a response that nobody reads still holds it.
+    fn end_for_budget(sessions: &Weak<Self>, id: PollSessionId, session: &Weak<PollSession>, limit: &'static str) {
+        let Some(session) = session.upgrade() else { return };
+        sessions.upgrade().inspect(|sessions| sessions.remove(id));
+        client_span(session.name.peer, session.name.socket_id.as_deref()).in_scope(|| note_limit(limit, None));
+        session.abort();
     }
 
     pub(super) fn remove(&self, id: PollSessionId) {

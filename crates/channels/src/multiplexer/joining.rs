@@ -10,7 +10,9 @@ use std::task::Poll;
 
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, shorten};
 use wingbeat_transport as transport;
+use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 
+use super::membership::WAITING_JOIN_BYTES;
 use super::open_socket::OpenSocket;
 use super::recovery::RecoveryRequest;
 use super::slots::{JoinRef, Joining, SlotStage, Subscribing, TaskActivity};
@@ -30,7 +32,7 @@ const _: () = assert!(MAX_NAME_BYTES < crate::online::CLAIMED_TOPIC_BYTES, "no c
 /// The reason for refusing a join whose topic or join_ref [is too long](is_too_long).
 pub(super) const TOO_LONG: &str = "topic or join_ref too long";
 
-/// The reason for refusing a join if the broker refuses the subscription to its topic.
+/// The reason for refusing a join if the broker refuses the subscription to its topic, or if the memory is full.
 const UNAVAILABLE: &str = "unavailable";
 
 /// The reason for refusing a join whose callback has panicked, or whose reply cannot be encoded.
@@ -60,6 +62,8 @@ enum JoinHalt {
     Unmatched,
     /// The client gets an error with this reason.
     Refused(Cow<'static, str>),
+    /// The server has no memory for another channel.
+    Full,
     /// The client was logged out or kicked, or has expired.
     LostRight(&'static Reason),
     /// The join waits in a task, for the broker or for the `join` callback. It continues when that task has ended.
@@ -83,6 +87,12 @@ impl OpenSocket<'_> {
         let message = attempt.message;
         let (name, entry) = self.find_route(message)?;
         self.check_limits(name, message)?;
+        // A join that replaces another needs no more memory, and one that has waited for the broker is admitted already.
+        let is_new = attempt.replaces.is_none() && attempt.confirmed.is_none();
+        if is_new && !self.pubsub().memory().has_space_for(Newcomer::Join) {
+            self.client.note_limit("memory", Some(name));
+            return Err(JoinHalt::Full);
+        }
         let topic = self.scope(name, entry, message);
         let lost = self.lost_right(Some(&topic)).or_else(|| self.take_late_kick(&topic));
         lost.map_or(Ok(()), |reason| Err(JoinHalt::LostRight(reason)))?;
@@ -178,6 +188,11 @@ impl OpenSocket<'_> {
         match self.begin_join(&mut attempt, cx) {
             Ok(()) | Err(JoinHalt::Waits) => {}
             Err(JoinHalt::LostRight(reason)) => self.refuse_removed(message, reason, cx),
+            Err(JoinHalt::Full) => {
+                let refusal = Refusal::unavailable(UNAVAILABLE).with_retry_after(ServerMemory::RETRY_AFTER);
+                let status = if self.client.is_sse() { "503" } else { "error" };
+                self.reply(&message.join_ref, message, status, refusal.payload(), cx);
+            }
             Err(JoinHalt::Unmatched) => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
             Err(JoinHalt::Refused(reason)) => self.refuse(&message.join_ref, message, &reason, cx),
         }
@@ -392,6 +407,11 @@ impl OpenSocket<'_> {
         bytes: usize,
     ) {
         let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
+        let charge = self.pubsub().memory().charge(WAITING_JOIN_BYTES + 3 * topic.len());
+        let waiting = Box::pin(async move {
+            let _charge = charge;
+            waiting.await
+        });
         let mut busy = self.continue_as_task(topic, instance, activity, waiting, limit);
         busy.callback_bytes = bytes;
         self.slots.push(topic.clone(), SlotStage::Busy(busy));

@@ -5,11 +5,23 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::recovery::HistoryChannel;
-use super::slots::{ActiveJoin, Joining};
+use super::slots::{ActiveJoin, JoinRef, Joining};
 use crate::delivery::{Interest, Member, MemberId, TopicBroker as _};
 use crate::worker::Deliveries;
 
+/// The memory of a joined channel besides its names and the application's state, roughly.
+const JOIN_BYTES: usize = 512;
+
+/// The memory of a join that waits in a task, besides its message, roughly.
+pub(super) const WAITING_JOIN_BYTES: usize = 2048;
+
 impl OpenSocket<'_> {
+    /// What a joined channel counts in the server's memory. An adapter keeps further copies of the topic.
+    pub(super) fn join_bytes(&self, topic: &str, join_ref: &JoinRef) -> usize {
+        let topics = if self.pubsub().cluster().is_some() { 3 } else { 1 };
+        JOIN_BYTES + topics * topic.len() + join_ref.stamp().as_ref().as_json().len()
+    }
+
     /// Registers this worker for the broadcasts of `topic`. Call this before the `join` callback, so that a broadcast
     /// made during the callback is queued for this worker and reaches the new member.
     pub(super) fn add_interest(&self, topic: &str) -> Interest {
@@ -35,6 +47,7 @@ impl OpenSocket<'_> {
             None => deliveries.add_member(topic, member, interest),
         };
         at_broker.keep();
+        self.pubsub().memory().keep(self.join_bytes(topic, &join_ref));
         deliveries.send_backlog(topic, id, index, cx.turn());
         ActiveJoin { join_ref, instance, member_index: Some(index) }
     }
@@ -50,6 +63,7 @@ impl OpenSocket<'_> {
         let Some(member_index) = join.member_index else { return };
         let id = MemberId { connection: self.client.connection.id(), instance: join.instance };
         Deliveries::of(cx.turn()).remove_member(topic, id, member_index);
+        self.pubsub().memory().release(self.join_bytes(topic, &join.join_ref));
         if let Some(cluster) = self.pubsub().cluster() {
             cluster.unsubscribe(topic);
         }

@@ -297,7 +297,9 @@ impl OpenSocket<'_> {
             (_, true) => Reason::Inactive,
             _ => Reason::Closed,
         };
-        let has_misbehaved = matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig);
+        // If the server has only had no memory for a new message, the earlier ones are still handled.
+        let is_refused = closed.sent == Some(CloseCode::TRY_AGAIN_LATER) && !cx.claim_input().is_ended();
+        let has_misbehaved = matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig) && !is_refused;
         let queued = if has_misbehaved || self.client.is_logged_out() {
             QueuedWorkPolicy::Drop
         } else {

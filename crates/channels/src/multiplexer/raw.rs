@@ -36,6 +36,7 @@ impl OpenSocket<'_> {
                 let member_index = Some(deliveries.add_member(&topic, member, interest));
                 at_broker.keep();
                 let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
+                self.pubsub().memory().keep(self.join_bytes(&topic, &join_ref));
                 self.slots.push(topic, SlotStage::Raw(ActiveJoin { join_ref, instance, member_index }, raw));
             }
             Ok(None) => {}

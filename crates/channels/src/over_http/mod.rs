@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use wingbeat_transport::hooks::refuse_for_now;
 use wingbeat_transport::{OpenError, Request, WorkerId, refuse, timeout};
 
 pub(crate) use self::opener::{AcceptedHandler, OpenFuture, Opener, SocketHooks};
@@ -29,9 +30,12 @@ pub(crate) async fn accept(
 
 /// The response for a client whose connection the server cannot open.
 pub(crate) fn not_opened(error: OpenError) -> Response<Bytes> {
-    let is_too_many = error == OpenError::TooMany;
-    let status = if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE };
-    refuse(status, &error.to_string())
+    let why = error.to_string();
+    match error {
+        OpenError::TooMany => refuse(StatusCode::TOO_MANY_REQUESTS, &why),
+        OpenError::Full => refuse_for_now(&why),
+        _ => refuse(StatusCode::SERVICE_UNAVAILABLE, &why),
+    }
 }
 
 /// Spreads connections evenly over the workers.

@@ -23,6 +23,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_transport::hooks::ServerMemory;
 use wingbeat_transport::{WorkerId, Workers};
 
 pub(crate) use self::batch::{BatchAttempt, BatchError};
@@ -61,9 +62,13 @@ pub(crate) struct PubSub {
 }
 
 impl PubSub {
-    pub(crate) fn new(telemetry: Arc<Telemetry>) -> Self {
-        let local =
-            LocalDelivery::new(BroadcastContext { serializers: Arc::default(), interests: Arc::default(), telemetry });
+    pub(crate) fn new(telemetry: Arc<Telemetry>, memory: ServerMemory) -> Self {
+        let local = LocalDelivery::new(BroadcastContext {
+            serializers: Arc::default(),
+            interests: Arc::default(),
+            telemetry,
+            memory,
+        });
         Self {
             local: Arc::new(local),
             cluster: OnceLock::new(),
@@ -73,6 +78,10 @@ impl PubSub {
             name: OnceLock::new(),
             has_warned_of_size: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn memory(&self) -> &ServerMemory {
+        &self.local.context.memory
     }
 
     /// # Panics

@@ -3,9 +3,10 @@
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::EncodedMessage;
+use wingbeat_transport::hooks::QueueCharge;
 
 use super::recipient::{Recipient, RecipientEnding};
 use crate::delivery::{Broadcast, MemberId, WorkerSet};
@@ -52,6 +53,21 @@ pub(super) enum WorkerEvent {
     Count(mpsc::UnboundedSender<Vec<(Topic, usize, usize)>>),
 }
 
+impl WorkerEvent {
+    /// The memory of the event's broadcasts, which are not encoded yet. Removals and the messages of histories count in
+    /// queues of their own.
+    #[inline]
+    pub(super) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Broadcast(one) | Self::BatchPart(one) | Self::Change(one) | Self::Push(_, one) => {
+                one.memory_bytes() - one.len()
+            }
+            Self::Inbound(all) => all.iter().map(|(_, broadcast)| broadcast.memory_bytes() - broadcast.len()).sum(),
+            _ => 0,
+        }
+    }
+}
+
 /// A removal on its way to the workers.
 pub(super) struct PostedRemoval {
     pub(super) broadcast: Broadcast,
@@ -60,7 +76,7 @@ pub(super) struct PostedRemoval {
     /// When the node has learnt of the removal, as [`Removals::note`](super::Removals::note) has returned it.
     pub(super) time: u64,
     /// Counts the event against the memory limit for waiting removals, until the event is dropped.
-    pub(super) _bytes: OwnedSemaphorePermit,
+    pub(super) _bytes: QueueCharge,
 }
 
 /// Each worker has a queue of numbered items, such as the messages of histories. This is the number of the last item

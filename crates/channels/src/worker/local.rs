@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::Semaphore;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
+use wingbeat_transport::hooks::QueueAccount;
 use wingbeat_transport::{EncodedMessage, SendError, Workers};
 
 use super::event::{PostedRemoval, WorkerEvent};
@@ -12,9 +12,6 @@ use super::post::Poster;
 use super::removals::{Missed, Removal, Removals};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
-
-/// The memory for removals that wait in the inboxes of workers, in bytes.
-const MAX_POSTED_REMOVAL_BYTES: usize = 128 << 20;
 
 /// The approximate memory of a waiting removal, without its text, in bytes.
 const REMOVAL_OVERHEAD_BYTES: usize = 512;
@@ -26,13 +23,14 @@ pub(crate) struct LocalDelivery {
     pub(crate) subscribers: Arc<Subscribers>,
     pub(crate) context: Arc<BroadcastContext>,
     pub(crate) removals: Arc<Removals>,
-    removal_bytes: Arc<Semaphore>,
+    /// The removals that wait in the inboxes of workers. They have their own account, so that a full inbox takes them.
+    removal_bytes: Arc<QueueAccount>,
 }
 
 impl LocalDelivery {
     pub(crate) fn new(context: BroadcastContext) -> Self {
         let (context, removals) = (Arc::new(context), Arc::new(Removals::new()));
-        let removal_bytes = Arc::new(Semaphore::new(MAX_POSTED_REMOVAL_BYTES));
+        let removal_bytes = Arc::new(context.memory.queue());
         Self { poster: OnceLock::new(), subscribers: Arc::default(), context, removals, removal_bytes }
     }
 
@@ -92,8 +90,7 @@ impl LocalDelivery {
     #[cold]
     fn post_removal(&self, removal: Removal, broadcast: &Broadcast) -> Result<(), SendError> {
         let time = self.removals.note(&removal);
-        let bytes = u32::try_from(broadcast.len() + REMOVAL_OVERHEAD_BYTES).unwrap_or(u32::MAX);
-        let Ok(bytes) = self.removal_bytes.clone().try_acquire_many_owned(bytes) else {
+        let Some(bytes) = self.removal_bytes.try_charge(broadcast.len() + REMOVAL_OVERHEAD_BYTES) else {
             warn_throttled!("too many logouts and kicks wait for a worker: all users of this node must log in again");
             self.removals.note_missed(Missed::Removals);
             return Err(SendError::Busy);

@@ -75,13 +75,17 @@ fn rule(event: &WorkerEvent) -> (EventOrder, WhenInboxFull) {
 /// Posts `event` by its [`rule`]. Use [`Poster::post`] for an event that later messages of histories must not overtake.
 #[inline]
 pub(super) fn event(workers: &Workers, worker: WorkerId, event: WorkerEvent) -> Result<(), SendError> {
+    shared_event(workers, worker, event, 1)
+}
+
+/// As [`event`], if this many `receivers` get the event. Each inbox counts only its part of the event's memory.
+#[inline]
+fn shared_event(workers: &Workers, worker: WorkerId, event: WorkerEvent, receivers: usize) -> Result<(), SendError> {
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
     match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
-        (EventOrder::BehindInbox, WhenInboxFull::Refuse) => workers.run_in_order(worker, job(event)),
-        // `run_in_order` finds the inbox full only if the sender is outside the worker's callbacks. For such a sender,
-        // `run_always` also appends to the end of the inbox, so the order is kept.
-        (EventOrder::BehindInbox, WhenInboxFull::Accept) => {
-            workers.run_in_order(worker, job(event.clone())).or_else(|_| workers.run_always(worker, job(event)))
+        (EventOrder::BehindInbox, when_full) => {
+            let is_refusable = matches!(when_full, WhenInboxFull::Refuse);
+            workers.deliver_in_order(worker, event.memory_bytes() / receivers, is_refusable, job(event))
         }
         (EventOrder::Next, WhenInboxFull::Refuse) => workers.run(worker, job(event)),
         (EventOrder::Next, WhenInboxFull::Accept) => workers.run_always(worker, job(event)),
@@ -128,7 +132,12 @@ impl Poster {
     /// Posts any event except `WorkerEvent::History`, which [`post_history`](Self::post_history) posts.
     #[inline]
     pub(super) fn post(&self, worker: WorkerId, posted: WorkerEvent) -> Result<(), SendError> {
-        event(&self.workers, worker, posted)?;
+        self.post_shared(worker, posted, 1)
+    }
+
+    #[inline]
+    fn post_shared(&self, worker: WorkerId, posted: WorkerEvent, receivers: usize) -> Result<(), SendError> {
+        shared_event(&self.workers, worker, posted, receivers)?;
         // Count the event only after posting it. A thread that reads the new count then posts its
         // `WorkerEvent::History` behind this event.
         if let Some(histories) = self.histories.get(worker.index()) {
@@ -140,7 +149,7 @@ impl Poster {
     /// Posts an event to each worker in `to`.
     #[inline]
     pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> WorkerEvent) -> Result<(), SendError> {
-        self.for_each(to, |worker| self.post(worker, event()))
+        self.for_each(to, |worker| self.post_shared(worker, event(), to.count()))
     }
 
     /// Makes the workers deliver the messages that are in their queues of `feed` now.

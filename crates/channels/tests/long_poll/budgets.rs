@@ -1,6 +1,5 @@
 //! Tests that long-poll sessions count towards the memory budgets. A server with 8 MiB of memory has 2 MiB for input,
-//! and 1 MiB for the copies of messages that sessions keep for their responses. Large messages wait while these copies
-//! take more than 256 KiB.
+//! and 2 MiB for output.
 
 use super::*;
 
@@ -32,18 +31,30 @@ fn all_sessions_get_a_broadcast_whose_copies_would_exceed_the_budget() {
 }
 
 #[test]
-fn a_session_that_keeps_its_copy_while_others_wait_is_ended() {
-    let (server, clock, pollers) = joined(1);
-    broadcast(&server, &clock, 300_000);
-    // For a client that sends a cursor, the session keeps its copy of the message until the next poll.
-    assert_eq!(pollers[0].poll_with("&_wingbeat_cursor=1").messages().len(), 1);
-    let reader = Poller::open(server.running.local_addr(), SOCKET);
-    reader.join("room:a");
-    broadcast(&server, &clock, 300_000);
-    let poll = reader.hold();
-    assert_eq!(finish_after(LongPollOptions::new().window, &clock, poll).status(), 204);
-    assert_eq!(reader.poll().messages().len(), 1);
-    assert_eq!(pollers[0].poll().status(), 410);
+fn slow_clients_share_a_broadcast_and_keep_their_sessions() {
+    let (server, clock, pollers) = joined(20);
+    broadcast(&server, &clock, 400_000);
+    // For a client that sends a cursor, the session keeps the message until the next poll.
+    pollers.iter().for_each(|poller| assert!(poller.poll_with("&_wingbeat_cursor=1").messages()[0].len() > 400_000));
+    clock.advance(Duration::from_secs(14));
+    broadcast(&server, &clock, 20_000);
+    pollers.iter().for_each(|poller| assert!(poller.poll_with("&_wingbeat_cursor=2").messages()[0].len() > 20_000));
+}
+
+#[test]
+fn a_full_budget_ends_the_session_that_has_stopped_and_spares_those_that_share() {
+    let (server, clock, pollers) = joined(20);
+    broadcast(&server, &clock, 100_000);
+    let [stopped, reader] = ["room:stopped", "room:reader"].map(|topic| {
+        clock.advance(Duration::from_secs(6));
+        let poller = Poller::open(server.running.local_addr(), SOCKET);
+        poller.join(topic);
+        server.handle.broadcast(topic, "news", json!({ "x": "x".repeat(1_000_000) })).expect("space");
+        clock.advance(Duration::ZERO);
+        poller
+    });
+    assert_eq!(stopped.poll().status(), 410);
+    assert!(pollers.iter().chain([&reader]).all(|poller| poller.poll().messages().len() == 1));
 }
 
 #[test]
@@ -74,15 +85,15 @@ fn all_sessions_get_a_burst_of_small_messages_whose_copies_would_exceed_the_budg
 }
 
 #[test]
-fn the_largest_unfinished_post_gets_503() {
-    let (_server, _clock, pollers) = joined(4);
-    let post =
-        |poller: &Poller, bytes: usize| poller.hold_post(&format!("content-length: {bytes}"), &" ".repeat(bytes - 1));
-    let mut largest = post(&pollers[0], 3_000_000);
-    // The server may read the bodies in any order. These three exceed the budget by one byte, so none of them is ended
-    // while the first is still smaller.
-    let _others = [1, 2, 3].map(|index| post(&pollers[index], (2 << 20) / 3 + 1));
+fn a_post_that_has_stopped_gets_503_when_another_needs_its_memory() {
+    let (_server, clock, pollers) = joined(2);
+    let stopped = pollers[0].hold_post("content-length: 1000000", " ");
+    clock.advance(Duration::ZERO);
+    let heartbeat = json!([null, "1", "phoenix", "heartbeat", { "x": "x".repeat(70_000) }]).to_string();
+    let waiting = pollers[1].hold_post(&format!("content-length: {}", heartbeat.len()), &heartbeat);
+    (0..12).for_each(|_| clock.advance(Duration::from_millis(510)));
     let mut status = [0; 12];
-    largest.read_exact(&mut status).expect("a response");
+    (&stopped).read_exact(&mut status).expect("a response");
     assert_eq!(&status, b"HTTP/1.1 503");
+    assert_eq!(finish(waiting).status(), 200);
 }

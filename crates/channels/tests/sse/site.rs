@@ -149,6 +149,7 @@ impl Socket for User {
     type State = App;
 
     fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Member>("ticks").with_when_slow(wingbeat_channels::WhenSlow::DropOldest);
         routes.channel::<Member>("*");
     }
 

@@ -74,6 +74,19 @@ fn streams_that_are_not_read_share_a_large_broadcast_and_do_not_delay_another() 
 }
 
 #[test]
+fn a_fast_client_misses_nothing_of_a_burst_that_a_slow_one_may_miss() {
+    for way in [Way::Http11, Way::Http2] {
+        let (site, _clock) = start(way);
+        let mut reader = site.follow("topic=ticks");
+        let handle = site.handle.clone();
+        let burst =
+            move |_: &mut _| (0..3000).for_each(|n| handle.broadcast("ticks", "said", json!({ "n": n })).unwrap());
+        site.running.workers().run_everywhere(burst).unwrap();
+        (0..3000).for_each(|n| assert_eq!(reader.next().payload["n"], n, "{way:?}"));
+    }
+}
+
+#[test]
 fn a_client_that_reads_steadily_gets_messages_that_take_long() {
     let site = Site::start();
     let clock = Clock::pause(site.running.workers());

@@ -1,83 +1,182 @@
-use std::task::Wake;
+//! The rules of the budget for input. It has 16 MB, of which large messages may take 12.
 
-use futures_util::FutureExt as _;
+use std::sync::Arc;
+use std::time::Duration;
 
+use MessageState::{Admitted, Complete, Refused, Waiting};
+
+use super::ledger::{InputUsage, MAX_HOLD};
 use super::*;
 
-fn claims<const N: usize>(budget: &Arc<Budget>, sizes: [usize; N]) -> [Claim; N] {
-    sizes.map(|bytes| {
-        let mut claim = budget.add_holder(|| ());
-        claim.set(bytes);
-        claim
-    })
+const KB: usize = 1000;
+const MB: usize = 1000 * KB;
+const SECOND: Duration = Duration::from_secs(1);
+
+fn budget() -> Arc<InputBudget> {
+    InputBudgets::new(&ServerMemory::new(64 * MB)).clients
 }
 
-fn are_ended<const N: usize>(claims: &[Claim; N]) -> [bool; N] {
-    claims.each_ref().map(|claim| claim.ended().now_or_never().is_some())
+/// A connection that sends one message.
+struct Upload {
+    claim: Claim,
+    message: ArrivingMessage,
+    /// `None` if the message comes in fragments.
+    announced_bytes: Option<usize>,
+    sent_bytes: usize,
 }
 
-#[derive(Default)]
-struct Wakes(AtomicUsize);
+impl Upload {
+    fn begin(budget: &Arc<InputBudget>, announced_bytes: impl Into<Option<usize>>) -> Self {
+        let claim = budget.add_holder(|| ());
+        let message = ArrivingMessage::new(&claim, 1);
+        let mut upload = Self { claim, message, announced_bytes: announced_bytes.into(), sent_bytes: 0 };
+        upload.send(20 * KB);
+        upload
+    }
 
-impl Wake for Wakes {
-    fn wake(self: Arc<Self>) {
-        self.0.fetch_add(1, Ordering::Relaxed);
+    fn send(&mut self, bytes: usize) -> MessageState {
+        self.sent_bytes = self.announced_bytes.unwrap_or(usize::MAX).min(self.sent_bytes + bytes);
+        self.message.handle_progress(MessageProgress {
+            buffer_bytes: self.sent_bytes,
+            announced_bytes: self.announced_bytes.unwrap_or(self.sent_bytes),
+            max_bytes: self.announced_bytes.unwrap_or(10 * MB),
+        })
+    }
+
+    fn state(&mut self) -> MessageState {
+        self.send(0)
+    }
+
+    /// Sends at this rate for `time`, as far as the server reads.
+    fn run(&mut self, time: Duration, bytes_per_second: usize, is_paused: bool) -> MessageState {
+        for _ in 0..time.as_millis() / ArrivingMessage::CHECK_INTERVAL.as_millis() {
+            if self.state() == Admitted {
+                self.send(bytes_per_second / 2);
+            }
+            self.message.check(self.sent_bytes, is_paused, MAX_WAIT);
+        }
+        self.state()
+    }
+
+    /// Passes the message to a callback, which keeps the claim.
+    fn deliver(mut self, bytes: usize) -> Claim {
+        assert_eq!(self.message.complete(bytes, false), Complete);
+        assert!(self.claim.set(bytes + 200));
+        self.claim
+    }
+}
+
+fn states<const N: usize>(uploads: &mut [Upload; N]) -> [MessageState; N] {
+    uploads.each_mut().map(Upload::state)
+}
+
+#[test]
+fn large_messages_are_admitted_in_their_order_and_small_ones_at_once() {
+    let budget = budget();
+    let first = Upload::begin(&budget, 8 * MB);
+    let mut later = [8 * MB, MB, 60 * KB, 4 * MB].map(|bytes| Upload::begin(&budget, bytes));
+    assert_eq!(states(&mut later), [Waiting, Waiting, Admitted, Waiting]);
+    let callback = first.deliver(8 * MB);
+    assert_eq!(later[0].state(), Waiting, "the callback still holds the memory");
+    drop(callback);
+    assert_eq!(states(&mut later), [Admitted, Admitted, Admitted, Waiting]);
+}
+
+#[test]
+fn a_message_that_is_larger_than_the_budget_gets_through_and_leaves_space_for_small_ones() {
+    let budget = budget();
+    let mut uploads = [30 * MB, 60 * KB, MB].map(|bytes| Upload::begin(&budget, bytes));
+    assert_eq!(states(&mut uploads), [Admitted, Admitted, Waiting]);
+}
+
+#[test]
+fn the_waiting_messages_are_limited_in_number_and_in_time() {
+    let budget = budget();
+    let mut uploads = [(); 63].map(|()| Upload::begin(&budget, 10 * MB));
+    assert_eq!(states(&mut uploads)[60..], [Waiting, Waiting, Refused]);
+    assert_eq!([9, 1].map(|seconds| uploads[2].run(seconds * SECOND, 0, false)), [Waiting, Refused]);
+    assert_eq!([14, 1].map(|seconds| uploads[1].run(seconds * SECOND, 0, false)), [Waiting, Refused]);
+}
+
+#[test]
+fn a_slow_sender_loses_its_reservation_only_while_others_wait() {
+    let budget = budget();
+    let [mut slow, mut steady, mut paused] = [(); 3].map(|()| Upload::begin(&budget, 3900 * KB));
+    let mut small = Upload::begin(&budget, 60 * KB);
+    assert_eq!(slow.run(60 * SECOND, KB, false), Admitted);
+    let mut waiting = Upload::begin(&budget, MB);
+    assert_eq!(steady.run(60 * SECOND, 16 * KB, false), Admitted);
+    assert_eq!(paused.run(60 * SECOND, 0, true), Admitted);
+    assert_eq!(small.run(60 * SECOND, 0, false), Admitted);
+    assert_eq!(slow.run(5 * SECOND, 14 * KB, false), Refused);
+    drop(slow);
+    assert_eq!(waiting.state(), Admitted);
+}
+
+#[test]
+fn the_oldest_message_of_unknown_size_may_always_finish() {
+    let budget = budget();
+    let mut uploads = [(); 5].map(|()| Upload::begin(&budget, None));
+    assert!(uploads.iter_mut().all(|upload| upload.send(2 * MB) == Admitted));
+    assert_eq!(uploads[1].send(MB), Waiting);
+    assert!((0..7).all(|_| uploads[0].send(MB) == Admitted));
+}
+
+#[test]
+fn ten_times_as_many_senders_who_retry_finish_nearly_as_much() {
+    for (bytes, is_announced, fitting) in [(3 * MB, true, 4), (3 * MB, false, 2), (MB, false, 5), (60 * KB, true, 260)]
+    {
+        let [usual, crowded] = [fitting, 10 * fitting].map(|senders| {
+            let budget = budget();
+            let mut uploads: Vec<Option<Upload>> = (0..senders).map(|_| None).collect();
+            let mut finished = 0;
+            for _ in 0..if bytes < MB { 20 } else { 500 } {
+                for place in &mut uploads {
+                    let upload = place.get_or_insert_with(|| Upload::begin(&budget, is_announced.then_some(bytes)));
+                    let state = upload.run(SECOND / 2, bytes.min(1250 * KB) / 5, false);
+                    finished += usize::from(upload.sent_bytes >= bytes);
+                    place.take_if(|upload| state == Refused || upload.sent_bytes >= bytes);
+                    assert!(budget.used_bytes() <= 19 * MB);
+                }
+            }
+            drop(uploads);
+            let ledger = budget.ledger.lock();
+            assert_eq!((ledger.sum, ledger.accounts.len()), (InputUsage::default(), 0));
+            finished
+        });
+        assert!(usual > 0 && crowded * 10 >= usual * 8, "{bytes} bytes, {is_announced}: {crowded} of {usual}");
     }
 }
 
 #[test]
-fn the_largest_holder_is_ended_and_among_equals_the_latest() {
-    let budget = || Budget::new(100, 50);
-    assert_eq!(are_ended(&claims(&budget(), [40, 50, 40, 20])), [false; 4], "all but the largest fit");
-    assert_eq!(are_ended(&claims(&budget(), [40, 50, 40, 20, 1])), [false, true, false, false, false]);
-    assert_eq!(are_ended(&claims(&budget(), [50, 50, 50, 50])), [false, false, false, true]);
-    assert_eq!(are_ended(&claims(&budget(), [1000, 10])), [false; 2], "one message may have any size");
-}
-
-#[test]
-fn the_claims_of_a_holder_add_up_and_leave_nothing_behind() {
-    let budget = Budget::new(100, 50);
-    let all = claims(&budget, [30, 45, 45]);
-    let mut more = all[0].sibling();
-    assert!(more.set(30));
-    let last = claims(&budget, [20]);
-    assert_eq!(are_ended(&all), [true, false, false]);
-    assert!(!more.set(1), "an ended holder stays ended");
-    drop((all, more, last));
-    let ledger = budget.ledger.lock();
-    assert_eq!([ledger.accounts.len(), ledger.holders, ledger.used_bytes, ledger.ended_bytes], [0; 4]);
-}
-
-#[test]
-fn while_ended_holders_keep_much_memory_large_newcomers_are_refused() {
-    // Each new client takes less memory than all earlier ones. If the budget did not refuse the new clients, it would
-    // end one earlier client for each of them.
-    let all = claims(&Budget::new(1000, 500), std::array::from_fn::<_, 30, _>(|n| 200 - n));
-    let admitted = are_ended(&all).iter().rposition(|is_ended| !is_ended);
-    assert_eq!(admitted, Some(7), "two are replaced, and then a quarter of the budget is outstanding");
-    assert!(all[0].holder.budget.add_holder(|| ()).set(20), "a small one is admitted");
+fn an_overflow_refuses_waiting_messages_and_then_ends_the_longest_queue_but_no_admitted_message() {
+    let budget = budget();
+    let photo = Upload::begin(&budget, 10 * MB).deliver(10 * MB);
+    let mut waiting = Upload::begin(&budget, 10 * MB);
+    let mut queues = [(); 2].map(|()| budget.add_holder(|| ()));
+    assert!(queues[0].set(4 * MB) && queues[1].set(1990 * KB));
+    assert_eq!((waiting.state(), queues[0].is_ended()), (Refused, false));
+    assert!(queues[1].set(3 * MB));
+    assert!(queues[0].is_ended() && !photo.is_ended());
 }
 
 #[test]
 fn only_large_holders_of_a_short_budget_are_above_their_share() {
-    let budget = Budget::new(100, 50);
-    let [large, small] = claims(&budget, [40, 10]);
-    assert!(!large.is_above_share());
-    let _third = claims(&budget, [1]);
-    assert!(large.is_above_share() && !small.is_above_share());
+    let budget = budget();
+    let [mut large, mut small] = [(); 2].map(|()| budget.add_holder(|| ()));
+    assert!(large.set(7 * MB) && small.set(MB) && !large.is_above_share());
+    assert!(small.set(2 * MB) && large.is_above_share() && !small.is_above_share());
+    assert!(large.set(13 * MB) && small.is_above_share(), "the last eighth is for nobody's queue");
 }
 
 #[tokio::test(start_paused = true)]
-async fn holders_wait_in_order_and_end_those_that_free_nothing() {
-    let budget = Budget::new(200, 50);
-    let (mut holding, waiting) = (claims(&budget, [30, 30]), claims(&budget, [0, 0]));
-    let wakes = [(); 2].map(|()| Arc::new(Wakes::default()));
-    let may_grow = |n: usize, bytes| waiting[n].may_grow(bytes, &wakes[n].clone().into());
-    assert_eq!([may_grow(0, 25), may_grow(0, 30), may_grow(1, 30)], [true, false, false]);
-    tokio::time::advance(MAX_STALL).await;
-    holding[0].set(29);
-    assert!(!may_grow(1, 30));
-    assert_eq!(are_ended(&holding), [false, true]);
-    holding[1].set(0);
-    assert_eq!(wakes.each_ref().map(|wakes| wakes.0.load(Ordering::Relaxed)), [1, 0]);
+async fn a_callback_that_finishes_nothing_for_a_minute_makes_way() {
+    let budget = budget();
+    let callbacks = [5 * MB, 6 * MB].map(|bytes| Upload::begin(&budget, bytes).deliver(bytes));
+    let mut waiting = Upload::begin(&budget, 4 * MB);
+    for (time, expected) in [(MAX_HOLD - SECOND, [false, false]), (SECOND, [false, true])] {
+        tokio::time::advance(time).await;
+        waiting.run(SECOND, 0, false);
+        assert_eq!(callbacks.each_ref().map(Claim::is_ended), expected);
+    }
 }

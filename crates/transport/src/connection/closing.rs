@@ -29,6 +29,7 @@ impl Connection {
         (self.left_over, self.rest) = (false, Vec::new());
         if let Some(rare) = &mut self.rare {
             rare.gathered = Vec::new();
+            rare.arrival = None;
             rare.input.iter_mut().for_each(|claim| _ = claim.set(0));
         }
     }
@@ -78,7 +79,7 @@ impl ConnectionMut<'_> {
         self.read_again();
     }
 
-    /// Sends a Close because the connection holds too much of the input budget, and delivers nothing more.
+    /// Sends a Close because the budget for input has no memory for the connection, and delivers nothing more.
     pub(crate) fn close_for_input(&mut self) {
         self.close(Cause::TooBig, CloseCode::TRY_AGAIN_LATER, "no memory for your messages");
         self.connection.discard_input();

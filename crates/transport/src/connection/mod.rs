@@ -27,6 +27,7 @@ use tokio::sync::oneshot;
 use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{self as websocket, CloseCode, Role};
 
+use crate::budget::MessageState;
 use crate::closed::Cause;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::deflate_pools::PoolId;
@@ -253,16 +254,18 @@ impl Connection {
     }
 
     /// Whether to read from the peer although much output is queued. Long polling needs this, because a client's POST
-    /// cannot wait until that output is sent.
+    /// cannot wait until that output is sent. So does a large message that was admitted, because others may wait for
+    /// its memory.
     #[cold]
     fn must_read(&self) -> bool {
-        self.options.reads_during_bursts && self.output.burst().is_some()
+        self.arrival().is_some_and(|message| message.is_large() && message.state() == MessageState::Admitted)
+            || self.options.reads_during_bursts && self.output.burst().is_some()
             || self.stream.transfer().is_some_and(|transfer| transfer.has_urgent_input)
     }
 
     /// Whether the peer may have sent input that the server has not handled, because reading is paused.
     pub(crate) fn is_kept_waiting(&self) -> bool {
-        self.paused && (self.readable || self.left_over)
+        (self.paused || self.waits_for_memory()) && (self.readable || self.left_over)
     }
 
     /// The client's address: the one from a trusted proxy, else that of the socket's peer.

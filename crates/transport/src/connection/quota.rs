@@ -11,6 +11,9 @@ use parking_lot::{Mutex, MutexGuard};
 use wingbeat_base::LogThrottle;
 use wingbeat_base::address::{is_private, key_of};
 
+use crate::budget::{Newcomer, ServerMemory};
+use crate::observer::limits::note_limit;
+
 /// The number of maps that count connections by address. Each map has its own lock, so workers seldom wait for each
 /// other.
 const SHARDS: usize = 16;
@@ -21,6 +24,7 @@ const SHARDS: usize = 16;
 pub(crate) struct ConnectionQuota {
     taken: Arc<AtomicUsize>,
     most: usize,
+    memory: ServerMemory,
     /// The group of all connections whose address is not counted.
     uncounted: Arc<PermitGroup>,
     addresses: Option<Arc<Addresses>>,
@@ -62,8 +66,18 @@ struct AddressCount {
 }
 
 impl ConnectionQuota {
+    /// A quota whose connections count in no server's memory.
     pub(crate) fn new(most: usize, most_per_address: Option<usize>, exempts_private: bool) -> Self {
-        let taken: Arc<AtomicUsize> = Arc::default();
+        Self::within(ServerMemory::new(usize::MAX), most, most_per_address, exempts_private)
+    }
+
+    pub(crate) fn within(
+        memory: ServerMemory,
+        most: usize,
+        most_per_address: Option<usize>,
+        exempts_private: bool,
+    ) -> Self {
+        let taken = memory.connections();
         let uncounted = Arc::new(PermitGroup { taken: taken.clone(), address: None });
         let addresses = most_per_address.map(|most| Addresses {
             most,
@@ -71,7 +85,25 @@ impl ConnectionQuota {
             hasher: RandomState::new(),
             shards: std::array::from_fn(|_| Mutex::default()),
         });
-        Self { taken, most, uncounted, addresses: addresses.map(Arc::new), log: Arc::default() }
+        Self { taken, most, memory, uncounted, addresses: addresses.map(Arc::new), log: Arc::default() }
+    }
+
+    pub(crate) fn memory(&self) -> &ServerMemory {
+        &self.memory
+    }
+
+    /// Whether the server has the memory for `newcomer`. A refusal is logged.
+    pub(crate) fn admits(&self, newcomer: Newcomer) -> bool {
+        let has_space = self.memory.has_space_for(newcomer);
+        if !has_space {
+            note_limit("memory", None);
+        }
+        has_space
+    }
+
+    /// Whether `permit` is of this quota.
+    pub(crate) fn has_issued(&self, permit: &ConnectionPermit) -> bool {
+        Arc::ptr_eq(&permit.0.taken, &self.taken)
     }
 
     /// The number of permits in use.
@@ -84,6 +116,7 @@ impl ConnectionQuota {
     pub(crate) fn is_nearly_used_up(&self, permit: &ConnectionPermit, descriptors: usize) -> bool {
         let is_near = |taken, most: usize| taken > most - most.div_ceil(4);
         is_near(self.taken(), self.most.min(descriptors))
+            || is_near(self.memory.client_bytes(), self.memory.max_client_bytes(Newcomer::Client))
             || permit.0.address.as_ref().is_some_and(|(addresses, key)| {
                 addresses.shard(*key).get(key).is_some_and(|counted| is_near(counted.connections, addresses.most))
             })
@@ -114,7 +147,7 @@ impl ConnectionQuota {
     /// change the permit.
     pub(crate) fn assign(&self, permit: &mut ConnectionPermit, address: IpAddr) -> bool {
         let Some(addresses) = &self.addresses else { return true };
-        if addresses.exempts_private && is_private(address) {
+        if addresses.exempts_private && is_private(address) || !self.has_issued(permit) {
             return true;
         }
         let key = key_of(address);

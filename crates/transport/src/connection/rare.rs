@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use crate::budget::Claim;
+use crate::budget::{ArrivingMessage, Claim, MessageState};
 use crate::connection::Connection;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::fragments::UnfinishedMessage;
@@ -21,6 +21,10 @@ pub(crate) struct RareConnectionState {
     /// Counts the connection's buffered input in the server's memory budget. It stays `Some` without buffered input
     /// while the handler has a [`Claim`] for this connection, so that the budget counts both as one client.
     pub(crate) input: Option<Claim>,
+    /// The reservation for the message that is arriving. `input` is `Some` as long as this is.
+    pub(crate) arrival: Option<Box<ArrivingMessage>>,
+    /// When the worker next checks the wait or the pace of `arrival`.
+    pub(crate) check_at: Tick,
     /// How much the peer may still send.
     pub(crate) meter: Option<RateMeter>,
     /// The number of dropped messages.
@@ -63,12 +67,13 @@ impl RareConnectionState {
             && self.request.is_none()
     }
 
-    /// The earliest of three times: the next Ping, the timeout of an incomplete message, and the end of a pause for the
-    /// rate limit.
+    /// The earliest of four times: the next Ping, the timeout and the next check of an incomplete message, and the end
+    /// of a pause for the rate limit.
     pub(crate) fn next_timer(&self) -> Tick {
         let ping_at = self.keep_alive.as_ref().map_or(NEVER, |keep_alive| keep_alive.ping_at);
         let read_at = self.meter.as_ref().and_then(|meter| meter.paused_until);
-        ping_at.min(self.message_by.unwrap_or(NEVER)).min(read_at.unwrap_or(NEVER))
+        let check_at = if self.arrival.is_some() { self.check_at } else { NEVER };
+        ping_at.min(check_at).min(self.message_by.unwrap_or(NEVER)).min(read_at.unwrap_or(NEVER))
     }
 }
 
@@ -82,6 +87,17 @@ impl Connection {
         if self.rare.as_ref().is_some_and(|rare| rare.is_empty()) {
             self.rare = None;
         }
+    }
+
+    #[inline]
+    pub(crate) fn arrival(&self) -> Option<&ArrivingMessage> {
+        self.rare.as_ref()?.arrival.as_deref()
+    }
+
+    /// Whether the server reads nothing until the budget admits the arriving message.
+    #[inline]
+    pub(crate) fn waits_for_memory(&self) -> bool {
+        self.arrival().is_some_and(|message| message.state() == MessageState::Waiting)
     }
 
     pub(crate) fn keep_alive(&self) -> Option<&KeepAliveState> {

@@ -45,7 +45,9 @@ impl ConnectionMut<'_> {
         // The worker reads connections that have sent little so far before all others, and without a time limit. So
         // limit this read, in case the peer has begun an upload that would delay the other connections.
         let most = if connection.volume == InputVolume::Small { most.min(FIRST_READ_BYTES) } else { most };
-        let most = most.min(space.len());
+        // A message that has to wait for memory keeps what was read of it, so read little while that may happen.
+        let is_careful = most > SMALL_READ_BYTES && self.turn.input_budget.is_short();
+        let most = if is_careful { SMALL_READ_BYTES } else { most }.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
         connection.read_doublings += u8::from(input.count == allowed);
         Ok(input)

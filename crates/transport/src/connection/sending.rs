@@ -2,11 +2,13 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{Message, Opcode, encode_server_frame, encode_server_header};
 
+use crate::connection::deadlines::ticks;
 use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 use crate::message::{EncodedMessage, with_prefix};
 use crate::output::SHARED_FROM_BYTES;
@@ -19,6 +21,9 @@ pub(crate) const MAX_CONTROL_BYTES: usize = 125;
 
 /// Payloads of at least this size are usually not copied into the cork, the turn's shared write buffer.
 const LARGE_BYTES: usize = 64 << 10;
+
+/// How long a stream without a kernel's buffer may refuse output before its peer counts as slow.
+const BURST_TIME: Duration = Duration::from_secs(1);
 
 /// Where the frames of a broadcast are in the cork, the turn's shared write buffer; `None` until a frame is copied
 /// there. The ranges are valid only until the cork is cleared, so do not keep them beyond one broadcast.
@@ -160,22 +165,20 @@ impl ConnectionMut<'_> {
         if self.connection.is_streaming {
             return self.hold_back(frame, sender);
         }
+        if self.connection.output.is_blocked && self.buffer_burst(frame, sender, corked) {
+            return Ok(());
+        }
         self.make_space(frame.len(), sender)?;
         let is_blocked = self.connection.output.is_blocked;
         let is_droppable = sender.may_drop(self.connection);
         let shared_from_bytes = match sender {
             _ if is_blocked && is_droppable => 0,
+            _ if self.connection.stream.is_long_poll() => SHARED_FROM_BYTES,
             SenderKind::Handler | SenderKind::Other if !is_blocked && !is_droppable => LARGE_BYTES,
             _ => SHARED_FROM_BYTES,
         };
         if frame.len() < shared_from_bytes {
-            let cork = &mut self.turn.cork;
-            let range = corked.get_or_insert_with(|| {
-                let start = cork.len() as u32;
-                cork.extend_from_slice(frame);
-                start..cork.len() as u32
-            });
-            self.connection.output.push_corked(range.clone(), 1);
+            self.cork_frame(frame, 1, corked);
         } else {
             let policy = sender.policy(self.connection);
             self.connection.output.push_shared(frame, policy, &mut self.turn.store);
@@ -186,6 +189,47 @@ impl ConnectionMut<'_> {
             self.touch();
         }
         Ok(())
+    }
+
+    /// Adds a frame to the output as a range of the cork. `corked` is that range, if an earlier receiver has the frame.
+    #[inline]
+    fn cork_frame(&mut self, frame: &Bytes, messages: u32, corked: &mut Option<Range<u32>>) {
+        if let Some(range) = corked {
+            self.turn.store.note_broadcast(range.start as usize..range.end as usize);
+        }
+        let cork = &mut self.turn.cork;
+        let range = corked.get_or_insert_with(|| {
+            let start = cork.len() as u32;
+            cork.extend_from_slice(frame);
+            start..cork.len() as u32
+        });
+        self.connection.output.push_corked(range.clone(), messages);
+    }
+
+    /// Stands in for the kernel's buffer, which lets a fast WebSocket get a whole burst of droppable messages. Long
+    /// polling, server-sent events and HTTP/2 take only a little in each turn, however fast their client is. So the
+    /// beginning of their queue is never dropped. Returns whether `frame` has become part of it.
+    #[cold]
+    fn buffer_burst(&mut self, frame: &Bytes, sender: SenderKind<'_>, corked: &mut Option<Range<u32>>) -> bool {
+        let Connection { stream, output, options, phase, .. } = &*self.connection;
+        let is_buffered = stream.goes_over_http()
+            && *phase == ConnectionPhase::Open
+            && sender.may_drop(self.connection)
+            && output.blocked_at().is_none_or(|at| self.turn.deadlines.now.saturating_sub(at) < ticks(BURST_TIME))
+            && output.held() + frame.len() <= options.max_output_bytes / 2
+            && output.messages() < options.max_output_messages / 2;
+        if !is_buffered {
+            return false;
+        }
+        if frame.len() < SHARED_FROM_BYTES {
+            // The message counts as sent, so that it leaves the limit on queued messages to those that follow.
+            self.cork_frame(frame, 0, corked);
+            self.turn.stats.count_written(0, 1);
+        } else {
+            self.connection.output.push_shared(frame, DropPolicy::Keep, &mut self.turn.store);
+        }
+        self.touch();
+        true
     }
 }
 

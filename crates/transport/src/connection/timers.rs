@@ -239,9 +239,16 @@ impl ConnectionMut<'_> {
         }
     }
 
+    /// Reads again after the budget has admitted the arriving message. The wait does not count towards its timeout.
+    pub(crate) fn end_wait_for_memory(&mut self) {
+        let timeout = self.connection.options.message_timeout;
+        self.connection.rare_mut().message_by = timeout.map(|timeout| self.turn.deadlines.after(timeout));
+        self.read_again();
+    }
+
     fn end_overdue_message(&mut self) {
-        let (receives_messages, timeout) =
-            (self.connection.receives_messages(), self.connection.options.message_timeout);
+        let receives_messages = self.connection.receives_messages() && !self.connection.waits_for_memory();
+        let timeout = self.connection.options.message_timeout;
         let Some(by) = self.connection.rare.as_deref_mut().and_then(|rare| rare.message_by.as_mut()) else { return };
         if *by > self.turn.deadlines.now {
             return;

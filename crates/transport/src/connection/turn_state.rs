@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crate::budget::{InputBudget, OutputBudget};
 use crate::connection::deadlines::DeadlineQueue;
 use crate::connection::deflate_pools::DeflatePools;
 use crate::connection::large_buffers::LargeBuffers;
@@ -26,7 +27,8 @@ pub(crate) struct TurnState {
     pub(crate) answers: AnswerBuffer,
     /// The output that sockets have not accepted yet. The next field limits its memory.
     pub(crate) store: OutputStore,
-    pub(crate) budget_bytes: usize,
+    pub(crate) output_budget: OutputBudget,
+    pub(crate) input_budget: Arc<InputBudget>,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
     /// Connections with a large write that waits for a later turn. Their output is in `store`, not in `cork`.
@@ -71,14 +73,16 @@ impl TurnState {
         deadlines: DeadlineQueue,
         observer: Option<Arc<dyn Observer>>,
         redaction: Redaction,
-        budget_bytes: usize,
+        output_budget: OutputBudget,
+        input_budget: Arc<InputBudget>,
     ) -> Self {
         Self {
             worker,
             cork: Vec::new(),
             answers: AnswerBuffer::default(),
-            store: OutputStore::default(),
-            budget_bytes,
+            store: OutputStore::new(output_budget.max_bytes()),
+            output_budget,
+            input_budget,
             touched: VecDeque::new(),
             postponed: VecDeque::new(),
             postpones_from: ALLOWANCE_BYTES,
@@ -106,7 +110,7 @@ impl TurnState {
     /// postponed output counts in that budget, and a worker that exceeds the budget drops slow peers.
     #[inline]
     pub(crate) fn postpones_writes(&self) -> bool {
-        self.stats.bytes_sent >= self.postpones_from && self.store.used_bytes() <= self.budget_bytes / 2
+        self.stats.bytes_sent >= self.postpones_from && self.store.used_bytes() <= self.output_budget.max_bytes() / 2
     }
 
     /// Empties the shared write buffer. Call this only when no connection's output refers to that buffer.

@@ -180,7 +180,7 @@ impl ConnectionMut<'_> {
         } else {
             // The write frees the queued bytes, so copy them first for the observer.
             let mut bytes = self.turn.watcher.take_buffer();
-            output.for_each(&self.turn.cork, &self.turn.store, |slice| bytes.extend_from_slice(slice));
+            output.for_each(&self.turn.cork, |slice| bytes.extend_from_slice(slice));
             self.write_now();
             let taken = self.taken_of(offered);
             self.turn.watcher.note_written(self.index, [&bytes[..]], taken);

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::budget::{ClientCharge, HTTP_CONNECTION_BYTES};
 use crate::connection::quota::{ConnectionPermit, ConnectionQuota, QuotaExceeded};
 use crate::send_error::SendError;
 use crate::worker::inbox::{Command, Inbox};
@@ -11,6 +12,8 @@ use crate::worker::turn::Turn;
 /// Counts a connection that hyper serves. The connection's worker does not end before the permit is dropped.
 pub(crate) struct HttpPermit {
     permit: Option<ConnectionPermit>,
+    /// Counts hyper's buffers in the server's memory.
+    buffers: Option<ClientCharge>,
     inbox: Inbox,
     /// Keeps all other workers running during a shutdown, too, because a request may broadcast to them.
     guard: Option<TaskGuard>,
@@ -21,7 +24,8 @@ impl HttpPermit {
     pub(crate) fn new(permit: ConnectionPermit, turn: &mut Turn) -> Self {
         turn.state.stats.http_connections += 1;
         let inbox = turn.workers.inbox(turn.worker()).clone();
-        Self { permit: Some(permit), guard: Some(TaskGuard::new(inbox.tasks())), inbox }
+        let buffers = Some(turn.workers.memory().charge(HTTP_CONNECTION_BYTES));
+        Self { permit: Some(permit), buffers, guard: Some(TaskGuard::new(inbox.tasks())), inbox }
     }
 
     /// Creates the permit for a connection that a worker will take over. The worker does not end before it has done so.
@@ -30,7 +34,7 @@ impl HttpPermit {
     /// The worker has ended.
     pub(crate) fn announce(inbox: Inbox) -> Result<Self, SendError> {
         inbox.post_always(Command::Run(Box::new(|turn| turn.state.stats.http_connections += 1)))?;
-        Ok(Self { permit: None, guard: Some(TaskGuard::new(inbox.tasks())), inbox })
+        Ok(Self { permit: None, buffers: None, guard: Some(TaskGuard::new(inbox.tasks())), inbox })
     }
 
     pub(crate) fn connection(&self) -> Option<&ConnectionPermit> {
@@ -41,7 +45,9 @@ impl HttpPermit {
     /// streamed response whose body comes from an in-memory connection, which is counted instead. At a shutdown, the
     /// worker still waits for the HTTP connection to end.
     pub(crate) fn uncount(&mut self) {
-        (self.permit, self.guard) = (None, None);
+        self.permit = None;
+        self.buffers = None;
+        self.guard = None;
     }
 
     /// Takes out the [`ConnectionPermit`] for the WebSocket that this connection becomes, and counts it for the address

@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use wingbeat_websocket::handshake::{ConnectError, ConnectRequest};
 
+use crate::budget::Newcomer;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
@@ -21,7 +22,7 @@ use crate::id::WorkerId;
 use crate::mount::decision::{ask, ask_http, decide};
 use crate::mount::handshake::protocol;
 use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
-use crate::mount::refusal::{TOO_MANY, refuse};
+use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, PathParams, Request, Upgrade};
 use crate::server::opening::Adoption;
@@ -110,9 +111,14 @@ pub(crate) async fn answer<B>(
 where
     B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
 {
-    if source.is_in_reserve {
+    let is_full = match &route {
+        AnyMount::Socket(_) => source.is_in_reserve || !server.quota.admits(Newcomer::Client),
+        AnyMount::Http(mount) => source.is_in_reserve && !mount.serves_backend(),
+    };
+    if is_full {
+        let _ = server.workers.run(source.worker.unwrap_or(WorkerId(0)), |turn| turn.state.stats.turned_away += 1);
         let request = mount_request(&server, request.into_parts().0, path_params, source);
-        let refusal = server.descriptors.refusal();
+        let refusal = refuse_for_now(FULL);
         server.note_refusal(server.note_request(&request).as_deref(), &refusal);
         return turn_away(&route, &request, refusal);
     }
@@ -120,7 +126,9 @@ where
         AnyMount::Socket(mount) => mount,
         AnyMount::Http(mount) => {
             let (head, body) = request.into_parts();
-            let body = RequestBody::new(body, &head, server.workers.budgets().input.clone());
+            let budgets = server.workers.budgets();
+            let budget = if mount.serves_backend() { &budgets.backend } else { &budgets.clients };
+            let body = RequestBody::new(body, &head, budget.clone());
             return answer_http(&server, mount, mount_request(&server, head, path_params, source), body).await;
         }
     };
@@ -135,14 +143,13 @@ where
         server.note_refusal(request_head.as_deref(), &response);
         response.map(ResponseBody::new)
     };
-    let unavailable = |why| respond(refuse(StatusCode::SERVICE_UNAVAILABLE, why));
     match decision.await {
-        Err(_) => unavailable("the request was not decided in time"),
+        Err(_) => respond(refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time")),
         Ok(Err(response)) => respond(response),
         Ok(Ok(mut upgrade)) => {
             let placement = match place(counted_for) {
                 Ok(placement) => placement,
-                Err(QuotaExceeded::Server) => return unavailable("the server cannot take another connection"),
+                Err(QuotaExceeded::Server) => return respond(refuse_for_now(FULL)),
                 Err(QuotaExceeded::Address) => return respond(refuse(StatusCode::TOO_MANY_REQUESTS, TOO_MANY)),
             };
             upgrade.request_head = request_head;

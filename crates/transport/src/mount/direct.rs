@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::budget::Newcomer;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::handler::Handler;
 use crate::id::WorkerId;
@@ -19,7 +20,8 @@ use crate::worker::inbox::Workers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The server has reached [`Config::max_connections`](crate::Config::max_connections).
+    /// The server has reached [`Config::max_connections`](crate::Config::max_connections), or has no
+    /// [memory](crate::Config::memory_bytes) for another client.
     #[error("the server cannot take another connection")]
     Full,
     /// The client's address has reached
@@ -55,6 +57,9 @@ impl Workers {
     /// # Errors
     /// A connection limit is reached.
     pub fn check_limits(&self, request: &Request) -> Result<(), OpenError> {
+        if !self.quota().admits(Newcomer::Client) {
+            return Err(OpenError::Full);
+        }
         self.take_permit(request.counted_for).map(drop)
     }
 

@@ -7,30 +7,26 @@ use std::fmt;
 use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use futures_util::future::OptionFuture;
 use http::StatusCode;
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 
-use crate::budget::{Budget, Claim};
-use crate::clock::timeout;
+use crate::budget::InputBudget;
+use crate::clock::{self, timeout};
 use crate::mount::Request;
+use crate::mount::counted_body::CountedBody;
 use crate::observer::limits::note_limit;
 
 /// How long the server reads and discards the rest of an unread body. It stops earlier if the client sends nothing for
 /// `DISCARD_PAUSE`.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 const DISCARD_PAUSE: Duration = Duration::from_secs(5);
-
-/// The size of the pieces in which hyper gets a response body whose memory counts in a budget.
-const PIECE_BYTES: usize = 16 << 10;
 
 /// Answers the requests for one path with HTTP responses only. It gets requests of any method, with their bodies. To
 /// open WebSockets, use [`Mount`](crate::Mount).
@@ -50,6 +46,13 @@ pub trait HttpMount: Send + Sync + 'static {
         let _ = request;
         refusal.map(ResponseBody::new)
     }
+
+    /// Whether the mount is the API for the backend, which a server that is full of clients must still serve. Such a
+    /// mount must check who is calling before it reads a body.
+    #[doc(hidden)]
+    fn serves_backend(&self) -> bool {
+        false
+    }
 }
 
 /// A future that returns the response.
@@ -65,12 +68,13 @@ type BoxedBody = UnsyncBoxBody<Bytes, BoxError>;
 /// sends would get a reset instead of the response.
 pub struct RequestBody {
     body: BoxedBody,
-    /// The size of the body in bytes according to the request head; 0 if the head does not give a size.
-    announced: u64,
+    /// The size of the body in bytes, if the request head gives it.
+    announced: Option<u64>,
+    copies: usize,
     /// Whether the client is sending the body, or is about to. `false` while the client waits for `100 Continue`.
     is_arriving: bool,
     max_pause: Option<Duration>,
-    budget: Arc<Budget>,
+    budget: Arc<InputBudget>,
 }
 
 /// The body was not read to its end. Respond with 400, or with 503 for [`Busy`](Self::Busy). The connection may be
@@ -87,21 +91,22 @@ pub enum BodyError {
     /// The client closed the connection, or sent invalid HTTP.
     #[error("the body could not be read: {0}")]
     Broken(#[source] BoxError),
-    /// The server's [budget for input](crate::Config::memory_bytes) was exceeded, and this body held the most of it.
+    /// The server's [budget for input](crate::Config::memory_bytes) had no space for the body in time, or the body
+    /// arrived very slowly while others waited for that space.
     #[error("the server has no memory for the body now; try again later")]
     Busy,
 }
 
 impl RequestBody {
-    pub(crate) fn new<B>(body: B, head: &http::request::Parts, budget: Arc<Budget>) -> Self
+    pub(crate) fn new<B>(body: B, head: &http::request::Parts, budget: Arc<InputBudget>) -> Self
     where
         B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
     {
-        let announced = body.size_hint().lower();
+        let announced = body.size_hint().exact();
         let to_bytes = |frame: Frame<B::Data>| frame.map_data(|mut data| data.copy_to_bytes(data.remaining()));
         let is_arriving = !body.is_end_stream() && !head.headers.contains_key(http::header::EXPECT);
         let body = body.map_frame(to_bytes).map_err(Into::into).boxed_unsync();
-        Self { body, announced, is_arriving, max_pause: None, budget }
+        Self { body, announced, copies: 1, is_arriving, max_pause: None, budget }
     }
 
     /// Makes [`read`](Self::read) fail with [`BodyError::TooSlow`] if the client sends nothing for `max_pause`. With
@@ -112,50 +117,49 @@ impl RequestBody {
         self
     }
 
+    /// For long polling: reserves memory for a second copy of a large body, which the worker makes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_copy(mut self) -> Self {
+        self.copies = 2;
+        self
+    }
+
     /// Reads the whole body. If the request head already announces more than `max_bytes`, nothing is read. The body
-    /// counts in the server's budget for input until the result is dropped.
+    /// counts in the server's budget for input until the result is dropped. A large body may first have to wait for
+    /// space in that budget, which does not count towards `within`.
     ///
     /// # Errors
     /// The body has more than `max_bytes`, or takes longer than `within`, or the client has closed the connection, or
     /// the server has no memory for it.
     pub async fn read(mut self, max_bytes: usize, within: Duration) -> Result<Bytes, BodyError> {
-        if self.announced > max_bytes as u64 {
+        if self.announced.is_some_and(|bytes| bytes > max_bytes as u64) {
             return Err(BodyError::TooLarge(max_bytes));
         }
-        self.is_arriving = true;
-        let gathering = self.gather(max_bytes);
-        let read = timeout(within, gathering).await.unwrap_or(Err(BodyError::TooSlow));
-        self.is_arriving = matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow | BodyError::Busy));
+        let read = self.gather(max_bytes, within).await;
+        self.is_arriving &= matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow | BodyError::Busy));
         if let Err(BodyError::Busy) = read {
             note_limit("input_budget", None);
         }
         read
     }
 
-    async fn gather(&mut self, max_bytes: usize) -> Result<Bytes, BodyError> {
-        let (mut bytes, mut claim) = (Vec::new(), None::<Claim>);
+    async fn gather(&mut self, max_bytes: usize, mut time_left: Duration) -> Result<Bytes, BodyError> {
+        let announced = self.announced.map(|bytes| bytes as usize);
+        let mut counted = CountedBody::new(self.budget.clone(), self.copies, announced, max_bytes);
+        // Ask for memory before the first read, which sends `100 Continue`.
+        counted.push(&[]).await?;
+        self.is_arriving = true;
         loop {
-            let frame = tokio::select! {
-                biased;
-                Some(()) = OptionFuture::from(claim.as_ref().map(Claim::ended)) => return Err(BodyError::Busy),
-                frame = next_frame(&mut self.body, self.max_pause) => frame?,
+            let begun = clock::now();
+            let frame = timeout(self.max_pause.unwrap_or(time_left).min(time_left), self.body.frame());
+            let Some(frame) = counted.watch_pace(frame).await?.map_err(|_| BodyError::TooSlow)? else {
+                return Ok(counted.into_bytes());
             };
-            let Some(frame) = frame else { return Ok(Bytes::from_owner(CountedBody { bytes, _claim: claim })) };
-            let Ok(data) = frame.into_data() else { continue };
-            let needed = bytes.len() + data.len();
-            if needed > max_bytes {
-                return Err(BodyError::TooLarge(max_bytes));
+            time_left = time_left.saturating_sub(clock::now() - begun);
+            if let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() {
+                counted.push(&data).await?;
             }
-            if needed > bytes.capacity() {
-                // Grow the buffer only as data arrives, so that a large `Content-Length` alone takes no memory.
-                let most = Some(self.announced as usize).filter(|most| *most >= needed).unwrap_or(max_bytes);
-                let capacity = needed.saturating_mul(2).min(most);
-                if !Budget::count(&mut claim, capacity, || self.budget.add_holder(|| ())) {
-                    return Err(BodyError::Busy);
-                }
-                bytes.reserve_exact(capacity - bytes.len());
-            }
-            bytes.extend_from_slice(&data);
         }
     }
 }
@@ -174,25 +178,6 @@ async fn discard(mut body: BoxedBody) {
     while let Ok(Some(Ok(_))) = timeout(DISCARD_PAUSE, body.frame()).await {}
 }
 
-struct CountedBody {
-    bytes: Vec<u8>,
-    _claim: Option<Claim>,
-}
-
-impl AsRef<[u8]> for CountedBody {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-async fn next_frame(body: &mut BoxedBody, max_pause: Option<Duration>) -> Result<Option<Frame<Bytes>>, BodyError> {
-    let frame = match max_pause {
-        Some(max_pause) => timeout(max_pause, body.frame()).await.map_err(|_| BodyError::TooSlow)?,
-        None => body.frame().await,
-    };
-    frame.transpose().map_err(BodyError::Broken)
-}
-
 impl fmt::Debug for RequestBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RequestBody").field("announced", &self.announced).finish_non_exhaustive()
@@ -205,7 +190,7 @@ pub struct ResponseBody {
     pub(crate) bytes: Bytes,
     on_taken: Option<Box<dyn FnOnce() + Send>>,
     pub(crate) refusal: Option<StatusCode>,
-    /// The source of the body, instead of `bytes`, if the body counts in a memory budget.
+    /// The source of the body, instead of `bytes`, if it is made piece by piece.
     pieces: Option<BodyPieces>,
     /// The source of the body, instead of `bytes`, if its length is not known in advance.
     pub(crate) feed: Option<Box<BodyFeed>>,
@@ -223,9 +208,9 @@ pub(crate) struct BodyFeed {
     pub(crate) closed: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
-/// The rest of a response body, which a task sends to hyper piece by piece.
+/// The rest of a response body, which is made as the client reads it.
 struct BodyPieces {
-    receiver: mpsc::Receiver<Bytes>,
+    next: Box<dyn FnMut() -> Option<Bytes> + Send>,
     missing_bytes: usize,
 }
 
@@ -251,28 +236,12 @@ impl ResponseBody {
         Self { on_taken: Some(Box::new(on_taken)), ..self }
     }
 
-    /// For long polling: counts the body's memory in a budget, through `claim`, until the HTTP server has taken its
-    /// last byte. If the budget ends the client before that, the response is cut off. hyper gets only copies of small
-    /// pieces, because it keeps each piece for as long as the client does not read.
+    /// For long polling: a body of `bytes` that never is in memory as a whole. `next` returns its pieces, or `None` to
+    /// cut the response off.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_claim(mut self, mut claim: Claim) -> Self {
-        let (bytes, (sender, receiver)) = (mem::take(&mut self.bytes), mpsc::channel(1));
-        claim.set(bytes.len());
-        self.pieces = Some(BodyPieces { receiver, missing_bytes: bytes.len() });
-        tokio::spawn(async move {
-            for piece in bytes.chunks(PIECE_BYTES) {
-                tokio::select! {
-                    biased;
-                    () = claim.ended() => return,
-                    space = sender.reserve() => match space {
-                        Ok(space) => space.send(Bytes::copy_from_slice(piece)),
-                        Err(_) => return,
-                    },
-                }
-            }
-        });
-        self
+    pub fn in_pieces(bytes: usize, next: impl FnMut() -> Option<Bytes> + Send + 'static) -> Self {
+        Self { pieces: Some(BodyPieces { next: Box::new(next), missing_bytes: bytes }), ..Self::default() }
     }
 
     /// For server-sent events: a body of unknown length, which lasts as long as a connection in memory. `poll_piece`
@@ -309,9 +278,8 @@ impl http_body::Body for ResponseBody {
         let data = match &mut self.pieces {
             None => mem::take(&mut self.bytes),
             Some(pieces) => {
-                // If the sending task has stopped early, the body ends before its announced length, so hyper aborts the
-                // response.
-                let Some(piece) = ready!(pieces.receiver.poll_recv(cx)) else { return Poll::Ready(None) };
+                // hyper aborts a response whose body ends before its announced length.
+                let Some(piece) = (pieces.next)() else { return Poll::Ready(None) };
                 pieces.missing_bytes -= piece.len();
                 piece
             }
@@ -336,26 +304,5 @@ impl http_body::Body for ResponseBody {
 impl fmt::Debug for ResponseBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ResponseBody").field("bytes", &self.len()).finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::budget::Budgets;
-
-    #[tokio::test]
-    async fn a_response_that_is_not_read_counts_until_its_holder_is_ended() {
-        const BYTES: usize = 10 * PIECE_BYTES;
-        let budget = Budgets::new(BYTES, 0).input;
-        let body = ResponseBody::new(vec![0; 2 * BYTES]).on_taken(|| panic!("the response is incomplete"));
-        let body = body.with_claim(budget.add_holder(|| ()));
-        tokio::task::yield_now().await;
-        assert_eq!(budget.used_bytes(), 2 * BYTES);
-        let mut others = [(); 2].map(|()| budget.add_holder(|| ()));
-        assert!(others.iter_mut().all(|claim| claim.set(BYTES)));
-        tokio::task::yield_now().await;
-        assert_eq!(budget.used_bytes(), 2 * BYTES, "only the others are left");
-        assert_eq!(body.collect().await.expect("no error").to_bytes().len(), PIECE_BYTES);
     }
 }

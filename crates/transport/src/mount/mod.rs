@@ -2,6 +2,7 @@
 //! path.
 
 pub(crate) mod accept;
+mod counted_body;
 pub(crate) mod decision;
 pub(crate) mod direct;
 pub(crate) mod forwarded;

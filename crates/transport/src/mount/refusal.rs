@@ -1,7 +1,12 @@
 //! Short HTTP responses that refuse a request.
 
 use bytes::Bytes;
-use http::StatusCode;
+use http::{StatusCode, header};
+
+use crate::budget::ServerMemory;
+
+/// The response body for a client that the server has no space for.
+pub(crate) const FULL: &str = "the server cannot take another connection";
 
 /// The response body for a client with too many connections.
 pub(crate) const TOO_MANY: &str = "too many connections from this address";
@@ -11,5 +16,13 @@ pub(crate) const TOO_MANY: &str = "too many connections from this address";
 pub fn refuse(status: StatusCode, why: &str) -> http::Response<Bytes> {
     let mut response = http::Response::new(Bytes::copy_from_slice(why.as_bytes()));
     *response.status_mut() = status;
+    response
+}
+
+/// For the crates of Wingbeat: the 503 response of a full server, which says when to try again.
+#[must_use]
+pub fn refuse_for_now(why: &str) -> http::Response<Bytes> {
+    let mut response = refuse(StatusCode::SERVICE_UNAVAILABLE, why);
+    response.headers_mut().insert(header::RETRY_AFTER, ServerMemory::RETRY_AFTER.as_secs().into());
     response
 }

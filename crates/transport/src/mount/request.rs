@@ -15,8 +15,7 @@ pub(crate) struct RequestSource {
     pub(crate) scheme: Scheme,
     /// The index of the server's listener; `None` if another server has received the request.
     pub(crate) listener: Option<u8>,
-    /// The connection uses one of the last free file descriptors of the process, so the server closes it after one
-    /// short request.
+    /// The connection is one of those that a full server still accepts, so it ends after one short request.
     pub(crate) is_in_reserve: bool,
     /// The worker on whose thread hyper serves the connection; `None` if another server has received the request.
     pub(crate) worker: Option<WorkerId>,

@@ -8,6 +8,8 @@ use metrics::{Label, Unit, counter, describe_counter, describe_gauge, gauge};
 
 use crate::observer::stats::Stats;
 
+pub(crate) const USED_MEMORY: &str = "wingbeat_memory_used_bytes";
+pub(crate) const MAX_MEMORY: &str = "wingbeat_memory_max_bytes";
 const CERTIFICATE_END: &str = "wingbeat_tls_certificate_expiry_timestamp_seconds";
 
 /// Name, unit and description of each counter.
@@ -36,6 +38,9 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("wingbeat_workers_stuck", Unit::Count, "Workers that a callback or a task has blocked for 5 s"),
     ("wingbeat_inbox_commands", Unit::Count, "Commands that wait in the workers' inboxes"),
     ("wingbeat_output_bytes", Unit::Bytes, "Bytes that wait for peers that do not read"),
+    ("wingbeat_memory_assumed_bytes", Unit::Bytes, "The memory from which the server derives its limits"),
+    (USED_MEMORY, Unit::Bytes, "Memory that is in use or reserved, by part"),
+    (MAX_MEMORY, Unit::Bytes, "Memory that each part may take now"),
     ("wingbeat_build_info", Unit::Count, "1, with the version of Wingbeat as a label"),
     (CERTIFICATE_END, Unit::Seconds, "When the TLS certificate expires, in seconds since 1970"),
 ];
@@ -74,6 +79,8 @@ const LIMITS: &[&str] = &[
     "long_poll_body",
     "long_poll_lines",
     "long_poll_timeout",
+    "memory",
+    "input_wait",
     "input_budget",
     "output",
     "output_budget",

@@ -75,7 +75,7 @@ pub struct SocketOptions {
     /// Read [`Compression::Never`](crate::Compression::Never) before you send secrets in compressed messages.
     pub deflate: Option<DeflateConfig>,
     /// The memory for context takeover, for all connections together. If none is left, new connections do not use
-    /// context takeover. Default: one budget of 256 MiB for the whole process.
+    /// context takeover. Default: one budget for the whole process, with a 16th of its memory, but from 16 to 256 MiB.
     pub deflate_budget: Arc<DeflateBudget>,
     /// Whether [`WebSocket::recv_any`](crate::WebSocket::recv_any) returns Pings and Pongs, too. Default: no. A
     /// [`Handler`](crate::Handler) always gets them.
@@ -103,7 +103,8 @@ pub struct SocketOptions {
 const DEFAULT_OUTPUT: OutputLimits = OutputLimits { max_bytes: 1 << 20, max_messages: 1024 };
 
 /// The default budget for context takeover, shared by all mounts without their own.
-static DEFLATE_BUDGET: LazyLock<Arc<DeflateBudget>> = LazyLock::new(|| Arc::new(DeflateBudget::new(256 << 20)));
+pub(crate) static DEFLATE_BUDGET: LazyLock<Arc<DeflateBudget>> =
+    LazyLock::new(|| Arc::new(DeflateBudget::new(256 << 20)));
 
 impl Default for SocketOptions {
     fn default() -> Self {

@@ -4,10 +4,13 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
+use crate::budget::output::{Charge, StoredFrame};
+use crate::output::SHARED_FROM_BYTES;
 use crate::output::burst::Burst;
 use crate::output::policy::{DroppedMessages, WhenShed};
-use crate::output::store::{Charge, ChunkSlice, OutputStore};
+use crate::output::store::{ChunkSlice, OpenChunks, OutputStore, QueuedBytes};
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
@@ -18,6 +21,9 @@ pub(super) struct Backlog {
     /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first
     /// refused output.
     pub(super) progressed_at: Option<u32>,
+    /// The tick in which the socket first refused output.
+    pub(super) blocked_at: Option<u32>,
+    open: OpenChunks,
     /// The size of the received input that the connection cannot handle yet, and keeps while this output waits. It
     /// counts in the worker's output budget.
     pub(super) input_bytes: usize,
@@ -85,10 +91,18 @@ pub(super) enum SegmentData {
 }
 
 impl SegmentData {
-    pub(super) fn as_slice<'a>(&'a self, cork: &'a [u8], store: &'a OutputStore) -> &'a [u8] {
+    pub(super) fn bytes<'a>(&'a self, cork: &'a [u8]) -> QueuedBytes<'a> {
         match self {
-            Self::Corked(range) => &cork[range.start as usize..range.end as usize],
-            Self::Stored(piece) => store.bytes(piece),
+            Self::Corked(range) => QueuedBytes::Plain(&cork[range.start as usize..range.end as usize]),
+            Self::Stored(piece) => piece.bytes(),
+        }
+    }
+
+    /// The frame, if it is large enough for a long-poll session to share it.
+    pub(super) fn large_frame(&self) -> Option<&Arc<StoredFrame>> {
+        match self {
+            Self::Stored(piece) if piece.range.len() >= SHARED_FROM_BYTES => piece.whole_frame(),
+            _ => None,
         }
     }
 
@@ -133,6 +147,15 @@ impl Backlog {
         self.bytes + self.list_bytes()
     }
 
+    /// The part of the worker's budget that this queue takes. Shared memory is divided among those who wait for it.
+    pub(super) fn charged_bytes(&self) -> usize {
+        let charged = |segment: &Segment| match &segment.data {
+            SegmentData::Stored(piece) => piece.charged_bytes(),
+            SegmentData::Corked(_) => 0,
+        };
+        self.segments.iter().map(charged).sum::<usize>() + self.list_bytes() + self.input_bytes
+    }
+
     fn list_bytes(&self) -> usize {
         self.segments.capacity() * size_of::<Segment>() + self.droppable.capacity() * size_of::<Droppable>()
     }
@@ -141,7 +164,7 @@ impl Backlog {
     /// the connection keeps.
     pub(super) fn update_charge(&mut self, store: &OutputStore) {
         let bytes = self.list_bytes() + self.input_bytes;
-        self.charge.get_or_insert_with(|| store.charge(0)).set(bytes);
+        self.charge.get_or_insert_with(|| store.ledger.charge(0)).set(bytes);
     }
 
     /// The number and size of the queued messages of `group` that may be dropped.
@@ -276,7 +299,7 @@ impl Backlog {
                 };
                 let mut range = range.start as usize..range.end as usize;
                 while !range.is_empty() {
-                    let piece = store.copy(cork, range.clone());
+                    let piece = store.copy(cork, range.clone(), &mut self.open);
                     range.start += piece.range.len();
                     self.append(piece, if range.is_empty() { segment.messages } else { 0 });
                 }

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use crate::output::backlog::{Backlog, DropTag, Excess, SegmentData};
 use crate::output::burst::Burst;
 use crate::output::policy::{DropPolicy, DroppedMessages, OutputLimits, Shedding, SpaceVerdict, WhenShed};
-use crate::output::store::OutputStore;
+use crate::output::store::{OutputStore, QueuedBytes};
 use crate::stream::Stream;
 
 /// Frames of at least this size can be queued without a copy.
@@ -146,11 +146,22 @@ impl Output {
         self.backlog.as_ref()?.progressed_at
     }
 
+    /// The tick in which the socket first refused some of this queue.
+    pub(crate) fn blocked_at(&self) -> Option<u32> {
+        self.backlog.as_ref()?.blocked_at
+    }
+
+    /// The part of the worker's budget that this queue takes.
+    pub(crate) fn charged_bytes(&self) -> usize {
+        self.backlog.as_deref().map_or(0, Backlog::charged_bytes)
+    }
+
     /// Records that a write in the tick `now` has left output in the queue. Ends a burst if the queue has shrunk to
     /// half of `limits`.
     pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits) {
         let has_caught_up = self.undroppable_bytes() <= limits.max_bytes / 2;
         let Some(backlog) = &mut self.backlog else { return };
+        backlog.blocked_at.get_or_insert(now);
         backlog.progressed_at.get_or_insert(now);
         if written_bytes > 0 {
             backlog.progressed_at = Some(now);
@@ -317,7 +328,7 @@ impl Output {
             self.corked.start += written as u32;
         }
         self.seal();
-        let is_blocked = self.write_backlog(stream, cork, store)?;
+        let is_blocked = self.write_backlog(stream, cork)?;
         self.copy_from_cork(cork, store);
         Ok(self.note(is_blocked))
     }
@@ -382,25 +393,18 @@ impl Output {
     }
 
     /// Calls `each` with the queued bytes, piece by piece.
-    pub(crate) fn for_each(&self, cork: &[u8], store: &OutputStore, mut each: impl FnMut(&[u8])) {
+    pub(crate) fn for_each(&self, cork: &[u8], mut each: impl FnMut(&[u8])) {
         for segment in self.backlog.iter().flat_map(|backlog| &backlog.segments) {
-            each(segment.data.as_slice(cork, store));
+            each(&segment.data.bytes(cork));
         }
-        each(SegmentData::Corked(self.corked.clone()).as_slice(cork, store));
+        each(&SegmentData::Corked(self.corked.clone()).bytes(cork));
     }
 
     /// Writes the backlog. Returns whether output is left, in the backlog or in the stream.
-    fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8], store: &OutputStore) -> io::Result<bool> {
+    fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<bool> {
         let Some(backlog) = &mut self.backlog else { return Ok(stream.has_unsent()) };
         while !backlog.segments.is_empty() {
-            let mut slices = [IoSlice::new(&[]); MAX_SLICES];
-            let (mut count, mut length) = (0, 0);
-            for (slot, segment) in slices.iter_mut().zip(&backlog.segments) {
-                let slice = segment.data.as_slice(cork, store);
-                *slot = IoSlice::new(slice);
-                (count, length) = (count + 1, length + slice.len());
-            }
-            let written = write(|| stream.write_vectored(&slices[..count]))?;
+            let (written, length) = write_front(backlog, stream, cork)?;
             backlog.advance(written);
             if written < length {
                 return Ok(true);
@@ -409,6 +413,27 @@ impl Output {
         self.backlog = None;
         Ok(stream.has_unsent())
     }
+}
+
+/// Writes the first segments of `backlog`. Returns how many bytes the stream has accepted, and how many it was offered.
+fn write_front(backlog: &Backlog, stream: &mut Stream, cork: &[u8]) -> io::Result<(usize, usize)> {
+    let mut count = backlog.segments.len().min(MAX_SLICES);
+    // A long-poll session takes a large frame by reference, so a write must end before such a frame.
+    if let Some(session) = stream.long_poll() {
+        if let Some(taken @ 1..) = backlog.segments[0].data.large_frame().map(|frame| session.share(frame)) {
+            return Ok((taken, taken));
+        }
+        count = (1..count).find(|index| backlog.segments[*index].data.large_frame().is_some()).unwrap_or(count);
+    }
+    let mut pieces = [const { QueuedBytes::Plain(&[]) }; MAX_SLICES];
+    let mut slices = [IoSlice::new(&[]); MAX_SLICES];
+    let mut length = 0;
+    for ((piece, slice), segment) in pieces[..count].iter_mut().zip(&mut slices).zip(&backlog.segments) {
+        *piece = segment.data.bytes(cork);
+        length += piece.len();
+        *slice = IoSlice::new(piece);
+    }
+    Ok((write(|| stream.write_vectored(&slices[..count]))?, length))
 }
 
 /// Writes once. Returns 0 if the socket accepts no data.

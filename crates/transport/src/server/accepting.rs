@@ -22,7 +22,8 @@ use crate::system::{Acceptor, Socket};
 use crate::worker::turn::Turn;
 
 /// The response to a client if the server has too many connections.
-const FULL_HEAD: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+const FULL_HEAD: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
 /// The maximum number of connections that are accepted from one listener at a time.
 const ACCEPTS_PER_BATCH: usize = 256;
@@ -68,7 +69,7 @@ impl Acceptors {
         server.descriptors.refresh();
         for (index, acceptor) in self.acceptors.iter().enumerate() {
             let admit = |socket, peer| take(Arrival::new(server, index as u8, socket, peer));
-            let retry_at = accept_some(acceptor, &server.descriptors, admit);
+            let retry_at = accept_some(acceptor, &server.descriptors, server.reserves[index].is_private, admit);
             self.retry_at = self.retry_at.max(retry_at);
         }
     }
@@ -97,10 +98,11 @@ impl Acceptors {
 fn accept_some(
     acceptor: &Acceptor,
     descriptors: &Descriptors,
+    is_private: bool,
     mut admit: impl FnMut(Socket, Option<SocketAddr>),
 ) -> Option<Instant> {
     for _ in 0..ACCEPTS_PER_BATCH {
-        if !descriptors.may_accept(acceptor) {
+        if !descriptors.may_accept(acceptor, is_private) {
             return Some(clock::now() + DESCRIPTOR_PAUSE);
         }
         match acceptor.accept() {
@@ -134,11 +136,12 @@ pub(crate) struct Arrival {
 impl Arrival {
     /// Admits a connection, unless there are too many or the peer is not an allowed proxy.
     fn new(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAddr>) -> Self {
-        let is_in_reserve = server.descriptors.is_in_reserve(socket.descriptor());
         let listener = server.listener(index);
         // The client's address is not known yet if it comes with a PROXY header or with the request.
         let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
-        let (stream, phase) = match server.quota.take_for(counted_for.map(|peer| peer.ip())) {
+        let permit = server.take_permit(index, counted_for.map(|peer| peer.ip()));
+        let is_in_reserve = permit.as_ref().is_ok_and(|permit| server.is_in_reserve(permit, socket.descriptor()));
+        let (stream, phase) = match permit {
             Ok(permit) => {
                 let phase = if listener.proxies.is_some() { ConnectionPhase::Preamble } else { ConnectionPhase::Head };
                 (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(phase))

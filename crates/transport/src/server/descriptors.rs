@@ -8,11 +8,8 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::{HeaderValue, StatusCode, header};
 use wingbeat_base::LogThrottle;
 
-use crate::mount::refusal::refuse;
 use crate::system::{self, Acceptor, Socket};
 
 /// The server reserves an eighth of the process's file descriptors, but at most this many.
@@ -28,6 +25,9 @@ enum DescriptorSupply {
     Ample,
     /// The socket has one of the reserved descriptors.
     Reserve,
+    /// The socket's descriptor is in the last half of the reserved ones. Only a listener for the backend alone accepts
+    /// connections then.
+    Backend,
     /// The socket's descriptor is in the last quarter of the reserved ones. The server accepts no connections then, and
     /// leaves these descriptors to files and the broker.
     Exhausted,
@@ -63,8 +63,7 @@ impl Descriptors {
         }
     }
 
-    /// Whether `descriptor` is one of the reserved ones. Its connection may then make one short HTTP request, but no
-    /// request for a mount.
+    /// Whether `descriptor` is one of the reserved ones. Its connection may then make one short HTTP request.
     pub(crate) fn is_in_reserve(&self, descriptor: Option<u64>) -> bool {
         self.supply(descriptor) != DescriptorSupply::Ample
     }
@@ -73,11 +72,12 @@ impl Descriptors {
     pub(crate) fn note_accepted(&self, socket: &Socket) {
         if self.is_in_reserve(socket.descriptor()) {
             self.are_short.store(true, Ordering::Relaxed);
+            self.warn(None);
         }
     }
 
     /// Whether a descriptor is left for another connection. If not, clients must wait in the queue of the listener.
-    pub(crate) fn may_accept(&self, acceptor: &Acceptor) -> bool {
+    pub(crate) fn may_accept(&self, acceptor: &Acceptor, is_private: bool) -> bool {
         if !self.are_short.load(Ordering::Relaxed) {
             return true;
         }
@@ -85,21 +85,17 @@ impl Descriptors {
         match supply {
             DescriptorSupply::Ample => self.are_short.store(false, Ordering::Relaxed),
             DescriptorSupply::Reserve => {}
-            DescriptorSupply::Exhausted => self.warn(None),
+            DescriptorSupply::Backend if is_private => {}
+            DescriptorSupply::Backend | DescriptorSupply::Exhausted => {
+                self.warn(None);
+                return false;
+            }
         }
-        supply != DescriptorSupply::Exhausted
+        true
     }
 
     fn supply(&self, descriptor: Option<u64>) -> DescriptorSupply {
         descriptor.map_or(DescriptorSupply::Ample, |descriptor| supply(descriptor, self.limit.load(Ordering::Relaxed)))
-    }
-
-    /// The 503 response to a request for a mount, on a connection that has a reserved descriptor.
-    pub(crate) fn refusal(&self) -> http::Response<Bytes> {
-        self.warn(None);
-        let mut response = refuse(StatusCode::SERVICE_UNAVAILABLE, "the server cannot take another connection");
-        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("5"));
-        response
     }
 
     /// Logs that a client was refused, or that an accept has failed with `error`; at most once a second.
@@ -120,7 +116,8 @@ fn supply(descriptor: u64, limit: u64) -> DescriptorSupply {
     let reserve = MAX_RESERVE.min(limit / 8);
     match limit.saturating_sub(descriptor + 1) {
         left if left >= reserve => DescriptorSupply::Ample,
-        left if left >= reserve / 4 => DescriptorSupply::Reserve,
+        left if left >= reserve / 2 => DescriptorSupply::Reserve,
+        left if left >= reserve / 4 => DescriptorSupply::Backend,
         _ => DescriptorSupply::Exhausted,
     }
 }
@@ -134,7 +131,9 @@ mod tests {
         for (descriptor, limit, expected) in [
             (895, 1024, DescriptorSupply::Ample),
             (896, 1024, DescriptorSupply::Reserve),
-            (991, 1024, DescriptorSupply::Reserve),
+            (959, 1024, DescriptorSupply::Reserve),
+            (960, 1024, DescriptorSupply::Backend),
+            (991, 1024, DescriptorSupply::Backend),
             (992, 1024, DescriptorSupply::Exhausted),
             (2000, 1024, DescriptorSupply::Exhausted),
             (223, 256, DescriptorSupply::Ample),

@@ -82,7 +82,8 @@ impl EventLoop {
             deadlines,
             server.observer.clone(),
             config.redaction.clone(),
-            config.worker_output_bytes(),
+            config.output_budget(server.workers.memory()),
+            server.workers.budgets().clients.clone(),
         );
         let mut turn = Turn::new(state, server.workers.clone(), inbox, watchdog)?;
         Ok(Self {
@@ -320,6 +321,9 @@ impl EventLoop {
         if !connection.may_read() || !connection.readable || connection.left_over || connection.lost {
             return false;
         }
+        if connection.waits_for_memory() {
+            return false;
+        }
         let kept = connection.rest.len();
         let payload = connection.read_payload();
         let is_payload = payload.is_some();
@@ -422,8 +426,9 @@ impl EventLoop {
                 {
                     cx.end(end);
                 }
-                if let Some(mut connection) = self.turn.connection(index) {
-                    connection.schedule_timers();
+                if let Some(mut cx) = self.turn.context(index) {
+                    cx.check_arrival();
+                    cx.connection().schedule_timers();
                 }
             }
         }

@@ -10,13 +10,14 @@ use http::StatusCode;
 use wingbeat_base::warn_throttled;
 use wingbeat_websocket::handshake::{may_complete_head, parse_head};
 
-use crate::connection::ConnectionPhase;
+use crate::budget::Newcomer;
 use crate::connection::timers::EndAction;
+use crate::connection::{Connection, ConnectionPhase};
 use crate::context::Context;
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::mount::decision::ask;
-use crate::mount::refusal::{TOO_MANY, refuse};
+use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Request, proxy_protocol};
 use crate::server::opening::{handle_answer, respond};
@@ -28,7 +29,7 @@ use crate::worker::watchdog::WorkerActivity;
 pub(crate) const TOO_MANY_HEAD: &[u8] =
     b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
-/// How long a refused client may stay connected if it has one of the reserved file descriptors.
+/// How long a client may stay connected after a full server has refused it.
 const REFUSED_IN_RESERVE: Duration = Duration::from_millis(100);
 
 /// Serves a connection with hyper, beginning with the bytes that were already read.
@@ -123,8 +124,9 @@ impl Handshakes {
             }
         }
         connection.note_request(&request);
-        if self.is_in_reserve(&connection.stream) {
-            respond(&mut cx, self.server.descriptors.refusal());
+        if self.is_in_reserve(&connection) || !self.server.quota.admits(Newcomer::Client) {
+            cx.turn.state.stats.turned_away += 1;
+            respond(&mut cx, refuse_for_now(FULL));
             let deadline = cx.turn.state.deadlines.after(REFUSED_IN_RESERVE);
             cx.connection().set_deadline(deadline);
             return Some(used);
@@ -134,8 +136,8 @@ impl Handshakes {
         Some(used)
     }
 
-    fn is_in_reserve(&self, stream: &Stream) -> bool {
-        self.server.descriptors.is_in_reserve(stream.descriptor())
+    fn is_in_reserve(&self, connection: &Connection) -> bool {
+        self.server.is_in_reserve(&connection.permit, connection.stream.descriptor())
     }
 
     /// Passes the connection to hyper, with the bytes read so far.
@@ -149,7 +151,7 @@ impl Handshakes {
             peer_addr: connection.peer_addr(),
             scheme: scheme(connection.stream.is_encrypted()),
             listener: Some(connection.listener),
-            is_in_reserve: self.is_in_reserve(&connection.stream),
+            is_in_reserve: self.is_in_reserve(&connection),
             worker: Some(cx.turn.worker()),
         };
         cx.turn.state.stats.http_connections_opened += 1;

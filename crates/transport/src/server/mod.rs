@@ -16,6 +16,7 @@ pub(crate) mod pauses;
 pub(crate) mod publisher;
 mod read_queues;
 pub(crate) mod reports;
+mod reserve;
 pub(crate) mod running;
 pub(crate) mod shutdown;
 pub(crate) mod spin;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::handshake::HeadLimits;
 
+use crate::budget::ServerMemory;
 use crate::config::Config;
 use crate::connection::quota::ConnectionQuota;
 use crate::error::{Error, MAX_LISTENERS};
@@ -40,7 +42,7 @@ use crate::mount::http_mount::HttpMount;
 use crate::mount::raw::RawMount;
 use crate::mount::{AnyMount, Mount, MountTable, Request};
 use crate::observer::Observer;
-use crate::options::SocketOptions;
+use crate::options::{DEFLATE_BUDGET, SocketOptions};
 use crate::server::binding::bind;
 use crate::server::descriptors::Descriptors;
 use crate::server::distributor::Distributor;
@@ -48,6 +50,7 @@ use crate::server::event_loop::EventLoop;
 use crate::server::handshake::{Handshakes, ServeHttp};
 use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
+use crate::server::reserve::ListenerReserve;
 use crate::server::running::Running;
 use crate::server::state::ServerState;
 use crate::system::{self, Acceptor};
@@ -76,19 +79,25 @@ const MAX_TURNED_AWAY: usize = 64;
 /// println!("listening on {}", running.local_addr());
 /// # Ok::<(), wingbeat_transport::Error>(())
 /// ```
-#[derive(Default)]
 pub struct Server {
     config: Config,
+    pub(crate) memory: ServerMemory,
     mounts: Vec<(String, AnyMount)>,
     observer: Option<Arc<dyn Observer>>,
     pub(crate) last_task: LastTask,
+}
+
+impl Default for Server {
+    fn default() -> Self {
+        Self::new(Config::default())
+    }
 }
 
 impl Server {
     /// A server without mounts.
     #[must_use]
     pub fn new(config: Config) -> Self {
-        Self { config, mounts: Vec::new(), observer: None, last_task: LastTask::default() }
+        Self { memory: config.memory(), config, mounts: Vec::new(), observer: None, last_task: LastTask::default() }
     }
 
     /// Answers requests for `path` with `mount`. The path must match exactly; a segment such as `:name` matches any one
@@ -208,6 +217,7 @@ impl Server {
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
         let (server, receivers) = self.into_state(listeners)?;
+        server.config.report_memory(server.workers.memory());
         let watchdogs = checks::start(&server.workers);
         let (stop, stopped) = watch::channel(false);
         let (done, all_done) = mpsc::channel(1);
@@ -228,22 +238,30 @@ impl Server {
     }
 
     fn into_state(self, listeners: Vec<Listener>) -> Result<(Arc<ServerState>, Vec<InboxReceiver>), Error> {
+        let reserves = ListenerReserve::of_each(&listeners, &self.mounts);
         let mut routes = MountTable::default();
         for (path, mount) in self.mounts {
             routes.insert(&path, mount)?;
         }
         let config = self.config;
         let (inboxes, receivers): (_, Vec<_>) =
-            (0..config.threads.max(1)).map(|_| Inbox::new(config.max_inbox_commands)).unzip();
+            (0..config.threads.max(1)).map(|_| Inbox::new(config.max_inbox_commands, self.memory.queue())).unzip();
         let exempts_private = config.exempts_private_addresses;
-        let quota = ConnectionQuota::new(config.max_connections, config.max_connections_per_address, exempts_private);
+        let quota = ConnectionQuota::within(
+            self.memory.clone(),
+            config.max_connections,
+            config.max_connections_per_address,
+            exempts_private,
+        );
         let server = ServerState {
             head_limits: HeadLimits::DEFAULT.with_max_bytes(config.max_head_bytes).with_max_headers(config.max_headers),
             default_options: Arc::default(),
             routes,
-            workers: Workers::new(inboxes, quota.clone(), config.budgets()),
+            workers: Workers::new(inboxes, quota.clone()),
             quota,
             turned_away: ConnectionQuota::new(MAX_TURNED_AWAY, None, false),
+            reserves,
+            _withheld: DEFLATE_BUDGET.take(DEFLATE_BUDGET.free_bytes().saturating_sub(self.memory.compression_bytes())),
             descriptors: Descriptors::new(),
             listeners,
             observer: self.observer,

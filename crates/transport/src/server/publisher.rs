@@ -19,6 +19,8 @@ const PUBLICATIONS_PER_COUNT: u32 = 10;
 pub(crate) struct StatsPublisher {
     #[cfg(feature = "metrics")]
     published: Stats,
+    #[cfg(feature = "metrics")]
+    published_output_bytes: usize,
     publish_at: Tick,
     count: u32,
     /// The statistics may have changed since the last publication.
@@ -53,13 +55,14 @@ impl StatsPublisher {
         let (inbox, stats) = (turn.workers.inbox(turn.state.worker), &mut turn.state.stats);
         stats.inbox_commands = inbox.waiting() as u64;
         inbox.publish(stats);
+        // Publish again even if no other turn follows, to count the queued output and to release unused buffers.
+        self.is_stale = stats.output_bytes > 0 || keeps_buffers;
         #[cfg(feature = "metrics")]
         {
             crate::observer::metrics::record(&self.published, stats);
             self.published.clone_from(stats);
+            self.is_stale |= record_memory(turn, &mut self.published_output_bytes);
         }
-        // Publish again even if no other turn follows, to count the queued output and to release unused buffers.
-        self.is_stale = stats.output_bytes > 0 || keeps_buffers;
         self.publish_at = turn.state.deadlines.now.saturating_add(INTERVAL);
         for publish in &mut turn.publish_listeners {
             if catch_unwind(AssertUnwindSafe(publish)).is_err() {
@@ -67,6 +70,32 @@ impl StatsPublisher {
             }
         }
     }
+}
+
+/// Reports the parts of the server's memory. `output_bytes` is what this worker has reported last as its output.
+/// Returns whether memory is in use that may be freed without a turn of a worker.
+#[cfg(feature = "metrics")]
+fn record_memory(turn: &Turn, output_bytes: &mut usize) -> bool {
+    use metrics::gauge;
+
+    use crate::budget::Newcomer;
+    use crate::observer::metrics::{MAX_MEMORY, USED_MEMORY};
+
+    let memory = turn.workers.memory();
+    let input_bytes = turn.state.input_budget.used_bytes();
+    gauge!("wingbeat_memory_assumed_bytes").set(memory.assumed_bytes() as f64);
+    for (part, used_bytes, max_bytes) in [
+        ("clients", memory.client_bytes(), memory.max_client_bytes(Newcomer::Client)),
+        ("input", input_bytes, memory.quarter_bytes()),
+        ("queues", memory.queued_bytes(), memory.quarter_bytes()),
+    ] {
+        gauge!(USED_MEMORY, "part" => part).set(used_bytes as f64);
+        gauge!(MAX_MEMORY, "part" => part).set(max_bytes as f64);
+    }
+    let before = std::mem::replace(output_bytes, turn.state.store.used_bytes());
+    gauge!(USED_MEMORY, "part" => "output").increment(*output_bytes as f64 - before as f64);
+    gauge!(MAX_MEMORY, "part" => "output").set(turn.state.output_budget.max_bytes() as f64 * turn.workers.len() as f64);
+    *output_bytes > 0 || input_bytes > 0 || memory.queued_bytes() > 0
 }
 
 /// Counts the bytes that are queued for peers that do not read.

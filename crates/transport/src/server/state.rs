@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use wingbeat_websocket::deflate::DeflateGrant;
 use wingbeat_websocket::handshake::HeadLimits;
 
 use crate::config::Config;
@@ -12,6 +13,7 @@ use crate::options::SocketOptions;
 use crate::server::descriptors::Descriptors;
 use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
+use crate::server::reserve::ListenerReserve;
 use crate::worker::inbox::Workers;
 
 pub(crate) struct ServerState {
@@ -25,6 +27,10 @@ pub(crate) struct ServerState {
     pub(crate) quota: ConnectionQuota,
     /// Counts connections that were refused because of `quota`, and that their clients have not closed yet.
     pub(crate) turned_away: ConnectionQuota,
+    /// One for each of the `listeners`.
+    pub(crate) reserves: Vec<ListenerReserve>,
+    /// The part of the default budget for compression contexts that does not fit into the server's memory.
+    pub(crate) _withheld: Option<DeflateGrant>,
     pub(crate) descriptors: Descriptors,
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) last_task: LastTask,

@@ -7,6 +7,7 @@
 
 mod charges;
 mod client;
+mod shared_message;
 mod state;
 mod stream;
 
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 pub use self::client::MemoryClient;
+pub use self::shared_message::SharedMessage;
 use self::state::MemoryState;
 pub(crate) use self::state::Transfer;
 pub use self::stream::MemoryStream;

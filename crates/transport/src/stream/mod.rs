@@ -17,7 +17,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 pub(crate) use self::asynchronous::AsyncStream;
-use self::memory::Transfer;
+use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::PolledStream;
 pub(crate) use self::tls::TlsStream;
 use crate::system::{DeliveryProgress, Poller, ReadOutcome, Socket};
@@ -134,8 +134,26 @@ impl Stream {
     pub(crate) fn transfer(&self) -> Option<Transfer> {
         match self {
             Self::Plain(_) | Self::Tls(_) => None,
-            Self::Polled(stream) => stream.transfer(),
+            Self::Polled(stream) => stream.in_memory()?.transfer(),
         }
+    }
+
+    #[inline]
+    pub(crate) fn is_long_poll(&self) -> bool {
+        matches!(self, Self::Polled(stream) if stream.is_long_poll)
+    }
+
+    /// The stream of a long-poll session, if this is one.
+    pub(crate) fn long_poll(&self) -> Option<&MemoryStream> {
+        match self {
+            Self::Polled(stream) if stream.is_long_poll => stream.in_memory(),
+            _ => None,
+        }
+    }
+
+    /// Whether a task of the HTTP server passes the output on to the client, after the worker's turn.
+    pub(crate) fn goes_over_http(&self) -> bool {
+        matches!(self, Self::Polled(stream) if stream.goes_over_http)
     }
 
     /// Makes the socket refuse writes while about `bytes` wait to be sent, if the operating system can do that.

@@ -11,9 +11,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::stream::memory::{MemoryStream, Transfer};
+use crate::stream::memory::MemoryStream;
 use crate::system::ReadOutcome;
 
 /// The maximum size of one write. hyper buffers up to three writes for each HTTP/2 stream, whatever their size.
@@ -32,14 +34,20 @@ pub(crate) struct PolledStream {
     pub(super) waker: Waker,
     /// The written data is not completely flushed.
     pub(super) has_unsent: bool,
+    pub(super) is_long_poll: bool,
+    pub(super) goes_over_http: bool,
     /// A value that must live as long as the stream, such as the guard that counts an HTTP/2 stream as open.
     _guard: Option<Box<dyn Send>>,
 }
 
 impl PolledStream {
     pub(crate) fn new(io: impl PollableIo, peer_addr: Option<SocketAddr>, guard: Option<Box<dyn Send>>) -> Self {
-        let (io, waker) = (Box::pin(io), Waker::noop().clone());
-        Self { io, peer_addr, waker, has_unsent: false, _guard: guard }
+        let any: &dyn Any = &io;
+        let is_long_poll = any.downcast_ref().is_some_and(MemoryStream::is_long_poll);
+        let is_sse = any.downcast_ref().is_some_and(MemoryStream::takes_lines);
+        let goes_over_http = is_long_poll || is_sse || any.is::<TokioIo<Upgraded>>();
+        let waker = Waker::noop().clone();
+        Self { io: Box::pin(io), peer_addr, waker, has_unsent: false, is_long_poll, goes_over_http, _guard: guard }
     }
 
     /// Reads until the buffer is full or the stream has no more data. In the second case, the waker is called when more
@@ -90,11 +98,9 @@ impl PolledStream {
         self.poll(AsyncWrite::poll_shutdown).is_ready()
     }
 
-    /// If this is an in-memory stream whose client is still passing messages on to a remote peer, returns that
-    /// transfer.
-    pub(super) fn transfer(&self) -> Option<Transfer> {
+    pub(super) fn in_memory(&self) -> Option<&MemoryStream> {
         let io: &dyn Any = &*self.io;
-        io.downcast_ref().and_then(MemoryStream::transfer)
+        io.downcast_ref()
     }
 
     /// Polls the stream. If its code panics, only this connection ends, not the worker.

@@ -1,4 +1,5 @@
-//! The memory that the cgroups of this process allow it. Other systems than Linux lack these files, and so have no limit.
+//! The memory of the machine, and what the cgroups of this process allow it. Other systems than Linux lack these files,
+//! and so have no limit.
 
 use std::path::{Path, PathBuf};
 
@@ -11,11 +12,22 @@ pub(crate) fn memory_limit() -> Option<usize> {
     usize::try_from(bytes).ok()
 }
 
+/// The memory of the machine, in bytes.
+pub(crate) fn machine_memory() -> Option<usize> {
+    let kib = number_after("MemTotal:", &std::fs::read_to_string("/proc/meminfo").ok()?)?;
+    usize::try_from(kib.checked_mul(1024)?).ok()
+}
+
+fn number_after(name: &str, lines: &str) -> Option<u64> {
+    lines.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok())
+}
+
 fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let (cgroups, mounts) = (read("/proc/self/cgroup".as_ref())?, read("/proc/self/mountinfo".as_ref())?);
     let files = mounts.lines().filter_map(|mount| limit_files(mount, &cgroups)).flatten();
     // Version 2 of cgroups writes "no limit" as `max`, which is skipped because it is not a number.
-    files.filter_map(|file| read(&file)?.trim().parse().ok()).filter(|bytes| *bytes < UNLIMITED_FROM_BYTES).min()
+    let limit = |text: String| text.trim().parse().ok().or_else(|| number_after("hierarchical_memory_limit ", &text));
+    files.filter_map(|file| limit(read(&file)?)).filter(|bytes| *bytes < UNLIMITED_FROM_BYTES).min()
 }
 
 /// The files with the memory limits of this process; `None` unless `mount`, a line of `mountinfo`, mounts the process's
@@ -26,16 +38,23 @@ fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let (root, mount_point) = (paths.next()?, paths.next()?);
     let has = |list: &str, name| list.split(',').any(|entry| entry == name);
     // For version 2 of cgroups, the line in `/proc/self/cgroup` has an empty list of controllers.
-    let (controller, file) = match file_system.split(' ').collect::<Vec<_>>()[..] {
-        ["cgroup2", ..] => ("", "memory.max"),
-        ["cgroup", _, options] if has(options, "memory") => ("memory", "memory.limit_in_bytes"),
+    let (controller, names) = match file_system.split(' ').collect::<Vec<_>>()[..] {
+        // Above `memory.high`, the kernel slows the process down until it hardly runs.
+        ["cgroup2", ..] => ("", ["memory.max", "memory.high"]),
+        // `memory.stat` has the limit of the cgroups above, which a container may not see.
+        ["cgroup", _, options] if has(options, "memory") => ("memory", ["memory.limit_in_bytes", "memory.stat"]),
         _ => return None,
     };
     let mut entries = cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     let (_, cgroup) = entries.find(|(controllers, _)| has(controllers, controller))?;
     // A container often mounts only its own part of the cgroup tree, which begins at `root`.
     let inside = Path::new(cgroup).strip_prefix(root).ok().filter(|inside| !inside.starts_with(".."))?;
-    Some(inside.ancestors().map(|folder| Path::new(&mount_point).join(folder).join(file)).collect())
+    Some(
+        inside
+            .ancestors()
+            .flat_map(|folder| names.map(|name| Path::new(&mount_point).join(folder).join(name)))
+            .collect(),
+    )
 }
 
 #[cfg(test)]
@@ -81,6 +100,21 @@ mod tests {
         assert_eq!(limit(r"4:memory:/docker/a\x2db/app", mount, &files), Some(256));
         assert_eq!(limit("4:memory:/other", mount, &files), None);
         assert_eq!(limit("0::/../other", V2, &[("/cg/memory.max", "512")]), None);
+    }
+
+    #[test]
+    fn the_limit_for_throttling_and_that_of_an_unseen_parent_count() {
+        assert_eq!(limit("0::/\n", V2, &[("/cg/memory.max", "512\n"), ("/cg/memory.high", "256\n")]), Some(256));
+        let stat = "cache 1\nhierarchical_memory_limit 512\nhierarchical_memsw_limit 2\n";
+        let files = [("/cg/mem/memory.limit_in_bytes", NONE_V1), ("/cg/mem/memory.stat", stat)];
+        assert_eq!(limit("4:memory:/\n", V1, &files), Some(512));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_memory_of_the_machine_is_read_in_bytes() {
+        assert_eq!(number_after("MemTotal:", "MemTotal:       16384 kB\nMemFree: 1 kB\n"), Some(16384));
+        assert!(machine_memory().is_none_or(|bytes| bytes > 100 << 20));
     }
 
     #[test]

@@ -22,7 +22,7 @@ compile_error!("the server needs Unix or Windows; in a browser, depend only on `
 use std::time::Duration;
 
 pub(crate) use self::input::ReadOutcome;
-pub(crate) use self::memory_limit::memory_limit;
+pub(crate) use self::memory_limit::{machine_memory, memory_limit};
 pub use self::open_files::raise_open_files_limit;
 pub use self::signals::{Signal, Signals};
 pub(crate) use self::this::{

@@ -1,31 +1,52 @@
-//! Keeps the output that waits in a worker within its budget, by dropping the connections that are furthest behind.
+//! Keeps the output that waits in a worker within its budget, by ending the readers that are furthest behind.
 
-use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::time::Duration;
 
 use wingbeat_websocket::CloseCode;
 
+use crate::budget::output::Arrears;
+use crate::clock;
 use crate::closed::Cause;
+use crate::connection::deadlines::TICK;
 use crate::worker::turn::Turn;
+
+/// A client that has read nothing for this long has stopped. The server sees a slow client's progress only in steps, so
+/// a shorter silence means nothing.
+const MAX_SILENCE: Duration = Duration::from_secs(5);
+
+/// The greatest reader is ended first. The fields are compared in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReaderRank {
+    /// How long the reader has stopped.
+    stopped: Duration,
+    /// Among those who read, the one with the most to read goes, so that begun downloads finish.
+    bytes: usize,
+    reader: SlowReader,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SlowReader {
+    Connection { index: u32, is_probed: bool },
+    Session(usize),
+}
 
 impl Turn {
     /// Drops slow connections if the queued output exceeds the worker's budget. Call this after writes, because a write
     /// stores the output that the socket has not accepted.
     #[inline]
     pub(crate) fn keep_budget(&mut self) {
-        if self.state.store.used_bytes() > self.state.budget_bytes / 2 {
+        if self.state.store.used_bytes() > self.state.output_budget.min_bytes {
             self.check_budget();
         }
     }
 
-    /// Drops connections if the queued output exceeds the budget, after subtracting the copies of output that long
-    /// polling makes. These copies reduce each worker's budget by at most half.
     #[cold]
     fn check_budget(&mut self) {
-        let copies_bytes = self.workers.budgets().copies.used_bytes() / self.workers.len();
-        let max_bytes = self.state.budget_bytes - copies_bytes.min(self.state.budget_bytes / 2);
+        let max_bytes = self.state.output_budget.max_bytes();
         if self.state.store.used_bytes() > max_bytes {
-            self.drop_furthest_behind(max_bytes);
+            // Free more than is needed, so that the next write does not have to rank the readers again.
+            self.end_furthest_behind(max_bytes / 8 * 7);
         }
     }
 
@@ -38,38 +59,53 @@ impl Turn {
         stalled.retain(|index| slots.get(*index as usize).is_some_and(|slot| slot.connection.output.is_blocked));
     }
 
-    /// Drops connections until the queued output is well below `max_bytes`. It begins with the peers that have read
-    /// nothing for the longest time, and among equals with the largest output. They get no Close, which would have to
-    /// wait behind that output.
+    /// Ends connections and long-poll sessions until the output takes at most `goal_bytes`. The connections get no
+    /// Close, which would have to wait behind their output.
     ///
-    /// The last connection with queued output is never dropped, because its own limits allow one message of any size.
-    fn drop_furthest_behind(&mut self, max_bytes: usize) {
+    /// The last reader that takes much memory is never ended, because its own limits allow one message of any size.
+    fn end_furthest_behind(&mut self, goal_bytes: usize) {
         self.prune_stalled();
-        let mut ranking: BinaryHeap<_> = self.state.stalled.iter().filter_map(|index| self.rank(*index)).collect();
         self.state.store.forget_cork();
-        // Free more than is needed, so that the next write does not have to rank the connections again.
-        let (goal_bytes, now) = (max_bytes / 8 * 7, self.state.deadlines.now);
+        let now = clock::now();
+        let sessions: Vec<_> = self.state.store.ledger.sessions.lock().iter().map(|(_, weak)| weak.clone()).collect();
+        let arrears = |turn: &Self, reader| match reader {
+            SlowReader::Connection { index, .. } => {
+                let output = &turn.slots[index as usize].connection.output;
+                let silence = TICK * turn.state.deadlines.now.saturating_sub(output.progressed_at()?);
+                Some(Arrears { silence, bytes: output.held(), charged_bytes: output.charged_bytes() })
+            }
+            SlowReader::Session(index) => sessions[index].upgrade()?.arrears(now),
+        };
+        let connections = self.state.stalled.iter().map(|&index| SlowReader::Connection { index, is_probed: false });
+        let readers = connections.chain((0..sessions.len()).map(SlowReader::Session));
+        let readers: Vec<_> = readers.filter_map(|reader| Some((reader, arrears(self, reader)?))).collect();
+        // Spare the readers whose end would free little, such as the many who share one broadcast. Together they hold at
+        // most a quarter of the budget.
+        let costly_bytes = goal_bytes / 4 / readers.len().max(1);
+        let rank = |(reader, Arrears { silence, bytes, charged_bytes })| {
+            let stopped = if silence >= MAX_SILENCE { silence } else { Duration::ZERO };
+            (charged_bytes >= costly_bytes).then_some(ReaderRank { stopped, bytes, reader })
+        };
+        let mut ranking: BinaryHeap<_> = readers.into_iter().filter_map(rank).collect();
         while ranking.len() > 1
             && self.state.store.used_bytes() > goal_bytes
-            && let Some((Reverse(progressed_at), _, index)) = ranking.pop()
+            && let Some(ReaderRank { reader, .. }) = ranking.pop()
         {
-            let Some(mut connection) = self.connection(index) else { continue };
-            // Try a write before dropping the connection: the operating system reports the progress of a slow reader
-            // only after many seconds.
-            if progressed_at < now && connection.probe_progress() {
-                ranking.extend(self.rank(index));
-                continue;
+            match reader {
+                SlowReader::Session(index) => sessions[index].upgrade().iter().for_each(|it| it.end_for_output()),
+                SlowReader::Connection { index, is_probed } => {
+                    let Some(mut connection) = self.connection(index) else { continue };
+                    // Try a write first: the operating system reports a slow reader's progress only after many seconds.
+                    if !is_probed && connection.probe_progress() {
+                        let reader = SlowReader::Connection { index, is_probed: true };
+                        ranking.extend(arrears(self, reader).and_then(|arrears| rank((reader, arrears))));
+                        continue;
+                    }
+                    connection.note_limit("output_budget");
+                    connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
+                    connection.mark_lost();
+                }
             }
-            connection.note_limit("output_budget");
-            connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
-            connection.mark_lost();
         }
-    }
-
-    /// A sort key that is greatest for the connection that is furthest behind. `None` if the connection has no stored
-    /// output.
-    fn rank(&self, index: u32) -> Option<(Reverse<u32>, usize, u32)> {
-        let output = &self.slots[index as usize].connection.output;
-        Some((Reverse(output.progressed_at()?), output.held(), index))
     }
 }

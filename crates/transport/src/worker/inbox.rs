@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
-use crate::budget::Budgets;
+use crate::budget::{InputBudgets, QueueAccount, ServerMemory};
 use crate::connection::SpaceNotifier;
 use crate::connection::quota::ConnectionQuota;
 use crate::handle::ConnectionHandle;
@@ -34,6 +34,9 @@ use crate::worker::watchdog::WorkerStatus;
 
 /// The maximum number of commands that a worker takes from its inbox at once.
 const COMMANDS_PER_BATCH: usize = 1024;
+
+/// The memory of a command in the inbox besides its messages, roughly.
+const COMMAND_BYTES: usize = 96;
 
 /// A function that runs in a turn of a worker.
 pub(crate) type Job = Box<dyn FnOnce(&mut Turn) + Send>;
@@ -70,6 +73,9 @@ pub(crate) enum Command {
 
 /// Every message between threads is a command, so it must be small.
 const _: () = assert!(size_of::<Command>() <= 40);
+
+/// A command in the inbox, with the memory that it takes.
+type PostedCommand = (Command, usize);
 
 /// The waker of a polled stream. It posts a command to the connection's worker when the stream is ready.
 pub(crate) struct StreamWaker {
@@ -179,7 +185,8 @@ pub(crate) struct Inbox(Arc<InboxState>);
 
 #[derive(Debug)]
 struct InboxState {
-    sender: mpsc::UnboundedSender<Command>,
+    sender: mpsc::UnboundedSender<PostedCommand>,
+    account: QueueAccount,
     waiting: AtomicUsize,
     max_waiting: usize,
     tasks: Arc<TaskCounts>,
@@ -192,17 +199,20 @@ struct InboxState {
 
 /// The worker's end of its inbox.
 pub(crate) struct InboxReceiver {
-    receiver: mpsc::UnboundedReceiver<Command>,
+    receiver: mpsc::UnboundedReceiver<PostedCommand>,
     /// The commands of the current batch that are not executed yet, the next one last.
-    taken: Vec<Command>,
+    taken: Vec<PostedCommand>,
+    /// The memory of executed commands that the inbox still counts.
+    executed_bytes: usize,
     state: Arc<InboxState>,
 }
 
 impl Inbox {
-    pub(crate) fn new(max_waiting: usize) -> (Self, InboxReceiver) {
+    pub(crate) fn new(max_waiting: usize, account: QueueAccount) -> (Self, InboxReceiver) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let state = Arc::new(InboxState {
             sender,
+            account,
             waiting: AtomicUsize::new(0),
             max_waiting,
             tasks: Arc::default(),
@@ -210,7 +220,10 @@ impl Inbox {
             stats: Mutex::default(),
             refused: Mutex::default(),
         });
-        (Self(state.clone()), InboxReceiver { receiver, taken: Vec::with_capacity(COMMANDS_PER_BATCH), state })
+        (
+            Self(state.clone()),
+            InboxReceiver { receiver, taken: Vec::with_capacity(COMMANDS_PER_BATCH), executed_bytes: 0, state },
+        )
     }
 
     /// The number of commands in the inbox.
@@ -259,22 +272,31 @@ impl Inbox {
             HAS_COMMANDS.set(true);
             return Ok(());
         }
-        if self.0.waiting.load(Ordering::Relaxed) >= self.0.max_waiting {
-            return Err(SendError::Busy);
-        }
-        self.post_always(command)
+        let bytes = match &command {
+            Command::Send { message, .. } | Command::Reply { message, .. } => message.share_bytes(),
+            _ => 0,
+        };
+        if self.is_full() { Err(SendError::Busy) } else { self.push(command, bytes) }
+    }
+
+    fn is_full(&self) -> bool {
+        self.waiting() >= self.0.max_waiting || self.0.account.is_full()
     }
 
     /// As [`post`](Self::post), but even in a turn of the same worker, `job` runs after the commands that are already
-    /// in the inbox.
-    fn post_in_order(&self, job: Job) -> Result<(), SendError> {
+    /// in the inbox. `bytes` is the memory of the job's messages.
+    pub(crate) fn post_in_order(&self, job: Job, bytes: usize, is_refusable: bool) -> Result<(), SendError> {
         if !self.is_current() {
-            return self.post(Command::Run(job));
+            return if is_refusable && self.is_full() {
+                Err(SendError::Busy)
+            } else {
+                self.push(Command::Run(job), bytes)
+            };
         }
         // If the caller is a job that `catch_up` is running, append the new job to the inbox. Calling `catch_up` again
         // would deepen the stack once for each such job.
         if IS_CATCHING_UP.get() {
-            return self.post_always(Command::Run(job));
+            return self.push(Command::Run(job), bytes);
         }
         if self.waiting() > 0 || HAS_TAKEN.get() {
             self.post_always(Command::Mark)?;
@@ -293,8 +315,14 @@ impl Inbox {
     /// number is limited, usually to one per connection. In a turn of the same worker, commands of [`post`](Self::post)
     /// overtake it, because they do not go through the inbox.
     pub(crate) fn post_always(&self, command: Command) -> Result<(), SendError> {
+        self.push(command, 0)
+    }
+
+    fn push(&self, command: Command, message_bytes: usize) -> Result<(), SendError> {
+        let bytes = COMMAND_BYTES + message_bytes;
         self.0.waiting.fetch_add(1, Ordering::Relaxed);
-        self.0.sender.send(command).map_err(|_| SendError::Closed)
+        self.0.account.add(bytes);
+        self.0.sender.send((command, bytes)).map_err(|_| SendError::Closed)
     }
 }
 
@@ -314,7 +342,12 @@ impl InboxReceiver {
     /// Removes the next command of the current batch.
     #[inline]
     pub(crate) fn take_of_batch(&mut self) -> Option<Command> {
-        let command = self.taken.pop()?;
+        let (command, bytes) = self.taken.pop()?;
+        // Lower the account in steps, because the senders use it, too.
+        self.executed_bytes += bytes;
+        if self.taken.is_empty() || self.executed_bytes >= 1 << 20 {
+            self.state.account.remove(std::mem::take(&mut self.executed_bytes));
+        }
         HAS_TAKEN.set(!self.taken.is_empty());
         Some(command)
     }
@@ -322,7 +355,8 @@ impl InboxReceiver {
     /// Removes the next command: from the commands that `poll_batch` has taken, or else directly from the inbox.
     fn take(&mut self) -> Option<Command> {
         self.take_of_batch().or_else(|| {
-            let command = self.receiver.try_recv().ok()?;
+            let (command, bytes) = self.receiver.try_recv().ok()?;
+            self.state.account.remove(bytes);
             self.state.waiting.fetch_sub(1, Ordering::Relaxed);
             Some(command)
         })
@@ -343,7 +377,7 @@ fn catch_up(turn: &mut Turn) {
 pub struct Workers {
     inboxes: Arc<[Inbox]>,
     quota: Arc<ConnectionQuota>,
-    budgets: Arc<Budgets>,
+    budgets: Arc<InputBudgets>,
     /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
     /// `catch_unwind`.
     pub(crate) closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
@@ -361,19 +395,23 @@ pub(crate) struct ClosingProgress {
 wingbeat_base::unwind_safe!(Workers);
 
 impl Workers {
-    pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota, budgets: Budgets) -> Self {
+    pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota) -> Self {
         Self {
             closing: Arc::new(AssertUnwindSafe(watch::Sender::new(ClosingProgress {
                 serving: inboxes.len(),
                 by: None,
             }))),
             inboxes: inboxes.into(),
+            budgets: Arc::new(InputBudgets::new(quota.memory())),
             quota: Arc::new(quota),
-            budgets: Arc::new(budgets),
         }
     }
 
-    pub(crate) fn budgets(&self) -> &Budgets {
+    pub(crate) fn memory(&self) -> &ServerMemory {
+        self.quota.memory()
+    }
+
+    pub(crate) fn budgets(&self) -> &InputBudgets {
         &self.budgets
     }
 
@@ -456,7 +494,7 @@ impl Workers {
         match self.inbox(worker) {
             inbox if inbox.is_current() => Ok(()),
             inbox if inbox.0.sender.is_closed() => Err(SendError::Closed),
-            inbox if inbox.waiting() >= inbox.0.max_waiting => Err(SendError::Busy),
+            inbox if inbox.is_full() => Err(SendError::Busy),
             _ => Ok(()),
         }
     }
@@ -483,7 +521,7 @@ impl Workers {
         worker: WorkerId,
         job: impl FnOnce(&mut Turn) + Send + 'static,
     ) -> Result<(), SendError> {
-        self.inbox(worker).post_in_order(Box::new(job))
+        self.inbox(worker).post_in_order(Box::new(job), 0, true)
     }
 
     /// As [`run`](Self::run), but also works if the worker's inbox is full. Use it only for jobs that must not be lost

@@ -1,74 +1,140 @@
-//! Counts the input of a connection in the server's budget, and ends the connection if the budget is exceeded and the
-//! connection holds too much of it.
+//! Counts the input of a connection in the server's budget. Reading pauses while a large message waits for memory, and
+//! the connection is closed if the budget refuses the message.
 
-use crate::budget::{Budget, Claim};
-use crate::connection::ConnectionPhase;
+use crate::budget::{ArrivingMessage, Claim, MAX_WAIT, MessageProgress, MessageState};
+use crate::connection::deadlines::TICK;
+use crate::connection::{Connection, ConnectionPhase};
 use crate::context::Context;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
 
 impl Context<'_> {
     /// For `wingbeat-channels`: returns an empty `Claim`, with which the handler counts its queued messages of this
-    /// connection in the server's budget for input. If the budget ends the connection, the handler gets
+    /// connection in the server's budget for input. If the budget ends the claim, the handler gets
     /// [`Cause::TooBig`](crate::Cause::TooBig), and must drop these messages.
     #[doc(hidden)]
     pub fn claim_input(&mut self) -> Claim {
-        let own = self.take_claim().unwrap_or_else(|| self.add_holder());
-        self.connection().rare_mut().input.insert(own).sibling()
+        self.own_claim().sibling()
     }
 
-    /// Counts the input that the connection has read and not delivered.
+    /// Counts the input that the connection has read and not delivered, and carries out what the budget has decided.
     #[cold]
     pub(crate) fn count_kept_input(&mut self) {
         let connection = self.connection_ref();
-        let gathered = connection.rare.as_ref().map_or(0, |rare| rare.gathered.capacity());
-        let rest = if connection.left_over { connection.rest.capacity() } else { 0 };
-        let bytes = connection.protocol.buffer_bytes() + gathered + rest;
-        if bytes > Claim::UNCOUNTED_BYTES || connection.rare.as_ref().is_some_and(|rare| rare.input.is_some()) {
-            self.count(bytes);
+        let progress = connection.message_progress();
+        let rest = Some(connection.rest.capacity()).filter(|_| connection.left_over);
+        let rest = rest.filter(|bytes| *bytes > Claim::UNCOUNTED_BYTES);
+        let is_counted = progress.buffer_bytes > Claim::UNCOUNTED_BYTES;
+        if !is_counted && rest.is_none() && connection.rare.as_ref().is_none_or(|rare| rare.input.is_none()) {
+            return;
+        }
+        let is_session = connection.stream.is_long_poll();
+        self.connection().rare_mut().arrival.take_if(|message| message.state() == MessageState::Complete);
+        if !self.own_claim().set(rest.unwrap_or(0)) {
+            return self.refuse_input();
+        }
+        match is_counted {
+            true if is_session => self.change_arrival(|message| message.count(progress.buffer_bytes)),
+            true => self.change_arrival(|message| message.handle_progress(progress)),
+            false => {
+                let mut connection = self.connection();
+                connection.rare_mut().arrival = None;
+                connection.rare_mut().input.take_if(|claim| claim.is_unused());
+                connection.trim_rare();
+            }
         }
     }
 
-    /// Checks the input budget before a message of `bytes` is delivered. Returns `false` if this message and all later
-    /// ones must be dropped. On a compressed connection, `bytes` is counted for a moment, because only the compressed
-    /// size has counted so far, and the handler may keep the decompressed message.
+    /// Tells the budget that a message of `bytes` is complete. Returns `false` if this message and all later ones must
+    /// be dropped.
     #[inline]
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
-        bytes <= Claim::UNCOUNTED_BYTES || (!self.is_compressed() || self.count(bytes)) && self.count(0)
+        // A message that has come in one read was never counted. Only decompression can make it large.
+        let is_counted = self.connection_ref().arrival().is_some();
+        !is_counted && (bytes <= Claim::UNCOUNTED_BYTES || !self.is_compressed()) || self.complete_message(bytes)
     }
 
-    /// Counts `bytes` as the connection's input. Returns `false` if the budget has ended the connection.
-    fn count(&mut self, bytes: usize) -> bool {
-        let mut claim = self.take_claim();
-        let may_stay = Budget::count(&mut claim, bytes, || self.add_holder());
+    #[cold]
+    fn complete_message(&mut self, bytes: usize) -> bool {
+        let is_compressed = self.is_compressed();
+        let is_admitted = self.arriving_message().complete(bytes, is_compressed) == MessageState::Complete;
+        if !is_admitted {
+            self.refuse_input();
+        }
+        is_admitted
+    }
+
+    /// Checks the wait or the pace of the arriving message, if that is due.
+    pub(crate) fn check_arrival(&mut self) {
+        let now = self.turn.state.deadlines.now;
+        let next = self.turn.state.deadlines.after(ArrivingMessage::CHECK_INTERVAL);
         let mut connection = self.connection();
-        if !may_stay {
-            connection.close_for_input();
-            claim.iter_mut().for_each(|claim| _ = claim.set(0));
+        let is_due = connection.rare.as_ref().is_some_and(|rare| rare.arrival.is_some() && rare.check_at <= now);
+        if !is_due {
+            return;
         }
-        match claim {
-            Some(claim) => connection.rare_mut().input = Some(claim),
-            None => connection.trim_rare(),
-        }
-        may_stay
+        connection.rare_mut().check_at = next;
+        let received_bytes = connection.protocol.received_bytes() + connection.rare_mut().gathered.len();
+        let is_paused = connection.paused || connection.readable && connection.may_read();
+        // Clients with a shorter timeout also give up sooner on their heartbeats.
+        let max_wait = MAX_WAIT.min(TICK * connection.idle_ticks / 6);
+        self.change_arrival(|message| message.check(received_bytes, is_paused, max_wait));
     }
 
-    fn take_claim(&mut self) -> Option<Claim> {
-        self.connection().rare.as_mut()?.input.take()
+    fn change_arrival(&mut self, change: impl FnOnce(&mut ArrivingMessage) -> MessageState) {
+        let message = self.arriving_message();
+        let was_waiting = message.state() == MessageState::Waiting;
+        match change(message) {
+            MessageState::Refused => self.refuse_input(),
+            MessageState::Waiting if !was_waiting => self.connection().note_limit("input_wait"),
+            MessageState::Admitted if was_waiting => self.connection().end_wait_for_memory(),
+            _ => {}
+        }
     }
 
-    fn add_holder(&self) -> Claim {
-        let (id, workers) = (self.id(), &self.turn.workers);
-        let inbox = workers.inbox(id.worker).clone();
-        let end = move |turn: &mut Turn| {
-            let Some(mut cx) = turn.context_of(id).filter(|cx| cx.connection_ref().phase != ConnectionPhase::Lingering)
-            else {
-                return;
-            };
-            cx.connection().note_limit("input_budget");
-            cx.connection().close_for_input();
-            cx.finish_unanswered();
-        };
-        workers.budgets().input.add_holder(move || _ = inbox.post_even_if_full(Command::RunLater(Box::new(end))))
+    /// Closes the connection, and delivers nothing more. The handler may be in use, so it learns of that later.
+    fn refuse_input(&mut self) {
+        if self.connection_ref().phase == ConnectionPhase::Lingering {
+            return;
+        }
+        self.connection().note_limit("input_budget");
+        self.connection().close_for_input();
+        let id = self.id();
+        self.turn.run_later(move |turn| turn.context_of(id).into_iter().for_each(|mut cx| cx.finish_unanswered()));
+    }
+
+    fn arriving_message(&mut self) -> &mut ArrivingMessage {
+        if self.connection_ref().arrival().is_none() {
+            let message = Box::new(ArrivingMessage::new(self.own_claim(), 1));
+            let mut connection = self.connection();
+            connection.rare_mut().check_at = connection.turn.deadlines.after(ArrivingMessage::CHECK_INTERVAL);
+            connection.rare_mut().arrival = Some(message);
+            connection.schedule_timers();
+        }
+        self.turn.slots[self.index as usize].connection.rare_mut().arrival.as_mut().expect("it is set")
+    }
+
+    fn own_claim(&mut self) -> &mut Claim {
+        let id = self.id();
+        let Turn { slots, workers, .. } = &mut *self.turn;
+        slots[self.index as usize].connection.rare_mut().input.get_or_insert_with(|| {
+            let inbox = workers.inbox(id.worker).clone();
+            let count = move |turn: &mut Turn| turn.context_of(id).into_iter().for_each(|mut cx| cx.count_kept_input());
+            workers
+                .budgets()
+                .clients
+                .add_holder(move || _ = inbox.post_even_if_full(Command::RunLater(Box::new(count))))
+        })
+    }
+}
+
+impl Connection {
+    fn message_progress(&self) -> MessageProgress {
+        let gathered = self.rare.as_ref().map(|rare| &rare.gathered);
+        MessageProgress {
+            buffer_bytes: self.protocol.buffer_bytes() + gathered.map_or(0, Vec::capacity),
+            announced_bytes: self.protocol.announced_bytes() + gathered.map_or(0, Vec::len),
+            max_bytes: self.protocol.possible_bytes(),
+        }
     }
 }

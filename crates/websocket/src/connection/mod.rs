@@ -2,6 +2,7 @@
 
 #[cfg(feature = "deflate")]
 mod deflating;
+mod incomplete;
 mod receiving;
 mod sending;
 mod streaming;

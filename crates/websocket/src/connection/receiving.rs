@@ -191,19 +191,6 @@ impl Connection {
         self.heap.as_ref().is_some_and(|heap| heap.message.is_some() || heap.streamed.is_some())
     }
 
-    /// For `wingbeat-transport`: the memory of the incomplete message, in bytes.
-    #[doc(hidden)]
-    pub fn buffer_bytes(&self) -> usize {
-        self.heap.as_ref().and_then(|heap| heap.message.as_ref()).map_or(0, Assembler::buffer_bytes)
-    }
-
-    /// For `wingbeat-transport`: the size in bytes that the incomplete message will have when its current frame is
-    /// complete.
-    #[doc(hidden)]
-    pub fn announced_bytes(&self) -> usize {
-        self.heap.as_ref().and_then(|heap| heap.message.as_ref()).map_or(0, Assembler::announced_bytes)
-    }
-
     /// Whether a new message has begun since the last call, and is still incomplete. A caller with a clock can use this
     /// to limit the time that one message may take.
     pub fn take_begun(&mut self) -> bool {
@@ -217,7 +204,7 @@ impl Connection {
     }
 
     /// Removes the message when its last byte has arrived, and frees the heap state unless context takeover needs it.
-    fn take_message(&mut self) -> Option<Assembler> {
+    pub(super) fn take_message(&mut self) -> Option<Assembler> {
         let message = self.heap.as_mut()?.message.take();
         #[cfg(feature = "deflate")]
         if self.heap.as_ref().is_some_and(|heap| heap.contexts.is_some()) {

@@ -1,114 +1,142 @@
 //! Counts the memory of a long-poll session in the budgets of its server.
 //!
-//! Each session has its own copy of a broadcast. If the copies take much memory, messages are copied only for a poll
-//! that waits for them, and large messages are copied for one poll at a time. Until then the messages stay in the
-//! worker's store, where all sessions share them.
+//! A session keeps each message until its client has received it. It shares a large broadcast with all other receivers,
+//! and copies the other messages. Both count in the output budget of its worker, which ends a slow session by the same
+//! rule as a slow WebSocket.
 
-use std::sync::Arc;
-use std::task::Waker;
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Instant;
 
-use crate::budget::{Budget, Budgets, Claim};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
 
-/// A function that ends the long-poll session. Its argument is the name of the exceeded limit.
+use super::shared_message::SharedMessage;
+use super::state::MemoryState;
+use crate::budget::output::{Arrears, Charge, KeepsOutput, OutputLedger, StoredFrame};
+use crate::budget::{Claim, InputBudget};
+use crate::clock;
+
+/// A function that ends the long-poll session, and frees its messages. Its argument is the name of the exceeded limit.
 pub(crate) type EndSession = Arc<dyn Fn(&'static str) + Send + Sync>;
 
-pub(super) struct SessionClaims {
-    budgets: Budgets,
+pub(super) struct SessionCharges {
+    input_budget: Arc<InputBudget>,
     end: EndSession,
+    runtime: Handle,
     input: Option<Claim>,
-    output: Option<Claim>,
-    /// The size of the large message that the worker is copying to this session, once the budget has allowed the copy;
-    /// otherwise 0.
-    pub(super) copying_bytes: usize,
-    /// The size of the messages that long polling has taken from the in-memory connection, and still keeps in memory.
-    pub(super) kept_bytes: usize,
-    /// Whether the worker's next write waits for memory in the budget.
-    pub(super) is_waiting: bool,
-    /// Whether the worker's next write waits until the client [asks for more messages](Self::is_needed).
+    /// The charge for the copies, and the session's key in the worker's ledger. `None` until a worker has the session.
+    output: Option<(Charge, usize)>,
+    copied_bytes: usize,
+    /// The frames of the kept messages, with their sizes, oldest first.
+    frames: VecDeque<(Weak<StoredFrame>, usize)>,
+    pub(super) progressed_at: Instant,
+    /// The worker's next write waits, because the session [has copied enough](Self::has_copied_enough).
     pub(super) is_held: bool,
-    /// The client has a long-poll request open, which waits for messages.
-    pub(super) is_polling: bool,
 }
 
-impl SessionClaims {
-    pub(super) fn new(budgets: Budgets, end: EndSession) -> Self {
-        let (is_waiting, is_held, is_polling) = (false, false, false);
+impl SessionCharges {
+    pub(super) fn new(input_budget: Arc<InputBudget>, end: EndSession) -> Self {
         Self {
-            budgets,
+            input_budget,
             end,
+            runtime: Handle::current(),
             input: None,
             output: None,
-            copying_bytes: 0,
-            kept_bytes: 0,
-            is_waiting,
-            is_held,
-            is_polling,
+            copied_bytes: 0,
+            frames: VecDeque::new(),
+            progressed_at: clock::now(),
+            is_held: false,
         }
     }
 
-    /// Counts the memory of the input that the worker has not read, and of the messages that wait for the client.
-    pub(super) fn count(&mut self, unread_bytes: usize, waiting_bytes: usize) {
-        let (budgets, end) = (&self.budgets, &self.end);
-        Budget::count(&mut self.input, unread_bytes, || add_holder(&budgets.input, end, "input_budget"));
-        let output_bytes = self.copying_bytes + waiting_bytes + self.kept_bytes;
-        // `Budget::count` drops the `Claim` if little memory is in use. A session that waits for memory must keep its
-        // `Claim`, or it would lose its place in the budget's queue.
-        if output_bytes > Claim::UNCOUNTED_BYTES || !self.is_waiting {
-            Budget::count(&mut self.output, output_bytes, || add_holder(&budgets.copies, end, "output_budget"));
-        } else {
-            self.output().set(0);
-        }
+    pub(super) fn attach(&mut self, ledger: &Arc<OutputLedger>, session: Weak<Mutex<MemoryState>>) {
+        self.output = Some((ledger.charge(0), ledger.sessions.lock().insert(session)));
     }
 
-    /// Whether the client has received all its messages, and asks for more.
-    pub(super) fn is_needed(&self, waiting_bytes: usize) -> bool {
-        self.is_polling && waiting_bytes + self.kept_bytes == 0
+    /// Counts the input that the worker has not read. It was admitted as the body of a POST.
+    pub(super) fn count_input(&mut self, bytes: usize) {
+        if bytes <= Claim::UNCOUNTED_BYTES {
+            self.input = None;
+            return;
+        }
+        let claim = self.input.get_or_insert_with(|| {
+            let end = self.end.clone();
+            let runtime = self.runtime.clone();
+            // End the session in a task, because the caller may hold a lock of the session.
+            self.input_budget.add_holder(move || {
+                let end = end.clone();
+                runtime.spawn(async move { end("input_budget") });
+            })
+        });
+        claim.set_admitted(bytes);
     }
 
-    /// Whether the worker must wait with writing `bytes` until the client polls for them, because the budget has no
-    /// memory to spare. Without this wait, clients that have left would get memory before active clients, and a burst
-    /// of small messages would fill the budget with copies that nobody reads yet. A control frame never waits, because
-    /// a drain needs the client's answer to its Close.
-    pub(super) fn holds_back(&mut self, bytes: usize, is_control: bool, waiting_bytes: usize) -> bool {
-        let is_answered_now = self.is_polling && self.kept_bytes == 0 && !self.budgets.copies.is_short();
-        self.is_held = self.copying_bytes == 0
-            && !is_control
-            && !is_answered_now
-            && waiting_bytes + self.kept_bytes + bytes > Claim::UNCOUNTED_BYTES
-            && !self.is_needed(waiting_bytes)
-            && !self.budgets.copies.can_spare(bytes);
-        if self.is_held && std::mem::take(&mut self.is_waiting) {
-            self.output().stop_waiting();
+    pub(super) fn keep(&mut self, message: &SharedMessage) {
+        if self.copied_bytes == 0 && self.frames.is_empty() {
+            self.progressed_at = clock::now();
         }
-        self.is_held
+        self.frames.extend(message.frame().map(|frame| (Arc::downgrade(frame), frame.bytes.len())));
+        self.set_copied(self.copied_bytes + message.beginning().as_bytes().len());
     }
 
-    /// Whether the budget allows the worker to write more of an incomplete message whose size is `bytes`. If not, the
-    /// waker `worker` is called when memory is free.
-    pub(super) fn admits(&mut self, bytes: usize, worker: &Waker) -> bool {
-        let is_new = self.copying_bytes == 0;
-        if is_new && bytes <= Claim::UNCOUNTED_BYTES {
-            return true;
+    /// Undoes [`keep`](Self::keep) for the oldest message.
+    pub(super) fn release(&mut self, message: &SharedMessage) {
+        if message.frame().is_some() {
+            self.frames.pop_front();
         }
-        self.is_waiting = is_new && !self.output().may_grow(bytes, worker);
-        if !self.is_waiting {
-            self.copying_bytes = bytes;
-        }
-        !self.is_waiting
+        self.set_copied(self.copied_bytes - message.beginning().as_bytes().len());
     }
 
-    pub(super) fn output(&mut self) -> &mut Claim {
-        self.output.get_or_insert_with(|| add_holder(&self.budgets.copies, &self.end, "output_budget"))
+    /// Whether further small messages should stay in the worker, where all receivers share them. Otherwise a burst to
+    /// many sessions would fill the budget with copies. The session has enough for its next response meanwhile.
+    pub(super) fn has_copied_enough(&self) -> bool {
+        let are_many = |ledger: &OutputLedger| ledger.copied_bytes.load(Ordering::Relaxed) >= ledger.max_copied_bytes;
+        self.copied_bytes >= Claim::UNCOUNTED_BYTES / 2
+            && self.output.as_ref().is_some_and(|(charge, _)| are_many(&charge.ledger))
+    }
+
+    fn set_copied(&mut self, bytes: usize) {
+        let change = bytes.wrapping_sub(std::mem::replace(&mut self.copied_bytes, bytes));
+        if let Some((charge, _)) = &mut self.output {
+            charge.ledger.copied_bytes.fetch_add(change, Ordering::Relaxed);
+            charge.set(bytes.saturating_sub(Claim::UNCOUNTED_BYTES));
+        }
     }
 }
 
-fn add_holder(budget: &Arc<Budget>, end: &EndSession, limit: &'static str) -> Claim {
-    let end = end.clone();
-    budget.add_holder(move || end(limit))
+impl KeepsOutput for Mutex<MemoryState> {
+    fn arrears(&self, now: Instant) -> Option<Arrears> {
+        let state = self.lock();
+        let SessionCharges { output, frames, progressed_at, .. } = state.charges.as_deref()?;
+        let bytes = output.as_ref()?.0.bytes();
+        let mut arrears =
+            Arrears { silence: now.saturating_duration_since(*progressed_at), bytes, charged_bytes: bytes };
+        for (frame, bytes) in frames {
+            arrears.bytes += bytes;
+            arrears.charged_bytes += bytes / frame.strong_count().max(1);
+        }
+        (arrears.bytes > 0).then_some(arrears)
+    }
+
+    fn end_for_output(&self) {
+        let end = self.lock().charges.as_ref().map(|charges| charges.end.clone());
+        end.inspect(|end| end("output_budget"));
+    }
 }
 
-impl std::fmt::Debug for SessionClaims {
+impl Drop for SessionCharges {
+    fn drop(&mut self) {
+        self.set_copied(0);
+        if let Some((charge, key)) = &self.output {
+            charge.ledger.sessions.lock().remove(*key);
+        }
+    }
+}
+
+impl std::fmt::Debug for SessionCharges {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Charges").field("input", &self.input).field("output", &self.output).finish_non_exhaustive()
+        f.debug_struct("SessionCharges").field("copied_bytes", &self.copied_bytes).finish_non_exhaustive()
     }
 }

@@ -8,9 +8,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use wingbeat_websocket::{CloseCode, CloseFrame, Message, OwnedMessage};
 
-use super::charges::{EndSession, SessionClaims};
+use super::charges::{EndSession, SessionCharges};
+use super::shared_message::SharedMessage;
 use super::state::{MemoryState, PendingWakers, Transfer, change, wait_in};
-use crate::budget::{Budgets, Claim};
+use crate::budget::InputBudget;
 use crate::clock;
 use crate::send_error::SendError;
 
@@ -108,19 +109,7 @@ impl MemoryClient {
 
     /// Waits for the next message. Returns `None` once the connection is closed and all messages were received.
     pub fn poll_recv(&self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
-        change(&self.0, |state, woken| {
-            let message = state.take(woken);
-            if message.is_some() || state.is_closed() {
-                return Poll::Ready(message);
-            }
-            woken.receiver = wait_in(&mut state.receiver, cx);
-            // Wake the worker, so that it asks the budget for memory again. That request makes the budget end other
-            // clients that hold much memory and free none, and so keep this client waiting.
-            if state.waits_for_budget() {
-                woken.worker = state.worker.take();
-            }
-            Poll::Pending
-        })
+        self.poll_shared(cx).map(|message| message.map(|message| message.beginning))
     }
 
     /// As [`poll_recv`](Self::poll_recv). Cancel-safe.
@@ -131,7 +120,7 @@ impl MemoryClient {
     /// Returns the next message if one has arrived.
     #[must_use]
     pub fn try_recv(&self) -> Option<OwnedMessage> {
-        change(&self.0, MemoryState::take)
+        self.take_shared().map(|message| message.beginning)
     }
 
     /// Whether the connection is closed and no message waits.
@@ -164,20 +153,40 @@ impl MemoryClient {
 /// Methods for long polling and server-sent events.
 #[doc(hidden)]
 impl MemoryClient {
-    pub(crate) fn set_budgets(&self, budgets: Budgets, end: EndSession) {
-        self.0.lock().charges = Some(Box::new(SessionClaims::new(budgets, end)));
+    /// Makes this the client of a long-poll session, which must receive its messages as [`SharedMessage`]s.
+    pub(crate) fn count_memory(&self, input_budget: Arc<InputBudget>, end: EndSession) {
+        self.0.lock().charges = Some(Box::new(SessionCharges::new(input_budget, end)));
     }
 
-    /// Sets how many bytes of the received messages the caller still keeps in memory. Received messages count in the
-    /// server's budget until this call lowers the number.
-    pub fn set_kept_bytes(&self, bytes: usize) {
-        change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.kept_bytes = bytes));
+    /// As [`poll_recv`](Self::poll_recv). The message counts in the server's budget until it is
+    /// [released](Self::release).
+    pub fn poll_shared(&self, cx: &mut Context<'_>) -> Poll<Option<SharedMessage>> {
+        change(&self.0, |state, woken| {
+            let message = state.take(woken);
+            if message.is_some() || state.is_closed() {
+                return Poll::Ready(message);
+            }
+            woken.receiver = wait_in(&mut state.receiver, cx);
+            Poll::Pending
+        })
     }
 
-    /// Sets whether the client has a long-poll request open. If the budget is nearly used up, only a client with an
-    /// open request gets copies of messages.
-    pub fn set_polling(&self, is_polling: bool) {
-        change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.is_polling = is_polling));
+    /// As [`poll_shared`](Self::poll_shared), without waiting.
+    #[must_use]
+    pub fn take_shared(&self) -> Option<SharedMessage> {
+        change(&self.0, MemoryState::take)
+    }
+
+    /// Drops the oldest `messages`, which the remote peer has received.
+    pub fn release(&self, messages: impl Iterator<Item = SharedMessage>) {
+        change(&self.0, |state, _| {
+            messages.for_each(|message| state.charges.iter_mut().for_each(|charges| charges.release(&message)));
+        });
+    }
+
+    /// Records that the remote peer has read something.
+    pub fn note_progress(&self) {
+        self.0.lock().charges.iter_mut().for_each(|charges| charges.progressed_at = clock::now());
     }
 
     /// Ends the connection without a Close, and drops the messages of both directions.
@@ -209,13 +218,6 @@ impl MemoryClient {
                 Poll::Pending
             })
         })
-    }
-
-    /// Returns an empty `Claim`, with which the caller can count a further copy of the received messages in the
-    /// server's budget. `None` if this client's memory is not counted.
-    #[must_use]
-    pub fn claim_output(&self) -> Option<Claim> {
-        Some(self.0.lock().charges.as_mut()?.output().sibling())
     }
 
     /// Records that the last received messages are being passed on to a remote peer, which may take `time`. Meanwhile,

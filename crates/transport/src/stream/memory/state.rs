@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::mem;
+use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Instant;
 
@@ -10,7 +11,9 @@ use wingbeat_websocket::{
     self as websocket, CloseCode, CloseFrame, Limits, OwnedMessage, ProtocolError, Received, ReceivedFragment, Role,
 };
 
-use super::charges::SessionClaims;
+use super::charges::SessionCharges;
+use super::shared_message::SharedMessage;
+use crate::budget::output::StoredFrame;
 use crate::send_error::SendError;
 use crate::stream::memory_limits::MemoryLimits;
 
@@ -27,7 +30,7 @@ pub(super) struct MemoryState {
     pub(super) read: usize,
     /// The beginning of an incomplete frame from the worker.
     pub(super) unfinished: Vec<u8>,
-    pub(super) messages: VecDeque<OwnedMessage>,
+    pub(super) messages: VecDeque<SharedMessage>,
     pub(super) waiting_bytes: usize,
     /// The client receives payloads in pieces, with a line break after each message; see
     /// [`MemoryClient::receive_as_lines`](super::MemoryClient::receive_as_lines).
@@ -44,7 +47,7 @@ pub(super) struct MemoryState {
     pub(super) is_over: bool,
     pub(super) transfer: Option<Transfer>,
     /// Counts the connection's memory in the server's budgets. Only long polling sets this.
-    pub(super) charges: Option<Box<SessionClaims>>,
+    pub(super) charges: Option<Box<SessionCharges>>,
     pub(super) worker: Option<Waker>,
     pub(super) receiver: Option<Waker>,
     pub(super) sender: Option<Waker>,
@@ -84,8 +87,9 @@ pub(super) fn change<R>(
     let state = &mut *shared.lock();
     let result = change(state, &mut woken);
     if let Some(charges) = &mut state.charges {
-        charges.count(state.unread.capacity(), state.waiting_bytes);
-        if charges.is_held && charges.is_needed(state.waiting_bytes) {
+        charges.count_input(state.unread.capacity());
+        if charges.is_held && !charges.has_copied_enough() {
+            charges.is_held = false;
             woken.worker = woken.worker.take().or(state.worker.take());
         }
     }
@@ -127,14 +131,9 @@ impl MemoryState {
         self.waiting_bytes >= self.limits.max_bytes || self.messages.len() >= self.limits.max_messages
     }
 
-    /// Whether the next message for the client waits for memory in the server's budget.
-    pub(super) fn waits_for_budget(&self) -> bool {
-        self.charges.as_ref().is_some_and(|charges| charges.is_waiting)
-    }
-
-    /// Whether the worker can write nothing more until the client or the budget makes space.
+    /// Whether the worker can write nothing more until the client makes space.
     pub(super) fn is_blocked(&self) -> bool {
-        self.is_full() || self.charges.as_ref().is_some_and(|charges| charges.is_waiting || charges.is_held)
+        self.is_full() || self.charges.as_ref().is_some_and(|charges| charges.is_held)
     }
 
     pub(super) fn unread_bytes(&self) -> usize {
@@ -183,6 +182,25 @@ impl MemoryState {
         self.unfinished.shrink_to_fit();
     }
 
+    /// Keeps a reference to `frame`, which is a whole frame or the rest of the incomplete one. Returns the number of
+    /// bytes used: at most the header, if the frame does not complete a message.
+    pub(super) fn handle_frame(&mut self, frame: &Arc<StoredFrame>) -> usize {
+        // A server's header has 4 bytes if the length takes 16 bits, and else 10 (RFC 6455 §5.2).
+        let start = match frame.bytes[1] {
+            _ if self.protocol.is_receiving() => 0,
+            126 => 4,
+            _ => 10,
+        };
+        self.handle_bytes(&frame.bytes[..start]);
+        let beginning = match self.protocol.skip_rest(frame.bytes.len() - start) {
+            Some(Received::Text(text)) => OwnedMessage::Text(text.into_owned()),
+            Some(Received::Binary(bytes)) => OwnedMessage::Binary(bytes.into_owned()),
+            _ => return start,
+        };
+        self.keep(SharedMessage { beginning, rest: Some((frame.clone(), start)) });
+        frame.bytes.len()
+    }
+
     /// Decodes the next part of `input`, and returns its size. If `takes_lines` is set, payloads are appended to
     /// `lines` instead of being queued as messages.
     fn decode(&mut self, input: &mut [u8], lines: &mut Vec<u8>) -> Result<usize, ProtocolError> {
@@ -212,19 +230,18 @@ impl MemoryState {
         Ok(count)
     }
 
-    fn keep(&mut self, message: OwnedMessage) {
-        self.waiting_bytes += message.as_message().as_bytes().len();
+    fn keep(&mut self, message: impl Into<SharedMessage>) {
+        let message = message.into();
+        self.waiting_bytes += message.bytes();
+        self.charges.iter_mut().for_each(|charges| charges.keep(&message));
         self.messages.push_back(message);
-        self.charges.iter_mut().for_each(|charges| charges.copying_bytes = 0);
     }
 
     /// The next message. Wakes the worker if it waits for space.
-    pub(super) fn take(&mut self, woken: &mut PendingWakers) -> Option<OwnedMessage> {
+    pub(super) fn take(&mut self, woken: &mut PendingWakers) -> Option<SharedMessage> {
         let was_full = self.is_full();
         let message = self.messages.pop_front()?;
-        let bytes = message.as_message().as_bytes().len();
-        self.waiting_bytes -= bytes;
-        self.charges.iter_mut().for_each(|charges| charges.kept_bytes += bytes);
+        self.waiting_bytes -= message.bytes();
         if self.messages.is_empty() {
             self.messages = VecDeque::new();
         }

@@ -8,8 +8,9 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::charges::SessionClaims;
 use super::state::{MemoryState, PendingWakers, Transfer, change};
+use crate::budget::Claim;
+use crate::budget::output::{OutputLedger, StoredFrame};
 use crate::clock;
 
 /// The end that a worker reads and writes. If it is dropped, the client's connection is closed.
@@ -18,14 +19,34 @@ pub struct MemoryStream(pub(super) Arc<Mutex<MemoryState>>);
 
 impl MemoryStream {
     /// Returns `Some` while the client is passing its last messages on to a remote peer, as long polling does with a
-    /// response, and the time for that is not over. Also returns `Some` while the client waits for memory in the
-    /// budget, because that delay is not the client's fault either.
+    /// response, and the time for that is not over.
     pub(crate) fn transfer(&self) -> Option<Transfer> {
-        let state = self.0.lock();
-        if state.waits_for_budget() {
-            return Some(Transfer { until: clock::now(), has_urgent_input: true });
-        }
-        state.transfer.filter(|transfer| clock::now() < transfer.until)
+        self.0.lock().transfer.filter(|transfer| clock::now() < transfer.until)
+    }
+
+    pub(crate) fn is_long_poll(&self) -> bool {
+        self.0.lock().charges.is_some()
+    }
+
+    pub(crate) fn takes_lines(&self) -> bool {
+        self.0.lock().takes_lines
+    }
+
+    /// Counts the messages of a long-poll session in the budget of its worker from now on.
+    pub(crate) fn count_in(&self, ledger: &Arc<OutputLedger>) {
+        self.0.lock().charges.iter_mut().for_each(|charges| charges.attach(ledger, Arc::downgrade(&self.0)));
+    }
+
+    /// Writes `frame` without a copy. Returns how many of its bytes the client has taken; the worker must write the rest
+    /// as usual.
+    pub(crate) fn share(&self, frame: &Arc<StoredFrame>) -> usize {
+        change(&self.0, |state, woken| {
+            if state.has_hung_up || state.is_full() {
+                return 0;
+            }
+            woken.receiver = state.receiver.take();
+            state.handle_frame(frame)
+        })
     }
 }
 
@@ -54,13 +75,13 @@ impl AsyncWrite for MemoryStream {
             if state.has_hung_up {
                 return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
             }
-            let (announced, waiting) = (state.protocol.announced_bytes(), state.waiting_bytes);
-            let is_control = announced == 0 && state.unfinished.is_empty() && are_control_frames(bytes);
-            let must_wait = |charges: &mut SessionClaims| {
-                charges.holds_back(announced.max(bytes.len()), is_control, waiting)
-                    || !charges.admits(announced, cx.waker())
+            // A drain needs the answer to its Close, and half of a large message would count nowhere. So neither waits.
+            let may_wait = match state.protocol.announced_bytes() {
+                0 => !state.unfinished.is_empty() || !are_control_frames(bytes),
+                announced => announced < Claim::UNCOUNTED_BYTES,
             };
-            if state.is_full() || state.charges.as_deref_mut().is_some_and(must_wait) {
+            state.charges.iter_mut().for_each(|charges| charges.is_held = may_wait && charges.has_copied_enough());
+            if state.is_blocked() {
                 state.worker = Some(cx.waker().clone());
                 woken.sender = state.sender.take();
                 return Poll::Pending;

@@ -13,7 +13,8 @@ use wingbeat_websocket::{
 };
 
 use super::*;
-use crate::budget::{Budgets, Claim};
+use crate::budget::output::OutputLedger;
+use crate::budget::{Claim, InputBudgets, ServerMemory};
 use crate::send_error::SendError;
 
 fn poll<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
@@ -136,10 +137,35 @@ fn what_was_read_is_taken_though_its_answer_finds_no_space() {
     assert_eq!(poll(|cx| client.poll_taken(ping, cx)), Poll::Ready(Ok(())));
 }
 
-#[test]
-fn with_a_tight_budget_small_messages_wait_for_a_poll_and_a_close_does_not() {
-    let (mut stream, client) = memory(MemoryLimits::default());
-    client.set_budgets(Budgets::new(0, 0), Arc::new(|_| {}));
+fn session(ledger: &Arc<OutputLedger>) -> (MemoryStream, MemoryClient) {
+    let (stream, client) = memory(MemoryLimits::default());
+    client.count_memory(InputBudgets::new(&ServerMemory::default()).clients, Arc::new(|_| {}));
+    stream.count_in(ledger);
+    (stream, client)
+}
+
+#[tokio::test]
+async fn sessions_share_a_large_frame_even_behind_a_beginning_of_their_own() {
+    let ledger = OutputLedger::new(0);
+    for (bytes, own) in [(20_000, 0), (100_000, 0), (100_000, 15)] {
+        let whole = bytes::Bytes::from(frame(Opcode::Text, &vec![b'x'; bytes]));
+        let shared = whole.slice(own..);
+        let messages = [(); 3].map(|()| {
+            let (mut stream, client) = session(&ledger);
+            assert!(write(&mut stream, &whole[..own]).is_ready());
+            assert_eq!(stream.share(&ledger.share(&shared)), shared.len());
+            assert!(stream.0.lock().protocol.buffer_bytes() == 0);
+            client.take_shared().expect("a message")
+        });
+        assert!(messages.iter().all(|it| [it.beginning().as_bytes(), it.rest()].concat() == vec![b'x'; bytes]));
+        assert!((bytes..bytes + 200).contains(&ledger.used_bytes()));
+    }
+    assert_eq!((ledger.used_bytes(), ledger.sessions.lock().len()), (0, 0));
+}
+
+#[tokio::test]
+async fn with_a_tight_budget_small_messages_wait_for_a_poll_and_a_close_does_not() {
+    let (mut stream, _client) = session(&OutputLedger::new(0));
     let small = frame(Opcode::Text, &[b'x'; 100]);
     let copied = std::iter::from_fn(|| write(&mut stream, &small).is_ready().then_some(100)).sum::<usize>();
     assert!(copied <= Claim::UNCOUNTED_BYTES, "{copied} bytes");

@@ -1,0 +1,132 @@
+//! A server whose memory or connections are used up refuses newcomers, and goes on serving its clients and its backend.
+
+use std::net::SocketAddr;
+use std::sync::mpsc;
+
+use serde_json::{Value, json};
+use wingbeat_channels::{
+    ApiOptions, Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, LongPollOptions, MountOptions,
+    Outcome, Params, Payload, RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
+};
+use wingbeat_testkit::{Peer, eventually};
+use wingbeat_transport::Listener;
+
+const PATH: &str = "/socket/websocket?vsn=2.0.0";
+const KEY: &str = "0123456789abcdef0123456789abcdef";
+
+struct Anyone;
+struct Quiet;
+
+impl Socket for Anyone {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Quiet>("*");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("user".into())
+    }
+}
+
+impl Channel for Quiet {
+    type Socket = Anyone;
+    type In = RawEvent;
+
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        Ok(Joined::new(Self))
+    }
+
+    async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
+        Outcome::NoReply
+    }
+}
+
+fn listener() -> Listener {
+    Listener::tcp(([127, 0, 0, 1], 0).into())
+}
+
+fn start(change: impl FnOnce(&mut wingbeat_transport::Config)) -> (Running, EndpointHandle) {
+    let mut config = Config::new().with_listener(listener()).with_threads(1);
+    change(&mut config.transport);
+    let options = MountOptions::new().with_longpoll(LongPollOptions::new());
+    let endpoint =
+        Endpoint::new(config).socket_with::<Anyone>("/socket", options).with_api(ApiOptions::new().with_key(KEY));
+    let handle = endpoint.handle();
+    (endpoint.start(not_found()).expect("it starts"), handle)
+}
+
+/// Returns the payload of the reply.
+fn join(peer: &mut Peer, topic: &str) -> Value {
+    peer.send_text(&json!(["1", "1", topic, "phx_join", {}]).to_string());
+    serde_json::from_str::<Value>(&peer.recv_text()).expect("JSON")[4].take()
+}
+
+fn expect_broadcast(api: SocketAddr, member: &mut Peer) {
+    let body = json!({ "topic": "news", "event": "goal", "payload": { "x": "x".repeat(70_000) } }).to_string();
+    let fields = format!("Host: h\r\nAuthorization: Bearer {KEY}\r\nContent-Length: {}", body.len());
+    assert_eq!(Peer::connect(api).ask(&format!("POST /api/broadcast HTTP/1.1\r\n{fields}\r\n\r\n{body}")).status, 200);
+    assert!(member.recv_text().contains("goal"));
+}
+
+fn expect_refusals(address: SocketAddr) {
+    let poll = Peer::connect(address).ask("GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: h\r\n\r\n");
+    let Err(upgrade) = Peer::try_open(address, PATH) else { panic!("the WebSocket has opened") };
+    for refusal in [upgrade, poll] {
+        assert_eq!((refusal.status, refusal.all("retry-after")), (503, vec!["5"]));
+    }
+}
+
+#[test]
+fn joins_fill_half_of_the_memory_and_then_newcomers_are_told_to_try_again() {
+    let (running, _) = start(|config| config.memory_bytes = 256 << 10);
+    let address = running.local_addr();
+    let [mut member, mut greedy] = [(); 2].map(|()| Peer::open(address, PATH));
+    join(&mut member, "news");
+    let joins = (0..100).take_while(|n| join(&mut greedy, &format!("{n:01000}"))["status"] == "ok").count();
+    assert!((60..90).contains(&joins), "{joins}");
+    assert_eq!(join(&mut member, "more")["response"], json!({ "reason": "unavailable", "retry_after_ms": 5000 }));
+    expect_refusals(address);
+    expect_broadcast(address, &mut member);
+    drop(greedy);
+    eventually("the memory is free again", || Peer::try_open(address, PATH).is_ok());
+    assert_eq!(join(&mut member, "more")["status"], "ok");
+}
+
+#[test]
+fn the_backend_has_a_reserve_of_connections_at_a_shared_port_and_at_its_own() {
+    for has_own_port in [false, true] {
+        let (running, _) = start(|config| {
+            config.max_connections = 1;
+            config.listeners.extend(has_own_port.then(|| listener().with_exclusive_path("/api")));
+        });
+        let mut member = Peer::open(running.local_addr(), PATH);
+        join(&mut member, "news");
+        running.local_addrs().iter().copied().for_each(expect_refusals);
+        expect_broadcast(running.local_addrs()[usize::from(has_own_port)], &mut member);
+        eventually("the refusals are counted", || {
+            running.stats().turned_away == 2 * running.local_addrs().len() as u64
+        });
+    }
+}
+
+#[test]
+fn an_inbox_is_full_by_its_bytes_and_still_takes_a_logout() {
+    let (running, handle) = start(|config| config.memory_bytes = 32 << 20);
+    let mut member = Peer::open(running.local_addr(), PATH);
+    join(&mut member, "news");
+    let (release, released) = mpsc::channel::<()>();
+    let workers = running.workers();
+    workers.run(workers.ids().next().expect("one"), move |_| _ = released.recv()).expect("space");
+    let payload = json!({ "x": "x".repeat(100_000) });
+    let sent = (0..100).take_while(|_| handle.broadcast("news", "goal", &payload).is_ok()).count();
+    assert!((20..45).contains(&sent), "{sent}");
+    handle.disconnect("user").expect("a full inbox takes it");
+    drop(release);
+    (0..sent).for_each(|_| drop(member.recv_text()));
+    member.recv_close();
+}

@@ -1,0 +1,177 @@
+//! The reservation for one message or body while it arrives: how large it is, how long the message may wait for it, and
+//! how fast its sender must be to keep it.
+
+use std::time::Duration;
+
+use super::input::Claim;
+use super::ledger::{InputLedger, Reservation, SMALL_MESSAGE_BYTES};
+
+/// How long a message may wait. A heartbeat may wait behind it, and clients give up on a heartbeat after 25 to 30 s.
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
+
+/// While others wait, a sender must send a 32nd of its reservation in each period, or at least this many bytes, which
+/// are 16 KB/s. The period is shorter than [`MAX_WAIT`], so that those who wait get the memory of a silent sender.
+const PACE_PERIOD: Duration = Duration::from_secs(5);
+const PACE_BYTES: usize = 80_000;
+
+/// The first reservations for a message of unknown size, such as one that Chromium sends in fragments. Later ones
+/// double. With smaller steps, a crowd of such messages would fill the budget before any of them is complete.
+const FIRST_GUESSES: [usize; 3] = [SMALL_MESSAGE_BYTES, 256 << 10, 2 << 20];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MessageState {
+    Admitted,
+    /// The server must read no more of the message for now.
+    Waiting,
+    /// The server must drop the message, and tell its sender to try again later.
+    Refused,
+    Complete,
+}
+
+/// How far a message has arrived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MessageProgress {
+    pub(crate) buffer_bytes: usize,
+    /// The message has at least this size.
+    pub(crate) announced_bytes: usize,
+    /// The message has at most this size. The two are equal if the size is known.
+    pub(crate) max_bytes: usize,
+}
+
+/// Keeps the memory for a message, or its place in the queue, until this is dropped.
+#[derive(Debug)]
+pub(crate) struct ArrivingMessage {
+    claim: Claim,
+    /// How many copies of the complete message will exist at once.
+    copies: usize,
+    /// The size up to which the message may grow once it is admitted.
+    reserved_bytes: usize,
+    state: MessageState,
+    /// The time since the wait or the current period has begun.
+    elapsed: Duration,
+    /// How much had arrived at the beginning of the period.
+    paced_bytes: usize,
+}
+
+impl ArrivingMessage {
+    /// The time between two calls of [`check`](Self::check).
+    pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+    pub(crate) fn new(holder: &Claim, copies: usize) -> Self {
+        Self {
+            claim: holder.sibling(),
+            copies,
+            reserved_bytes: 0,
+            state: MessageState::Admitted,
+            elapsed: Duration::ZERO,
+            paced_bytes: 0,
+        }
+    }
+
+    pub(crate) fn state(&self) -> MessageState {
+        self.state
+    }
+
+    pub(crate) fn is_large(&self) -> bool {
+        self.reserved_bytes > SMALL_MESSAGE_BYTES
+    }
+
+    /// Asks for memory if the message has outgrown its reservation, and fetches what the budget has decided.
+    pub(crate) fn handle_progress(&mut self, progress: MessageProgress) -> MessageState {
+        let MessageProgress { buffer_bytes, announced_bytes, max_bytes } = progress;
+        let has_grown = announced_bytes > self.reserved_bytes;
+        if has_grown {
+            let guess = FIRST_GUESSES.into_iter().find(|guess| *guess >= announced_bytes);
+            self.reserved_bytes =
+                guess.or(announced_bytes.checked_next_power_of_two()).unwrap_or(max_bytes).min(max_bytes);
+        }
+        let is_large = self.is_large();
+        let bytes = self.memory_bytes(self.reserved_bytes).max(buffer_bytes);
+        let may_grow = announced_bytes < max_bytes;
+        self.decide(|ledger, key| match ledger.accounts[key].state {
+            _ if has_grown && is_large => ledger.reserve_large(key, buffer_bytes, Reservation { bytes, may_grow }),
+            _ if has_grown => ledger.reserve_small(key, bytes),
+            MessageState::Admitted => ledger.count_message(key, bytes),
+            _ => {}
+        })
+    }
+
+    /// Counts a message that needs no admission, because it was admitted as the body of a request.
+    pub(crate) fn count(&mut self, bytes: usize) -> MessageState {
+        self.reserved_bytes = bytes;
+        self.decide(|ledger, key| ledger.count_message(key, bytes))
+    }
+
+    /// Refuses the message if it has waited for `max_wait`, or if its sender is too slow while others wait. `is_paused`
+    /// says that the server has not read all that the sender has sent.
+    pub(crate) fn check(&mut self, received_bytes: usize, is_paused: bool, max_wait: Duration) -> MessageState {
+        self.elapsed += Self::CHECK_INTERVAL;
+        let elapsed = self.elapsed;
+        if self.state == MessageState::Waiting {
+            self.paced_bytes = received_bytes;
+            return self.decide(|ledger, key| {
+                ledger.end_stuck_holders();
+                ledger.admit_waiting();
+                // In a long queue, each message comes first just before its time is over. It then needs more time to
+                // collect its memory, or only the smallest messages would get through.
+                let max_wait = if ledger.is_next(key) { max_wait * 3 / 2 } else { max_wait };
+                if elapsed >= max_wait && ledger.accounts[key].state == MessageState::Waiting {
+                    ledger.refuse(key);
+                }
+            });
+        }
+        if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(self.reserved_bytes / 32) {
+            self.paced_bytes = received_bytes;
+            self.elapsed = Duration::ZERO;
+        } else if elapsed >= PACE_PERIOD {
+            self.decide(|ledger, key| {
+                if ledger.is_in_the_way(key) {
+                    ledger.refuse(key);
+                }
+            });
+        }
+        self.state
+    }
+
+    /// Records that the message is complete, with `bytes` after decompression.
+    pub(crate) fn complete(&mut self, bytes: usize, is_compressed: bool) -> MessageState {
+        let is_inflated = is_compressed && bytes > self.reserved_bytes.max(SMALL_MESSAGE_BYTES);
+        let bytes = self.memory_bytes(bytes);
+        self.decide(|ledger, key| ledger.complete(key, bytes, is_inflated))
+    }
+
+    /// Waits until the budget has admitted or refused a waiting message. Cancel-safe.
+    pub(crate) async fn decided(&mut self) {
+        let holder = self.claim.holder.clone();
+        let decided = holder.decided.notified();
+        if self.decide(|_, _| {}) == MessageState::Waiting {
+            decided.await;
+            self.decide(|_, _| {});
+        }
+    }
+
+    fn memory_bytes(&self, bytes: usize) -> usize {
+        // The upper bound keeps sums from overflowing if an application allows messages of any size.
+        if self.is_large() { bytes.saturating_mul(self.copies).min(usize::MAX >> 4) } else { bytes }
+    }
+
+    /// Calls `change` unless the message is refused, and returns the new state.
+    fn decide(&mut self, change: impl FnOnce(&mut InputLedger, usize)) -> MessageState {
+        let state = self.claim.holder.with_ledger(|ledger, key| {
+            if ledger.accounts[key].state != MessageState::Refused {
+                change(ledger, key);
+            }
+            ledger.accounts[key].state
+        });
+        if std::mem::replace(&mut self.state, state) != state {
+            self.elapsed = Duration::ZERO;
+        }
+        state
+    }
+}
+
+impl Drop for ArrivingMessage {
+    fn drop(&mut self) {
+        self.claim.holder.with_ledger(InputLedger::forget_message);
+    }
+}

@@ -1,0 +1,351 @@
+//! Decides who gets the memory for input. Begun work finishes, and new work waits or is refused.
+//!
+//! - A large message is admitted in its order of arrival, once its whole size fits into three quarters of the budget.
+//! - A small message never waits, and may use the last quarter.
+//! - Pushes can also pile up behind a slow callback. Their clients are slowed down, and only ended if the budget
+//!   overflows nevertheless. The newest message of a client never counts against it, because that one was admitted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Weak;
+use std::time::{Duration, Instant};
+
+use slab::Slab;
+
+use super::arrival::MessageState;
+use super::input::{Claim, MemoryHolder};
+use crate::clock;
+
+/// A message of up to this size needs no admission.
+pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
+
+/// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
+const BYTES_PER_WAITER: usize = 256 << 10;
+
+/// How long callbacks may hold a client's messages without finishing one, while others need the memory.
+pub(super) const MAX_HOLD: Duration = Duration::from_secs(60);
+
+/// The minimum time between two searches for such callbacks.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct InputLedger {
+    pub(super) max_bytes: usize,
+    pub(super) accounts: Slab<Account>,
+    pub(super) sum: InputUsage,
+    /// The keys of the accounts whose message waits, by ticket.
+    waiting: BTreeMap<u64, usize>,
+    /// The tickets of the admitted messages that are still arriving, and whose size is unknown.
+    growing: BTreeSet<u64>,
+    last_ticket: u64,
+    searched_at: Option<Instant>,
+    /// The keys of the accounts whose holders must learn of a decision.
+    pub(super) decided: Vec<usize>,
+}
+
+/// The memory of one holder: a connection, a long-poll session or the body of a request.
+#[derive(Debug)]
+pub(super) struct Account {
+    pub(super) holder: Weak<MemoryHolder>,
+    /// The sum of the holder's [`Claim`]s.
+    claimed_bytes: usize,
+    /// How many of `claimed_bytes` belong to a message that was admitted.
+    credit_bytes: usize,
+    /// The memory that is reserved for the arriving message. While it waits: the memory that it holds.
+    message_bytes: usize,
+    pub(super) state: MessageState,
+    /// The reservation that the message waits for.
+    wanted: Reservation,
+    /// The place of the message in the order of arrival.
+    ticket: Option<u64>,
+    /// When `claimed_bytes` last shrank, or grew from 0.
+    freed_at: Instant,
+    /// The holder must drop all its messages.
+    pub(super) is_ended: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reservation {
+    pub(super) bytes: usize,
+    /// The size of the message is unknown, so it may ask for more.
+    pub(super) may_grow: bool,
+}
+
+/// The memory of one account, or of all. The other sizes are parts of `bytes`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct InputUsage {
+    pub(super) bytes: usize,
+    /// Large messages that were admitted.
+    admitted_bytes: usize,
+    waiting_bytes: usize,
+    /// Ended holders and refused messages. Their own threads free this memory soon.
+    leaving_bytes: usize,
+    /// The number of accounts with claims.
+    claimants: usize,
+}
+
+impl Account {
+    pub(super) fn new(holder: Weak<MemoryHolder>) -> Self {
+        Self {
+            holder,
+            claimed_bytes: 0,
+            credit_bytes: 0,
+            message_bytes: 0,
+            state: MessageState::Admitted,
+            wanted: Reservation::default(),
+            ticket: None,
+            freed_at: clock::now(),
+            is_ended: false,
+        }
+    }
+
+    fn usage(&self) -> InputUsage {
+        let bytes = self.claimed_bytes + self.message_bytes;
+        let mut usage = InputUsage { bytes, claimants: usize::from(self.claimed_bytes > 0), ..InputUsage::default() };
+        let if_large = |bytes| if bytes > SMALL_MESSAGE_BYTES { bytes } else { 0 };
+        if self.is_ended {
+            return InputUsage { leaving_bytes: bytes, ..usage };
+        }
+        usage.admitted_bytes = if_large(self.credit_bytes.min(self.claimed_bytes));
+        match self.state {
+            MessageState::Admitted | MessageState::Complete => usage.admitted_bytes += if_large(self.message_bytes),
+            MessageState::Waiting => usage.waiting_bytes = self.message_bytes,
+            MessageState::Refused => usage.leaving_bytes = self.message_bytes,
+        }
+        usage
+    }
+}
+
+/// Methods for the message that is arriving.
+impl InputLedger {
+    /// Reserves memory for a message that does not wait. It is refused only if nothing can make way for it.
+    pub(super) fn reserve_small(&mut self, key: usize, bytes: usize) {
+        self.count_message(key, bytes);
+        if !self.make_space() {
+            self.refuse(key);
+            self.end_stuck_holders();
+        }
+    }
+
+    /// Admits a large message, makes it wait with its `held_bytes`, or refuses it. A message that asks again keeps its
+    /// place in the order.
+    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, wanted: Reservation) {
+        self.last_ticket += 1;
+        let ticket = *self.accounts[key].ticket.get_or_insert(self.last_ticket);
+        self.update(key, |account| {
+            account.message_bytes = held_bytes;
+            account.state = MessageState::Waiting;
+            account.wanted = wanted;
+        });
+        self.waiting.insert(ticket, key);
+        self.admit_waiting();
+        while self.waiting.len() > 1
+            && (self.waiting.len() > self.max_bytes / BYTES_PER_WAITER
+                || self.sum.waiting_bytes > self.max_bytes / 4
+                || self.is_overflowing(0))
+        {
+            self.refuse_newest();
+        }
+    }
+
+    /// Changes the memory of a message that is admitted already.
+    pub(super) fn count_message(&mut self, key: usize, bytes: usize) {
+        self.update(key, |account| account.message_bytes = bytes);
+    }
+
+    /// Records that the message is complete, and has `bytes`. The holder's claims can then take its memory over.
+    /// `is_inflated` says that it is larger than its reservation. It cannot wait then, so it may be refused.
+    pub(super) fn complete(&mut self, key: usize, bytes: usize, is_inflated: bool) {
+        let own = self.accounts[key].usage();
+        let is_alone = self.sum.admitted_bytes == own.admitted_bytes;
+        if is_inflated && !is_alone && self.busy_bytes() > self.max_bytes / 8 * 7 + own.bytes {
+            self.refuse(key);
+            return self.end_stuck_holders();
+        }
+        self.return_ticket(key);
+        self.update(key, |account| {
+            account.message_bytes = bytes;
+            account.credit_bytes = account.credit_bytes.max(bytes);
+            account.state = MessageState::Complete;
+        });
+    }
+
+    /// Frees the memory of a message that was delivered or given up.
+    pub(super) fn forget_message(&mut self, key: usize) {
+        self.return_ticket(key);
+        self.update(key, |account| {
+            account.message_bytes = 0;
+            account.credit_bytes = account.credit_bytes.min(account.claimed_bytes);
+            account.state = if account.is_ended { MessageState::Refused } else { MessageState::Admitted };
+        });
+        self.admit_waiting();
+    }
+
+    pub(super) fn refuse(&mut self, key: usize) {
+        self.return_ticket(key);
+        self.update(key, |account| account.state = MessageState::Refused);
+        self.decided.push(key);
+    }
+
+    /// Admits waiting messages from the oldest on, until one does not fit.
+    pub(super) fn admit_waiting(&mut self) {
+        while let Some((&ticket, &key)) = self.waiting.first_key_value()
+            && self.fits(ticket, &self.accounts[key])
+        {
+            self.waiting.pop_first();
+            if self.accounts[key].wanted.may_grow {
+                self.growing.insert(ticket);
+            }
+            self.update(key, |account| {
+                account.message_bytes = account.wanted.bytes;
+                account.state = MessageState::Admitted;
+            });
+            self.decided.push(key);
+        }
+    }
+
+    /// Whether the message of this account is the next to be admitted.
+    pub(super) fn is_next(&self, key: usize) -> bool {
+        self.waiting.values().next() == Some(&key)
+    }
+
+    /// Whether other messages lack memory that the message of this account could give them.
+    pub(super) fn is_in_the_way(&self, key: usize) -> bool {
+        self.accounts[key].ticket.is_some() && !self.waiting.is_empty() || self.is_overflowing(SMALL_MESSAGE_BYTES)
+    }
+
+    fn fits(&self, ticket: u64, account: &Account) -> bool {
+        // Messages of unknown size could wait for each other, so the oldest goes on unless the others fill the budget.
+        if self.growing.first() == Some(&ticket) && self.busy_bytes() <= self.max_bytes + account.message_bytes {
+            return true;
+        }
+        // One message of any allowed size must get through.
+        let more_bytes = account.wanted.bytes.saturating_sub(account.message_bytes);
+        self.sum.admitted_bytes == 0 || self.busy_bytes() + more_bytes <= self.max_admitted_bytes()
+    }
+
+    fn max_admitted_bytes(&self) -> usize {
+        self.max_bytes / 4 * 3
+    }
+
+    /// The memory in use. Up to an eighth of the budget for waiting messages is left out, so that a long queue does not
+    /// lower the number of messages that arrive at a time.
+    fn busy_bytes(&self) -> usize {
+        self.sum.bytes - self.sum.waiting_bytes.min(self.max_bytes / 8)
+    }
+
+    /// Returns `false` if no message waits.
+    fn refuse_newest(&mut self) -> bool {
+        self.waiting.values().next_back().copied().map(|key| self.refuse(key)).is_some()
+    }
+
+    fn return_ticket(&mut self, key: usize) {
+        if let Some(ticket) = self.accounts[key].ticket.take() {
+            self.waiting.remove(&ticket);
+            self.growing.remove(&ticket);
+        }
+    }
+}
+
+/// Methods for the messages that have arrived.
+impl InputLedger {
+    /// Records that a [`Claim`] has changed from `before` to `after` bytes.
+    pub(super) fn change_claim(&mut self, key: usize, before: usize, after: usize) {
+        self.update(key, |account| {
+            if account.claimed_bytes == 0 || after < before {
+                account.freed_at = clock::now();
+            }
+            account.claimed_bytes = account.claimed_bytes - before + after;
+            if account.state == MessageState::Complete {
+                account.message_bytes = account.message_bytes.saturating_sub(after.saturating_sub(before));
+            } else if after < before {
+                account.credit_bytes = account.credit_bytes.min(account.claimed_bytes);
+            }
+        });
+        if after > before {
+            self.make_space();
+        } else {
+            self.admit_waiting();
+        }
+    }
+
+    /// Treats `bytes` of the holder's claims as admitted.
+    pub(super) fn credit(&mut self, key: usize, bytes: usize) {
+        self.update(key, |account| account.credit_bytes = bytes);
+    }
+
+    pub(super) fn is_short(&self) -> bool {
+        self.sum.bytes > self.max_bytes / 2 || !self.waiting.is_empty()
+    }
+
+    /// Whether the holder claims more than an equal share of half the budget, while more than that half is in use. The
+    /// shares shrink only as holders come, so their sum can be higher. Therefore nobody has a share of the last eighth.
+    pub(super) fn is_above_share(&self, key: usize) -> bool {
+        let half = self.max_bytes / 2;
+        self.sum.bytes > half && self.accounts[key].claimed_bytes > half / self.sum.claimants.max(1)
+            || self.is_overflowing(self.max_bytes / 8)
+    }
+
+    /// Ends holders whose callbacks have finished nothing for [`MAX_HOLD`], as far as new messages need their memory.
+    pub(super) fn end_stuck_holders(&mut self) {
+        let now = clock::now();
+        if self.searched_at.is_some_and(|at| now < at + SEARCH_INTERVAL) {
+            return;
+        }
+        self.searched_at = Some(now);
+        let is_stuck = |account: &Account| !account.is_ended && now >= account.freed_at + MAX_HOLD;
+        let stuck = self.accounts.iter().filter(|(_, account)| account.claimed_bytes > 0 && is_stuck(account));
+        let mut stuck: Vec<_> = stuck.map(|(key, account)| (account.claimed_bytes, key)).collect();
+        stuck.sort_unstable();
+        let wanted_bytes: usize = self.waiting.values().map(|key| self.accounts[*key].wanted.bytes).sum();
+        let goal_bytes = self.sum.leaving_bytes + wanted_bytes.max(self.max_bytes / 16);
+        while self.sum.leaving_bytes < goal_bytes
+            && let Some((_, key)) = stuck.pop()
+        {
+            self.end(key);
+        }
+    }
+
+    /// Whether `bytes` more would exceed the budget. Large messages never take the last quarter from small ones, even
+    /// if one of them alone is larger than the budget.
+    fn is_overflowing(&self, bytes: usize) -> bool {
+        let beyond_bytes = self.sum.admitted_bytes.saturating_sub(self.max_admitted_bytes());
+        self.sum.bytes - self.sum.leaving_bytes - beyond_bytes + bytes > self.max_bytes
+    }
+
+    /// Gets back within the budget: refuses waiting messages, and then ends the holders with the longest queues.
+    /// Returns `false` if that is not enough.
+    fn make_space(&mut self) -> bool {
+        while self.is_overflowing(0) {
+            if self.refuse_newest() {
+                continue;
+            }
+            let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
+            let queues = live.map(|(key, account)| (account.claimed_bytes.saturating_sub(account.credit_bytes), key));
+            match queues.max() {
+                // A claim is a little larger than its message, which is no queue yet.
+                Some((bytes, key)) if bytes > Claim::UNCOUNTED_BYTES / 4 => self.end(key),
+                _ => return false,
+            }
+        }
+        true
+    }
+
+    fn end(&mut self, key: usize) {
+        self.update(key, |account| account.is_ended = true);
+        self.refuse(key);
+    }
+
+    /// Changes an account, and keeps `sum` right.
+    fn update(&mut self, key: usize, change: impl FnOnce(&mut Account)) {
+        let account = &mut self.accounts[key];
+        let before = account.usage();
+        change(account);
+        let after = account.usage();
+        let sum = &mut self.sum;
+        sum.bytes = sum.bytes - before.bytes + after.bytes;
+        sum.admitted_bytes = sum.admitted_bytes - before.admitted_bytes + after.admitted_bytes;
+        sum.waiting_bytes = sum.waiting_bytes - before.waiting_bytes + after.waiting_bytes;
+        sum.leaving_bytes = sum.leaving_bytes - before.leaving_bytes + after.leaving_bytes;
+        sum.claimants = sum.claimants - before.claimants + after.claimants;
+    }
+}

@@ -1,0 +1,21 @@
+//! Keeps a server within its memory.
+//!
+//! `plan.rs` has the table that divides the memory. `input.rs`, `ledger.rs` and `arrival.rs` keep the input within its
+//! part, and `queue.rs` the server's own queues. `output.rs` counts the output, which `worker/budget.rs` limits.
+
+mod arrival;
+mod input;
+mod ledger;
+pub(crate) mod output;
+mod plan;
+mod queue;
+
+pub(crate) use self::arrival::{ArrivingMessage, MAX_WAIT, MessageProgress, MessageState};
+pub use self::input::Claim;
+pub(crate) use self::input::{InputBudget, InputBudgets};
+pub(crate) use self::plan::{CONNECTION_BYTES, HTTP_CONNECTION_BYTES, OutputBudget};
+pub use self::plan::{ClientCharge, Newcomer, ServerMemory};
+pub use self::queue::{QueueAccount, QueueCharge};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,137 @@
+//! Counts the memory of one worker's output. Any thread may free such memory, because a long-poll session keeps its
+//! messages until its client has received them.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use slab::Slab;
+
+/// The memory of a frame or chunk besides its bytes, roughly.
+pub(crate) const OVERHEAD_BYTES: usize = 128;
+
+#[derive(Debug, Default)]
+pub(crate) struct OutputLedger {
+    /// The sum of all [`Charge`]s.
+    bytes: AtomicUsize,
+    /// The stored frames by the address of their bytes, so that each frame is counted once.
+    frames: Mutex<HashMap<usize, Weak<StoredFrame>>>,
+    pub(crate) sessions: Mutex<Slab<Weak<dyn KeepsOutput>>>,
+    /// The part of `bytes` that long-poll sessions have copied, and the size from which they copy only a little ahead.
+    pub(crate) copied_bytes: AtomicUsize,
+    pub(crate) max_copied_bytes: usize,
+}
+
+/// Memory that counts in the worker's budget until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    pub(crate) ledger: Arc<OutputLedger>,
+    bytes: usize,
+}
+
+/// A frame, or the end of one, that several connections and sessions may wait for.
+#[derive(Debug)]
+pub(crate) struct StoredFrame {
+    pub(crate) bytes: Bytes,
+    /// The size of the payload in the response to a poll, which all sessions need.
+    pub(crate) polled_bytes: OnceLock<usize>,
+    charge: Charge,
+}
+
+/// How far a connection or a long-poll session is behind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrears {
+    /// How long its client has read nothing.
+    pub(crate) silence: Duration,
+    /// What its client has yet to read.
+    pub(crate) bytes: usize,
+    /// Its part of the budget: each piece of its memory is divided by the number of those who wait for that piece.
+    pub(crate) charged_bytes: usize,
+}
+
+/// A long-poll session, as the budget of its worker sees it.
+pub(crate) trait KeepsOutput: Send + Sync {
+    /// `None` if the session keeps nothing that counts.
+    fn arrears(&self, now: Instant) -> Option<Arrears>;
+
+    /// Ends the session, and frees its messages.
+    fn end_for_output(&self);
+}
+
+impl OutputLedger {
+    pub(crate) fn new(budget_bytes: usize) -> Arc<Self> {
+        Arc::new(Self { max_copied_bytes: budget_bytes / 8, ..Self::default() })
+    }
+
+    #[inline]
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
+        let mut charge = Charge { ledger: self.clone(), bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+
+    pub(crate) fn share(self: &Arc<Self>, frame: &Bytes) -> Arc<StoredFrame> {
+        let mut frames = self.frames.lock();
+        let known = frames.entry(frame.as_ptr().addr()).or_default();
+        known.upgrade().unwrap_or_else(|| {
+            let charge = self.charge(frame.len() + OVERHEAD_BYTES);
+            let stored = Arc::new(StoredFrame { bytes: frame.clone(), polled_bytes: OnceLock::new(), charge });
+            *known = Arc::downgrade(&stored);
+            stored
+        })
+    }
+}
+
+impl Charge {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn set(&mut self, bytes: usize) {
+        if bytes != self.bytes {
+            self.ledger.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+            self.bytes = bytes;
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+impl Drop for StoredFrame {
+    fn drop(&mut self) {
+        // The worker may have stored the same frame again while another thread was dropping this one.
+        if let Entry::Occupied(known) = self.charge.ledger.frames.lock().entry(self.bytes.as_ptr().addr())
+            && known.get().strong_count() == 0
+        {
+            known.remove();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_frame_counts_once_and_until_its_last_receiver_has_it() {
+        let ledger = OutputLedger::new(0);
+        let frame = Bytes::from(vec![1; 100_000]);
+        let mut shares: Vec<_> = (0..10).map(|_| ledger.share(&frame.clone())).collect();
+        shares.truncate(1);
+        assert_eq!(ledger.used_bytes(), 100_000 + OVERHEAD_BYTES);
+        shares.clear();
+        assert_eq!((ledger.used_bytes(), ledger.frames.lock().len()), (0, 0));
+    }
+}
