@@ -8,7 +8,7 @@ use rustix::process::{
     Pid, PidfdFlags, PidfdGetfdFlags, Resource, Rlimit, getrlimit, pidfd_getfd, pidfd_open, setrlimit,
 };
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
-use socket2::SockRef;
+use socket2::Socket;
 
 /// How long the threads of a process have used and waited for cores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,18 +88,24 @@ pub fn peak_bytes(pid: u32) -> io::Result<u64> {
 /// Sets the size of the kernel's send buffer for connections that `pid` will accept. This works for any server, because
 /// connections inherit the option from its listeners.
 pub fn narrow_listeners(pid: u32, send_bytes: usize) -> io::Result<()> {
+    listeners(pid)?.iter().try_for_each(|listener| listener.set_send_buffer_size(send_bytes))
+}
+
+/// Copies of the listening sockets of `pid`.
+pub(crate) fn listeners(pid: u32) -> io::Result<Vec<Socket>> {
+    let mut listeners = Vec::new();
     let process = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::NotFound)?;
     let process = pidfd_open(process, PidfdFlags::empty())?;
     for entry in fs::read_dir(format!("/proc/{pid}/fd"))? {
         let Some(number) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
         // A file that was closed meanwhile was not the listener.
         let Ok(file) = pidfd_getfd(&process, number, PidfdGetfdFlags::empty()) else { continue };
-        let socket = SockRef::from(&file);
+        let socket = Socket::from(file);
         if socket.is_listener().unwrap_or(false) {
-            socket.set_send_buffer_size(send_bytes)?;
+            listeners.push(socket);
         }
     }
-    Ok(())
+    Ok(listeners)
 }
 
 /// Raises the soft limit of open files to the hard limit, and returns it.

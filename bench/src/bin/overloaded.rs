@@ -9,7 +9,7 @@ use serde::Deserialize;
 use wingbeat::LongPollOptions;
 use wingbeat::prelude::*;
 use wingbeat::transport::{DeflateConfig, Listener, TlsConfig};
-use wingbeat_bench::load::overload::LARGE_BYTES;
+use wingbeat_bench::load::overload::{CALLBACK_TIME, SMALL_BYTES};
 
 /// The address of the TLS listener. Clients get it in the reply to a join, because the program prints only the address
 /// without TLS.
@@ -34,10 +34,14 @@ enum Request {
     Store { data: String },
     /// Keeps `data`, and never ends.
     Hang { data: String },
-    /// Replies with a large file.
-    Load {},
-    /// Broadcasts a large file.
-    Share {},
+    /// Replies with the size of `data`, after the time of a slow callback.
+    Save { data: String },
+    /// Replies with a file of this size.
+    Load { bytes: usize },
+    /// Pushes this many small files, and then replies.
+    List { count: usize },
+    /// Broadcasts a file or a text of this size.
+    Share { topic: String, bytes: usize, is_binary: bool },
 }
 
 impl Socket for Anyone {
@@ -61,7 +65,7 @@ impl Channel for Files {
     }
 
     async fn handle_in(&mut self, request: Request, cx: &mut Context<Self>) -> Outcome {
-        let file = || Payload::Binary(Bytes::from(vec![1; LARGE_BYTES]));
+        let file = |bytes| Payload::Binary(Bytes::from(vec![1; bytes]));
         match request {
             Request::Store { data } => {
                 tokio::task::yield_now().await;
@@ -71,10 +75,25 @@ impl Channel for Files {
                 std::future::pending::<()>().await;
                 Outcome::ok(json!({ "bytes": data.len() }))
             }
-            Request::Load {} => Outcome::ok(file()),
-            Request::Share {} => {
-                cx.broadcast("shared", file());
-                Outcome::NoReply
+            Request::Save { data } => {
+                tokio::time::sleep(CALLBACK_TIME).await;
+                Outcome::ok(json!({ "bytes": data.len() }))
+            }
+            Request::Load { bytes } => Outcome::ok(file(bytes)),
+            Request::List { count } => {
+                (0..count).for_each(|_| cx.push("file", file(SMALL_BYTES)));
+                Outcome::ok(json!({}))
+            }
+            Request::Share { topic, bytes, is_binary } => {
+                let sent = if is_binary {
+                    cx.endpoint().broadcast(topic, "shared", file(bytes))
+                } else {
+                    cx.endpoint().broadcast(topic, "shared", json!({ "data": "x".repeat(bytes) }))
+                };
+                match sent {
+                    Ok(()) => Outcome::ok(json!({})),
+                    Err(error) => Outcome::error(json!({ "reason": error.to_string() })),
+                }
             }
         }
     }

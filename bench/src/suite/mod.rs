@@ -60,7 +60,7 @@ pub enum Name {
     Slow,
     /// Many tiny frames, and decompression bombs.
     Flood,
-    /// Clients that ask for ten times the memory of the server, next to others that use it normally.
+    /// Ten times the load that fits into the server's memory: finished work, peak memory, and the delay of other clients.
     Overload,
     /// Channels: replies, broadcasts, joins and memory, compared with the floor, socketioxide and the servers of `--other`.
     Channels,

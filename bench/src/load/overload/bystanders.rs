@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::receive_ok;
-use crate::load::phoenix::{own_topic, push_frame};
+use crate::load::frame::{read_server_frame, server_header_len};
+use crate::load::phoenix::{join_frame, own_topic, push_frame};
 use crate::load::report::histogram;
 
 pub(super) const COUNT: usize = 100;
@@ -40,6 +40,19 @@ pub(super) fn run(streams: Vec<TcpStream>, is_over: &AtomicBool) -> Seen {
         }
     });
     seen
+}
+
+/// Lets all streams join the same topic. Returns the last response.
+pub(super) fn join_all(streams: &mut [TcpStream]) -> io::Result<Value> {
+    streams.iter_mut().try_for_each(|stream| stream.write_all(&join_frame(&own_topic(0))))?;
+    streams.iter_mut().try_fold(Value::Null, |_, stream| receive_ok(stream))
+}
+
+/// Receives a reply with the status `ok`, and returns its response.
+fn receive_ok(stream: &mut TcpStream) -> io::Result<Value> {
+    let frame = read_server_frame(stream)?;
+    let mut reply: Value = serde_json::from_slice(&frame[server_header_len(frame[1])..])?;
+    if reply[4]["status"] == "ok" { Ok(reply[4]["response"].take()) } else { Err(Error::other(reply.to_string())) }
 }
 
 fn push_until(mut stream: TcpStream, index: usize, is_over: &AtomicBool) -> io::Result<Vec<Duration>> {

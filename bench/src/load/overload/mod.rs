@@ -1,67 +1,82 @@
-//! Clients that together ask a server for ten times its memory, and bystanders that use it normally meanwhile. The
+//! Clients that together ask a server for more than its memory, and bystanders that use it normally meanwhile. The
 //! server is the program `overloaded`.
+//!
+//! `work.rs`, `stalls.rs` and `crowds.rs` have the loads. Their clients are tasks on one thread. The bystanders have
+//! threads of their own, so that they do not wait behind these tasks.
 
 mod bystanders;
+mod crowds;
+mod link;
+mod messages;
 mod polling;
+mod stalls;
+mod tally;
+mod websocket;
+mod work;
 
-use std::io::{self, Error, ErrorKind, Write};
-use std::net::TcpStream;
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::io::{self, ErrorKind};
+use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use flate2::{Compress, Compression, FlushCompress};
 use serde::Serialize;
-use serde_json::{Value, json};
-use socket2::SockRef;
+use tokio::task::{LocalSet, spawn_blocking, spawn_local};
+use tokio::time::{sleep, timeout};
 
-use super::frame::{Opcode, client_frame, read_server_frame, server_header_len};
-use super::phoenix::{join_frame, own_topic, push_frame};
+pub use crowds::Crowd;
+pub use stalls::Stall;
+use tally::{Failures, RateWindow};
+pub use work::Work;
+use work::Workload;
+
 use super::target::Target;
 use super::tls;
-use crate::process::peak_bytes;
+use crate::process::{Usage, peak_bytes};
 
-/// The memory limit with which the server is configured.
-pub const MEMORY_BYTES: usize = 512 << 20;
-/// The size of a large message. It fits into the body of a long-poll request.
-pub const LARGE_BYTES: usize = 7_900_000;
+/// An overload is this many times a load that fits.
+pub const FACTOR: usize = 10;
+/// The size of a small message.
+pub const SMALL_BYTES: usize = 2000;
+/// The time that a slow callback takes.
+pub const CALLBACK_TIME: Duration = Duration::from_millis(50);
 
-/// The number of clients. With one large message each, they need ten times the server's memory.
-const CLIENTS: usize = (10 * MEMORY_BYTES).div_ceil(LARGE_BYTES);
+/// The memory of the server, except for a [`Crowd`].
+const MEMORY_BYTES: usize = 256 << 20;
 const HANDSHAKES: usize = 5000;
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
-/// The size of a write, and of a push to a stuck channel.
-const PIECE_BYTES: usize = 100_000;
-/// The kernel's send buffer for each client. Real clients have these buffers on other machines. On one machine, buffers
-/// of the default size would exceed `net.ipv4.tcp_mem`, which limits the TCP sockets of the bystanders, too.
-const SEND_BUFFER_BYTES: usize = 2 * PIECE_BYTES;
-/// How long the clients stay connected after their last successful write.
-const STAY: Duration = Duration::from_secs(3);
-/// The bit of a compressed frame (RFC 7692 §6).
-const RSV1: u8 = 0x40;
+/// A load fails if it takes this much longer than planned, so that a server that stops answering cannot hang it.
+const TIMEOUT: Duration = Duration::from_secs(240);
 
-/// The behaviour of the clients. None of them reads.
+/// The load on one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overload {
-    /// All clients send a large message at the same time, but hold back its last byte.
-    Uploads,
-    /// Each client pushes a large, compressed message to a callback that never ends.
-    CompressedUploads,
-    /// Each client sends the bytes of a large message as many small pushes, to a callback that never ends.
-    StuckChannels,
-    /// Each client asks for a large reply.
-    SlowReaders,
-    /// All clients send a large POST at the same time, but hold back its last byte.
-    LongPollUploads,
-    /// All clients poll for the same large broadcast.
-    LongPollReaders,
+    /// As many working clients as fit into the server's memory.
+    Fitting(Work),
+    /// [`FACTOR`] times as many.
+    Excessive(Work),
+    /// Clients that never finish.
+    Stalled(Stall),
     /// 5,000 clients begin their TLS handshakes at the same time.
     Handshakes,
+    /// All excessive and stalled loads, and the handshakes.
+    Together,
+    /// Clients that must all finish.
+    Crowd(Crowd),
 }
 
 /// The result of an [`Overload`].
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct OverloadResult {
+    /// For a [`Work`], how much was finished per second. For a [`Crowd`], how many clients have finished. Otherwise 0.
+    pub done: f64,
+    /// How many attempts of the load's clients have failed with each error.
+    pub failures: BTreeMap<String, usize>,
+    /// The duration of the load.
+    pub seconds: f64,
+    /// The server's CPU time, divided by that duration.
+    pub cores: f64,
     /// The largest resident memory of the server.
     pub peak_bytes: u64,
     /// The pushes of bystanders that got the right reply.
@@ -73,103 +88,96 @@ pub struct OverloadResult {
 }
 
 impl Overload {
-    /// Runs this overload against a newly started server. If its clients begin one after another, they do so within
-    /// `spread`.
-    pub fn run(self, target: &Target, spread: Duration) -> io::Result<OverloadResult> {
-        let (mut streams, is_over) = (target.open(PATH, bystanders::COUNT)?, AtomicBool::new(false));
-        join_all(&mut streams)?;
-        let (loaded, seen) = std::thread::scope(|scope| {
+    /// The memory that the server must be told.
+    pub fn memory_bytes(self) -> usize {
+        if matches!(self, Self::Crowd(_)) { 1 << 30 } else { MEMORY_BYTES }
+    }
+
+    /// Runs this load against a newly started server. A rate is measured for the time `window`, and the other times
+    /// follow from that.
+    pub fn run(self, target: Target, window: Duration) -> io::Result<OverloadResult> {
+        let pid = target.pid.ok_or(ErrorKind::NotFound)?;
+        let mut streams = target.open(PATH, bystanders::COUNT)?;
+        let address = serde_json::from_value(bystanders::join_all(&mut streams)?["tls"].take())?;
+        link::narrow_server(pid)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let failures = Rc::default();
+        let is_over = AtomicBool::new(false);
+        let begun_at = Instant::now();
+        let (done, seen) = std::thread::scope(|scope| {
             let bystanders = scope.spawn(|| bystanders::run(streams, &is_over));
-            let loaded = self.load(target, spread);
+            let load = self.load(target, Target { address, ..target }, window, &failures);
+            let done = LocalSet::new().block_on(&runtime, async { timeout(2 * window + TIMEOUT, load).await? });
             is_over.store(true, Ordering::Relaxed);
-            (loaded, bystanders.join().expect("bystanders do not panic"))
+            (done, bystanders.join().expect("bystanders do not panic"))
         });
-        loaded?;
         Ok(OverloadResult {
-            peak_bytes: peak_bytes(target.pid.ok_or(ErrorKind::NotFound)?)?,
+            done: done?,
+            failures: failures.0.take(),
+            seconds: begun_at.elapsed().as_secs_f64(),
+            cores: Usage::of(pid)?.ran.div_duration_f64(begun_at.elapsed()),
+            peak_bytes: peak_bytes(pid)?,
             replies: seen.latency.len(),
             failed_bystanders: seen.failed,
             p99_ms: seen.latency.value_at_quantile(0.99) as f64 / 1e6,
         })
     }
 
-    fn load(self, target: &Target, spread: Duration) -> io::Result<()> {
-        let push = |event, bytes| push_frame(&own_topic(0), event, &json!({ "data": "x".repeat(bytes) }));
-        let joined = |mut streams: Vec<TcpStream>| join_all(&mut streams).map(|_| streams);
-        let (streams, bytes, spread) = match self {
-            Self::Uploads => {
-                let mut upload = push("store", LARGE_BYTES);
-                upload.pop();
-                (target.open(PATH, CLIENTS)?, upload, Duration::ZERO)
+    async fn load(self, target: Target, secure: Target, window: Duration, failures: &Rc<Failures>) -> io::Result<f64> {
+        let warm_up = window / 2;
+        let shake_hands = || spawn_blocking(move || tls::open_at_once(&secure, PATH, HANDSHAKES).map(drop));
+        match self {
+            Self::Fitting(work) | Self::Excessive(work) => {
+                let load = Workload::new(work, target, failures);
+                let done = Rc::new(RateWindow::after(warm_up, window));
+                load.start(if self == Self::Fitting(work) { 1 } else { FACTOR }, &done);
+                sleep(warm_up + window).await;
+                return Ok(done.per_second());
             }
-            Self::CompressedUploads => (joined(target.open_deflating(PATH, CLIENTS)?)?, compressed_upload()?, spread),
-            Self::StuckChannels => {
-                let pushes = push("hang", PIECE_BYTES).repeat(LARGE_BYTES / PIECE_BYTES);
-                (joined(target.open(PATH, CLIENTS)?)?, pushes, Duration::ZERO)
+            Self::Crowd(crowd) => return Ok(crowd.run(target, failures).await? as f64),
+            Self::Stalled(stall) => {
+                stall.connect(target).await?.start(window / 4).await?;
+                sleep(window / 4 + Duration::from_secs(2)).await;
             }
-            Self::SlowReaders => (joined(target.open_narrow(PATH, CLIENTS, 4096)?)?, push("load", 0), spread),
-            Self::LongPollUploads => (polling::begin_posts(target)?, vec![b' '; LARGE_BYTES - 1], Duration::ZERO),
-            Self::LongPollReaders => return polling::broadcast_to_polls(target, spread),
-            Self::Handshakes => {
-                let joined = join_all(&mut target.open(PATH, 1)?)?;
-                let address = serde_json::from_value(joined["tls"].clone())?;
-                return tls::open_at_once(&Target { address, ..*target }, PATH, HANDSHAKES).map(drop);
-            }
-        };
-        send_all(&streams, &bytes, spread)
-    }
-}
-
-/// Lets all streams join the same topic. Returns the last response.
-fn join_all(streams: &mut [TcpStream]) -> io::Result<Value> {
-    streams.iter_mut().try_for_each(|stream| stream.write_all(&join_frame(&own_topic(0))))?;
-    streams.iter_mut().try_fold(Value::Null, |_, stream| receive_ok(stream))
-}
-
-/// Receives a reply with the status `ok`, and returns its response.
-fn receive_ok(stream: &mut TcpStream) -> io::Result<Value> {
-    let frame = read_server_frame(stream)?;
-    let mut reply: Value = serde_json::from_slice(&frame[server_header_len(frame[1])..])?;
-    if reply[4]["status"] == "ok" { Ok(reply[4]["response"].take()) } else { Err(Error::other(reply.to_string())) }
-}
-
-/// Sends `bytes` on each stream, one piece per stream in turn, until the server accepts no more. The streams begin one
-/// after another, within `spread`.
-fn send_all(streams: &[TcpStream], bytes: &[u8], spread: Duration) -> io::Result<()> {
-    for stream in streams {
-        stream.set_nonblocking(true)?;
-        SockRef::from(stream).set_send_buffer_size(SEND_BUFFER_BYTES)?;
-    }
-    let (mut rests, begun) = (vec![bytes; streams.len()], Instant::now());
-    let mut sent_at = begun;
-    while sent_at.elapsed() < STAY {
-        let is_due = |index: &usize| begun.elapsed() >= spread.mul_f64(*index as f64 / streams.len() as f64);
-        for index in (0..streams.len()).take_while(is_due) {
-            let rest = &mut rests[index];
-            match (!rest.is_empty()).then(|| (&streams[index]).write(&rest[..rest.len().min(PIECE_BYTES)])) {
-                Some(Ok(count)) => (*rest, sent_at) = (&rest[count..], Instant::now()),
-                // The server has closed the connection.
-                Some(Err(error)) if error.kind() != ErrorKind::WouldBlock => *rest = &[],
-                _ => {}
+            Self::Handshakes => shake_hands().await??,
+            Self::Together => {
+                // The stalls would keep the working clients out of the budgets, and the joins would keep all others
+                // from connecting. So these loads begin later.
+                let [others @ .., joins] = Work::ALL.map(|(_, work)| Workload::new(work, target, failures));
+                let stalls = all_at_once(Stall::ALL.map(|(_, stall)| stall.connect(target))).await?;
+                let done = Rc::new(RateWindow::after(warm_up, window));
+                others.iter().for_each(|load| load.start(FACTOR, &done));
+                // This time is fixed, because the long-poll sessions of the stalls must not expire.
+                sleep(Duration::from_secs(7)).await;
+                all_at_once(stalls.into_iter().map(|clients| clients.start(window))).await?;
+                // A server that is full may refuse a handshake.
+                shake_hands().await?.unwrap_or_else(|error| failures.count(&error));
+                joins.start(FACTOR, &done);
+                sleep(window).await;
             }
         }
-        sleep(Duration::from_millis(5));
+        Ok(0.0)
     }
-    Ok(())
 }
 
-/// A large push that compresses almost as well as the server allows, which is 100 to 1.
-fn compressed_upload() -> io::Result<Vec<u8>> {
-    let line = |n: u64| format!("{:016x}{}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15), "x".repeat(984));
-    let data: String = (0..LARGE_BYTES as u64 / 1000).map(line).collect();
-    let text = json!([null, null, own_topic(0), "hang", { "data": data }]).to_string();
-    let mut deflated = Vec::with_capacity(text.len());
-    Compress::new(Compression::default(), false).compress_vec(text.as_bytes(), &mut deflated, FlushCompress::Sync)?;
-    if deflated.len() * 100 < text.len() {
-        return Err(Error::other("the upload compresses so well that the server would refuse it"));
+/// Runs each future as a task, and collects the results.
+async fn all_at_once<T: 'static>(
+    futures: impl IntoIterator<Item: Future<Output = io::Result<T>> + 'static>,
+) -> io::Result<Vec<T>> {
+    let tasks: Vec<_> = futures.into_iter().map(spawn_local).collect();
+    let mut results = Vec::new();
+    for task in tasks {
+        results.push(task.await??);
     }
-    // The message lacks the last four bytes of the flush (RFC 7692 §7.2.1).
-    let mut frame = client_frame(Opcode::Text, &deflated[..deflated.len() - 4]);
-    frame[0] |= RSV1;
-    Ok(frame)
+    Ok(results)
+}
+
+/// A random number that depends only on `seed`.
+fn random(seed: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(seed)
+}
+
+/// As [`random`], from 0 to 1.
+fn random_share(seed: impl Hash) -> f64 {
+    random(seed) as f64 / u64::MAX as f64
 }

@@ -1,75 +1,75 @@
-//! The long-poll clients of the overloads.
+//! The long-poll client of the overloads.
 
-use std::io::{self, BufRead, BufReader, Error, Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
+use std::io::{self, Error};
 
-use serde_json::Value;
+use serde_json::{Value, json};
+use tokio::try_join;
 
-use super::{CLIENTS, LARGE_BYTES, STAY};
+use super::link::{self, Downlink, Uplink};
 use crate::load::target::Target;
 
 /// A long-poll session, and the HTTP connection for its requests.
-struct PollingClient {
-    stream: TcpStream,
+pub(super) struct PollingClient {
+    pub(super) uplink: Uplink,
+    downlink: Downlink,
     token: String,
-}
-
-/// Opens the sessions, and sends the head of a large POST for each.
-pub(super) fn begin_posts(target: &Target) -> io::Result<Vec<TcpStream>> {
-    let sessions = (0..CLIENTS).map(|index| PollingClient::open(target, index)).collect::<io::Result<Vec<_>>>()?;
-    sessions.into_iter().map(|mut session| session.send("POST", LARGE_BYTES, "").map(|()| session.stream)).collect()
-}
-
-/// Lets all sessions poll, and broadcasts a large message to them. The sessions keep their connections open for at
-/// least `time`, without reading the response.
-pub(super) fn broadcast_to_polls(target: &Target, time: Duration) -> io::Result<()> {
-    let mut sessions = Vec::new();
-    for index in 0..CLIENTS {
-        let mut session = PollingClient::open(target, index)?;
-        session.post(r#"["1","1","polled","phx_join",{}]"#)?;
-        session.send("GET", 0, "")?;
-        session.receive(200)?;
-        sessions.push(session);
-    }
-    let mut sender = sessions.pop().expect("there are clients");
-    sessions.iter_mut().try_for_each(|session| session.send("GET", 0, ""))?;
-    let share = r#"["1","2","polled","share",{}]"#;
-    sender.send("POST", share.len(), share)?;
-    std::thread::sleep(time.max(STAY));
-    Ok(())
+    /// The number of requests so far. Without numbers, the server would drop a POST that equals an earlier one.
+    requests: usize,
 }
 
 impl PollingClient {
-    fn open(target: &Target, index: usize) -> io::Result<Self> {
-        let mut session = Self { stream: target.connect(index)?, token: String::new() };
-        session.send("GET", 0, "")?;
-        session.token = session.receive(410)?["token"].as_str().unwrap_or_default().to_owned();
-        Ok(session)
+    pub(super) async fn join(target: Target, bytes_per_second: usize, topic: &str) -> io::Result<Self> {
+        let (uplink, downlink) = link::connect(target, bytes_per_second).await?;
+        let mut client = Self { uplink, downlink, token: String::new(), requests: 0 };
+        client.token = client.request("GET", &[], &[410]).await?["token"].as_str().unwrap_or_default().to_owned();
+        client.ask(json!(["1", "1", topic, "phx_join", {}]).to_string().as_bytes()).await?;
+        Ok(client)
     }
 
-    fn post(&mut self, body: &str) -> io::Result<()> {
-        self.send("POST", body.len(), body)?;
-        self.receive(200).map(drop)
+    /// Posts a message, and polls for its reply, which must have the status `ok`.
+    pub(super) async fn ask(&mut self, message: &[u8]) -> io::Result<()> {
+        self.request("POST", message, &[200]).await?;
+        let reply = self.poll().await?;
+        if reply[4]["status"] == "ok" { Ok(()) } else { Err(Error::other(format!("expected ok, found {reply}"))) }
     }
 
-    fn send(&mut self, method: &str, body_bytes: usize, body: &str) -> io::Result<()> {
-        let target = format!("/socket/longpoll?vsn=2.0.0&token={}", self.token);
-        let request = format!("{method} {target} HTTP/1.1\r\nhost: h\r\ncontent-length: {body_bytes}\r\n\r\n{body}");
-        self.stream.write_all(request.as_bytes())
-    }
-
-    /// Receives the body of a response, which must have this status.
-    fn receive(&mut self, status: u16) -> io::Result<Value> {
-        let (mut reader, mut bytes) = (BufReader::new(&self.stream), 0);
-        for line in reader.by_ref().lines() {
-            match line?.split_once(": ") {
-                Some(("content-length", value)) => bytes = value.parse().map_err(Error::other)?,
-                None if bytes > 0 => break,
-                _ => {}
+    /// Polls until a message arrives.
+    pub(super) async fn poll(&mut self) -> io::Result<Value> {
+        loop {
+            if let Some(message) = self.request("GET", &[], &[200, 204]).await?["messages"][0].as_str() {
+                return Ok(serde_json::from_str(message)?);
             }
         }
-        let body: Value = serde_json::from_reader(reader.take(bytes))?;
-        if body["status"] == status { Ok(body) } else { Err(Error::other(format!("expected {status}, found {body}"))) }
+    }
+
+    /// The head of the next request.
+    pub(super) fn next_head(&mut self, method: &str, body_bytes: usize) -> Vec<u8> {
+        self.requests += 1;
+        let Self { token, requests, .. } = self;
+        format!(
+            "{method} /socket/longpoll?vsn=2.0.0&token={token} HTTP/1.1\r\nhost: h\r\n\
+             accept: application/json; post={requests}\r\ncontent-length: {body_bytes}\r\n\r\n"
+        )
+        .into_bytes()
+    }
+
+    /// Returns the body of the response, which must have one of these `statuses`.
+    async fn request(&mut self, method: &str, body: &[u8], statuses: &[u16]) -> io::Result<Value> {
+        let head = self.next_head(method, body.len());
+        self.uplink.send(&head).await?;
+        let receiving = async {
+            let head = self.downlink.receive_head(200).await?;
+            let len = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let len = len.ok_or_else(|| Error::other(format!("expected a content-length, found {head}")))?;
+            let response: Value = serde_json::from_slice(&self.downlink.receive(|_| Some(len)).await?)?;
+            if !statuses.iter().any(|status| response["status"] == *status) {
+                return Err(Error::other(format!(
+                    "expected {statuses:?} for a {method}, found {}",
+                    response["status"]
+                )));
+            }
+            Ok(response)
+        };
+        Ok(try_join!(biased; receiving, self.uplink.send(body))?.0)
     }
 }
