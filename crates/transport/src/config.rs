@@ -92,7 +92,7 @@ pub struct Config {
     /// quarter. A message for many connections counts once.
     ///
     /// Beyond it the worker drops connections without a Close: first those whose peers have stopped reading, then those
-    /// with the most output. It spares connections that take little of the budget. The handlers get
+    /// whose download is new or long. It spares connections that take little of the budget. The handlers get
     /// [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It never drops the only connection that has output waiting.
     pub output_budget_bytes: Option<usize>,
     /// The maximum number of commands from other threads in one worker's inbox. Default: 1,048,576. Beyond it, or

@@ -267,24 +267,19 @@ fn the_only_peer_with_waiting_output_may_exceed_the_budget() {
 }
 
 #[test]
-fn the_copies_of_long_polling_count_towards_the_budget() {
-    for (copied_bytes, expected_open) in [(8, 2), (2 * MIB, 1)] {
-        let (server, _clock) = start(config().with_output_budget_bytes(4 * MIB));
-        let polled = open(&server, options());
-        server.running().workers().count_memory_of(&polled.client, |_| ());
-        polled.client.set_polling(true);
-        broadcast(&server, &[&polled], 1, copied_bytes);
-        // The client's copy counts in the budget even after it is received, until `set_kept_bytes` releases it.
-        polled.expect(0..1, copied_bytes);
-        let stuck = [(); 2].map(|()| open(&server, options()));
-        for peer in &stuck {
-            broadcast(&server, &[peer], 3, MIB / 2);
-        }
-        // The worker checks its budget at the end of a turn.
-        in_turn(&server, |_| ());
-        let is_open = |peer: &&Peer| peer.is_open(&server);
-        eventually("the budget is kept", || stuck.iter().filter(is_open).count() == expected_open);
-    }
+fn a_full_budget_spares_the_peers_that_share_a_broadcast_and_the_download_that_is_nearest_to_its_end() {
+    let (server, clock) = start(config().with_output_budget_bytes(4 * MIB));
+    let crowd: Vec<_> = (0..10).map(|_| open(&server, options())).collect();
+    broadcast(&server, &Vec::from_iter(&crowd), 3, 100_000);
+    clock.advance(10 * SECOND);
+    let [begun, new] = [5, 7].map(|count| {
+        let peer = open(&server, options());
+        broadcast(&server, &[&peer], count, MIB / 2);
+        clock.advance(SECOND);
+        peer
+    });
+    assert!(!new.is_open(&server));
+    assert!(crowd.iter().chain([&begun]).all(|peer| peer.is_open(&server)));
 }
 
 /// The server stops reading from a peer that never reads. The input that it has read but not handled counts in the

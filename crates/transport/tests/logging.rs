@@ -206,10 +206,13 @@ fn moments_are_logged_with_what_one_looks_for() {
     peer.close(3001, "");
     peer.expect_close(3001);
     eventually("its end is logged", || count(&["a connection closed", &id, "code=3001", "cause=Peer"]) == 1);
-    // Normal events are logged only at the levels DEBUG and TRACE.
+    let start = "message=memory assumed_mib=";
+    assert!(count(&[start]) > 0);
+    // Other normal events are logged only at the levels DEBUG and TRACE.
     let loud = |(level, line): &(Level, String)| {
         *level < Level::DEBUG
             && line.starts_with("wingbeat")
+            && !line.contains(start)
             && !IN_OTHER_TESTS.iter().any(|words| line.contains(words))
     };
     assert_eq!(lines().into_iter().filter(loud).collect::<Vec<_>>(), []);

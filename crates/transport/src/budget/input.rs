@@ -135,6 +135,15 @@ impl Claim {
         })
     }
 
+    /// Takes up to `bytes` from this claim for a new one. The memory is never free in between, so no other message is
+    /// admitted in its place.
+    #[must_use]
+    pub fn split_off(&mut self, bytes: usize) -> Self {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        Self { holder: self.holder.clone(), bytes }
+    }
+
     /// As [`set`](Self::set), for the copy of a message that was admitted for another holder.
     pub(crate) fn set_admitted(&mut self, bytes: usize) {
         if bytes != self.bytes {

@@ -157,7 +157,7 @@ impl InputLedger {
     pub(super) fn complete(&mut self, key: usize, bytes: usize, is_inflated: bool) {
         let own = self.accounts[key].usage();
         let is_alone = self.sum.admitted_bytes == own.admitted_bytes;
-        if is_inflated && !is_alone && self.busy_bytes() > self.max_bytes / 8 * 7 + own.bytes {
+        if is_inflated && !is_alone && self.bytes_beside(&self.accounts[key]) > self.max_bytes / 8 * 7 {
             self.refuse(key);
             return self.end_stuck_holders();
         }
@@ -215,22 +215,22 @@ impl InputLedger {
 
     fn fits(&self, ticket: u64, account: &Account) -> bool {
         // Messages of unknown size could wait for each other, so the oldest goes on unless the others fill the budget.
-        if self.growing.first() == Some(&ticket) && self.busy_bytes() <= self.max_bytes + account.message_bytes {
+        if self.growing.first() == Some(&ticket) && self.bytes_beside(account) <= self.max_bytes {
             return true;
         }
         // One message of any allowed size must get through.
-        let more_bytes = account.wanted.bytes.saturating_sub(account.message_bytes);
-        self.sum.admitted_bytes == 0 || self.busy_bytes() + more_bytes <= self.max_admitted_bytes()
+        self.sum.admitted_bytes == 0 || self.bytes_beside(account) + account.wanted.bytes <= self.max_admitted_bytes()
     }
 
     fn max_admitted_bytes(&self) -> usize {
         self.max_bytes / 4 * 3
     }
 
-    /// The memory in use. Up to an eighth of the budget for waiting messages is left out, so that a long queue does not
-    /// lower the number of messages that arrive at a time.
-    fn busy_bytes(&self) -> usize {
-        self.sum.bytes - self.sum.waiting_bytes.min(self.max_bytes / 8)
+    /// The memory in use beside the message of `account`. Up to an eighth of the budget for waiting messages is left
+    /// out, so that a long queue does not lower the number of messages that arrive at a time.
+    fn bytes_beside(&self, account: &Account) -> usize {
+        let waiting_bytes = self.sum.waiting_bytes - account.usage().waiting_bytes;
+        self.sum.bytes - account.message_bytes - waiting_bytes.min(self.max_bytes / 8)
     }
 
     /// Returns `false` if no message waits.

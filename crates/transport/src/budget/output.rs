@@ -47,6 +47,8 @@ pub(crate) struct StoredFrame {
 pub(crate) struct Arrears {
     /// How long its client has read nothing.
     pub(crate) silence: Duration,
+    /// Whether its client has read anything since it fell behind.
+    pub(crate) has_read: bool,
     /// What its client has yet to read.
     pub(crate) bytes: usize,
     /// Its part of the budget: each piece of its memory is divided by the number of those who wait for that piece.

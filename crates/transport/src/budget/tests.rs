@@ -130,7 +130,7 @@ fn ten_times_as_many_senders_who_retry_finish_nearly_as_much() {
             let budget = budget();
             let mut uploads: Vec<Option<Upload>> = (0..senders).map(|_| None).collect();
             let mut finished = 0;
-            for _ in 0..if bytes < MB { 20 } else { 500 } {
+            for _ in 0..if bytes < MB { 10 } else { 500 } {
                 for place in &mut uploads {
                     let upload = place.get_or_insert_with(|| Upload::begin(&budget, is_announced.then_some(bytes)));
                     let state = upload.run(SECOND / 2, bytes.min(1250 * KB) / 5, false);

@@ -79,6 +79,7 @@ const LIMITS: &[&str] = &[
     "long_poll_body",
     "long_poll_lines",
     "long_poll_timeout",
+    "relayed_pushes",
     "memory",
     "input_wait",
     "input_budget",

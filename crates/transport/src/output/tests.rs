@@ -178,7 +178,7 @@ fn ws_sec10_what_is_held_is_what_it_takes() {
 /// The first byte of each queued message.
 fn waiting(output: &Queue) -> Vec<u8> {
     let mut first = Vec::new();
-    output.for_each(&[], &output.1, |piece| first.extend(piece.first()));
+    output.for_each(&[], |piece| first.extend(piece.first()));
     first
 }
 

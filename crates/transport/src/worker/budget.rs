@@ -20,7 +20,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(5);
 struct ReaderRank {
     /// How long the reader has stopped.
     stopped: Duration,
-    /// Among those who read, the one with the most to read goes, so that begun downloads finish.
+    /// These two put new downloads before begun ones, so that clients that retry do not evict each other.
+    is_new: bool,
     bytes: usize,
     reader: SlowReader,
 }
@@ -72,7 +73,8 @@ impl Turn {
             SlowReader::Connection { index, .. } => {
                 let output = &turn.slots[index as usize].connection.output;
                 let silence = TICK * turn.state.deadlines.now.saturating_sub(output.progressed_at()?);
-                Some(Arrears { silence, bytes: output.held(), charged_bytes: output.charged_bytes() })
+                let has_read = output.progressed_at() != output.blocked_at();
+                Some(Arrears { silence, has_read, bytes: output.held(), charged_bytes: output.charged_bytes() })
             }
             SlowReader::Session(index) => sessions[index].upgrade()?.arrears(now),
         };
@@ -82,9 +84,9 @@ impl Turn {
         // Spare the readers whose end would free little, such as the many who share one broadcast. Together they hold at
         // most a quarter of the budget.
         let costly_bytes = goal_bytes / 4 / readers.len().max(1);
-        let rank = |(reader, Arrears { silence, bytes, charged_bytes })| {
+        let rank = |(reader, Arrears { silence, has_read, bytes, charged_bytes })| {
             let stopped = if silence >= MAX_SILENCE { silence } else { Duration::ZERO };
-            (charged_bytes >= costly_bytes).then_some(ReaderRank { stopped, bytes, reader })
+            (charged_bytes >= costly_bytes).then_some(ReaderRank { stopped, is_new: !has_read, bytes, reader })
         };
         let mut ranking: BinaryHeap<_> = readers.into_iter().filter_map(rank).collect();
         while ranking.len() > 1

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -31,6 +31,8 @@ pub(super) struct SessionCharges {
     copied_bytes: usize,
     /// The frames of the kept messages, with their sizes, oldest first.
     frames: VecDeque<(Weak<StoredFrame>, usize)>,
+    /// Since when the session keeps messages, and when its client last read a piece of a response.
+    behind_since: Instant,
     pub(super) progressed_at: Instant,
     /// The worker's next write waits, because the session [has copied enough](Self::has_copied_enough).
     pub(super) is_held: bool,
@@ -46,6 +48,7 @@ impl SessionCharges {
             output: None,
             copied_bytes: 0,
             frames: VecDeque::new(),
+            behind_since: clock::now(),
             progressed_at: clock::now(),
             is_held: false,
         }
@@ -75,7 +78,8 @@ impl SessionCharges {
 
     pub(super) fn keep(&mut self, message: &SharedMessage) {
         if self.copied_bytes == 0 && self.frames.is_empty() {
-            self.progressed_at = clock::now();
+            self.behind_since = clock::now();
+            self.progressed_at = self.behind_since;
         }
         self.frames.extend(message.frame().map(|frame| (Arc::downgrade(frame), frame.bytes.len())));
         self.set_copied(self.copied_bytes + message.beginning().as_bytes().len());
@@ -109,10 +113,12 @@ impl SessionCharges {
 impl KeepsOutput for Mutex<MemoryState> {
     fn arrears(&self, now: Instant) -> Option<Arrears> {
         let state = self.lock();
-        let SessionCharges { output, frames, progressed_at, .. } = state.charges.as_deref()?;
+        let SessionCharges { output, frames, behind_since, progressed_at, .. } = state.charges.as_deref()?;
         let bytes = output.as_ref()?.0.bytes();
+        // The kernel takes the first pieces at once, whether the client reads or not.
+        let has_read = *progressed_at > *behind_since + Duration::from_millis(100);
         let mut arrears =
-            Arrears { silence: now.saturating_duration_since(*progressed_at), bytes, charged_bytes: bytes };
+            Arrears { silence: now.saturating_duration_since(*progressed_at), has_read, bytes, charged_bytes: bytes };
         for (frame, bytes) in frames {
             arrears.bytes += bytes;
             arrears.charged_bytes += bytes / frame.strong_count().max(1);
