@@ -91,7 +91,9 @@ impl Work {
             // A POST counts twice, because the session gets a copy of its body.
             Self::LongPollUploads => 10,
             // Output gets 64 MiB, but the clients do not spread evenly over the workers.
-            Self::LargeReplies | Self::SmallMessages => 20,
+            Self::LargeReplies => 26,
+            // The server frees a burst piece by piece while its client reads.
+            Self::SmallMessages => 32,
             // The server slows clients down when their waiting pushes take 32 MiB.
             Self::SlowCallbacks => 30,
             // The server refuses new clients when connections and joins keep 112 MiB. It counts 155 KB for each client.
