@@ -90,10 +90,9 @@ impl Work {
             Self::Uploads | Self::FragmentedUploads | Self::CompressedUploads => 20,
             // A POST counts twice, because the session gets a copy of its body.
             Self::LongPollUploads => 10,
-            // Output gets 64 MiB, but the clients do not spread evenly over the workers.
-            Self::LargeReplies => 26,
-            // The server frees a burst piece by piece while its client reads.
-            Self::SmallMessages => 32,
+            // Output gets 64 MiB, and on average half of a job is unread. Some space stays free, because the clients do
+            // not spread evenly over the workers.
+            Self::LargeReplies | Self::SmallMessages => 40,
             // The server slows clients down when their waiting pushes take 32 MiB.
             Self::SlowCallbacks => 30,
             // The server refuses new clients when connections and joins keep 112 MiB. It counts 155 KB for each client.
