@@ -98,6 +98,27 @@ fn joins_fill_half_of_the_memory_and_then_newcomers_are_told_to_try_again() {
 }
 
 #[test]
+fn refused_clients_keep_no_connection_and_leave_space_for_the_posts_of_sessions() {
+    let (running, _) = start(|config| config.memory_bytes = 2 << 20);
+    let ask = |method: &str, token: &str| {
+        let mut peer = Peer::connect(running.local_addr());
+        let response =
+            peer.ask(&format!("{method} /socket/longpoll?vsn=2.0.0&token={token} HTTP/1.1\r\nHost: h\r\n\r\n"));
+        if response.all("connection") == ["close"] {
+            peer.expect_fin();
+        }
+        (peer, response)
+    };
+    let clients: Vec<_> = (0..50).map(|_| ask("GET", "")).collect();
+    let sessions: Vec<_> = clients.iter().filter(|(_, response)| response.status == 200).collect();
+    assert!((20..30).contains(&sessions.len()), "{}", sessions.len());
+    let token = |body| serde_json::from_slice::<Value>(body).expect("JSON")["token"].take();
+    let posts: Vec<_> =
+        sessions.iter().map(|(_, it)| ask("POST", token(it.body.as_ref()).as_str().expect("a token"))).collect();
+    assert!(posts.iter().all(|(_, response)| response.status == 200));
+}
+
+#[test]
 fn the_backend_has_a_reserve_of_connections_at_a_shared_port_and_at_its_own() {
     for has_own_port in [false, true] {
         let (running, _) = start(|config| {

@@ -267,6 +267,15 @@ fn the_only_peer_with_waiting_output_may_exceed_the_budget() {
 }
 
 #[test]
+fn all_peers_get_one_broadcast_that_is_larger_than_the_budget() {
+    let (server, _clock) = start(config().with_output_budget_bytes(MIB));
+    let peers = [(); 3].map(|()| open(&server, options()));
+    broadcast(&server, &peers.each_ref(), 1, 2 * MIB);
+    in_turn(&server, |_| ());
+    peers.iter().for_each(|peer| peer.expect(0..1, 2 * MIB));
+}
+
+#[test]
 fn a_full_budget_spares_the_peers_that_share_a_broadcast_and_the_download_that_is_nearest_to_its_end() {
     let (server, clock) = start(config().with_output_budget_bytes(4 * MIB));
     let crowd: Vec<_> = (0..10).map(|_| open(&server, options())).collect();

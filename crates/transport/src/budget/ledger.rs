@@ -21,6 +21,9 @@ pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
 /// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
 const BYTES_PER_WAITER: usize = 256 << 10;
 
+/// This many may wait even in a small budget, which suits the pool of connections of a backend.
+const MIN_WAITERS: usize = 128;
+
 /// How long callbacks may hold a client's messages without finishing one, while others need the memory.
 pub(super) const MAX_HOLD: Duration = Duration::from_secs(60);
 
@@ -139,7 +142,7 @@ impl InputLedger {
         self.waiting.insert(ticket, key);
         self.admit_waiting();
         while self.waiting.len() > 1
-            && (self.waiting.len() > self.max_bytes / BYTES_PER_WAITER
+            && (self.waiting.len() > MIN_WAITERS.max(self.max_bytes / BYTES_PER_WAITER)
                 || self.sum.waiting_bytes > self.max_bytes / 4
                 || self.is_overflowing(0))
         {

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,12 @@ pub(crate) struct OutputLedger {
     bytes: AtomicUsize,
     /// The stored frames by the address of their bytes, so that each frame is counted once.
     frames: Mutex<HashMap<usize, Weak<StoredFrame>>>,
+    /// The size of the frame that does not count against the budget, or 0; see [`share`](Self::share).
+    exempt_bytes: AtomicUsize,
     pub(crate) sessions: Mutex<Slab<Weak<dyn KeepsOutput>>>,
-    /// The part of `bytes` that long-poll sessions have copied, and the size from which they copy only a little ahead.
+    /// The part of `bytes` that long-poll sessions have copied.
     pub(crate) copied_bytes: AtomicUsize,
-    pub(crate) max_copied_bytes: usize,
+    budget_bytes: usize,
 }
 
 /// Memory that counts in the worker's budget until this value is dropped.
@@ -39,6 +41,7 @@ pub(crate) struct StoredFrame {
     pub(crate) bytes: Bytes,
     /// The size of the payload in the response to a poll, which all sessions need.
     pub(crate) polled_bytes: OnceLock<usize>,
+    is_exempt: AtomicBool,
     charge: Charge,
 }
 
@@ -66,12 +69,21 @@ pub(crate) trait KeepsOutput: Send + Sync {
 
 impl OutputLedger {
     pub(crate) fn new(budget_bytes: usize) -> Arc<Self> {
-        Arc::new(Self { max_copied_bytes: budget_bytes / 8, ..Self::default() })
+        Arc::new(Self { budget_bytes, ..Self::default() })
     }
 
     #[inline]
     pub(crate) fn used_bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn exempt_bytes(&self) -> usize {
+        self.exempt_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether long-poll sessions should copy only what their next response needs.
+    pub(crate) fn has_many_copies(&self) -> bool {
+        self.copied_bytes.load(Ordering::Relaxed) >= self.budget_bytes / 8
     }
 
     pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
@@ -80,15 +92,34 @@ impl OutputLedger {
         charge
     }
 
+    /// Stores `frame`, unless it is stored already. One very large broadcast at a time is exempt from the budget, because
+    /// only the end of all its receivers would free it.
     pub(crate) fn share(self: &Arc<Self>, frame: &Bytes) -> Arc<StoredFrame> {
         let mut frames = self.frames.lock();
         let known = frames.entry(frame.as_ptr().addr()).or_default();
-        known.upgrade().unwrap_or_else(|| {
-            let charge = self.charge(frame.len() + OVERHEAD_BYTES);
-            let stored = Arc::new(StoredFrame { bytes: frame.clone(), polled_bytes: OnceLock::new(), charge });
-            *known = Arc::downgrade(&stored);
-            stored
-        })
+        if let Some(stored) = known.upgrade() {
+            if frame.len() > self.budget_bytes / 4 && self.exempt_bytes() == 0 {
+                self.exempt_bytes.store(frame.len(), Ordering::Relaxed);
+                stored.is_exempt.store(true, Ordering::Relaxed);
+            }
+            return stored;
+        }
+        let charge = self.charge(frame.len() + OVERHEAD_BYTES);
+        let stored = Arc::new(StoredFrame {
+            bytes: frame.clone(),
+            polled_bytes: OnceLock::new(),
+            is_exempt: false.into(),
+            charge,
+        });
+        *known = Arc::downgrade(&stored);
+        stored
+    }
+}
+
+impl StoredFrame {
+    /// The part of the budget that each of the frame's `receivers` takes for it.
+    pub(crate) fn charged_bytes(&self, receivers: usize) -> usize {
+        if self.is_exempt.load(Ordering::Relaxed) { 0 } else { self.bytes.len() / receivers }
     }
 }
 
@@ -113,6 +144,9 @@ impl Drop for Charge {
 
 impl Drop for StoredFrame {
     fn drop(&mut self) {
+        if *self.is_exempt.get_mut() {
+            self.charge.ledger.exempt_bytes.store(0, Ordering::Relaxed);
+        }
         // The worker may have stored the same frame again while another thread was dropping this one.
         if let Entry::Occupied(known) = self.charge.ledger.frames.lock().entry(self.bytes.as_ptr().addr())
             && known.get().strong_count() == 0

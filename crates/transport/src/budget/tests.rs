@@ -92,8 +92,8 @@ fn a_message_that_is_larger_than_the_budget_gets_through_and_leaves_space_for_sm
 #[test]
 fn the_waiting_messages_are_limited_in_number_and_in_time() {
     let budget = budget();
-    let mut uploads = [(); 63].map(|()| Upload::begin(&budget, 10 * MB));
-    assert_eq!(states(&mut uploads)[60..], [Waiting, Waiting, Refused]);
+    let mut uploads = [(); 130].map(|()| Upload::begin(&budget, 10 * MB));
+    assert_eq!(states(&mut uploads)[127..], [Waiting, Waiting, Refused]);
     assert_eq!([9, 1].map(|seconds| uploads[2].run(seconds * SECOND, 0, false)), [Waiting, Refused]);
     assert_eq!([14, 1].map(|seconds| uploads[1].run(seconds * SECOND, 0, false)), [Waiting, Refused]);
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::COOKIE;
+use http::header::{CONNECTION, COOKIE};
 use http::{HeaderValue, StatusCode};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
@@ -167,7 +167,15 @@ async fn answer_http(
     body: RequestBody,
 ) -> MountResponse {
     let request_head = server.note_request(&request);
-    let response = ask_http(mount, request, body).await;
+    let may_close = request.head.version < http::Version::HTTP_2 && !mount.serves_backend();
+    let is_get = request.head.method == http::Method::GET;
+    let mut response = ask_http(mount, request, body).await;
+    // On a full server, a client keeps only the connection of its polls. Idle ones would take the memory that other
+    // long-poll sessions need for their next POST.
+    let is_needless = may_close && (!is_get || response.body().refusal.is_some());
+    if is_needless && !server.workers.memory().has_space_for(Newcomer::Client) {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     if let Some(status) = response.body().refusal {
         let mut refusal = http::Response::new(response.body().bytes.clone());
         (*refusal.status_mut(), *refusal.headers_mut()) = (status, response.headers().clone());

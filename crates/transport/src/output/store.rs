@@ -165,7 +165,7 @@ impl ChunkSlice {
     pub(super) fn charged_bytes(&self) -> usize {
         match &self.chunk {
             StoreChunk::Copied(chunk) => chunk.borrow().charge.bytes() / Rc::strong_count(chunk),
-            StoreChunk::Frame(frame) => frame.bytes.len() / Arc::strong_count(frame),
+            StoreChunk::Frame(frame) => frame.charged_bytes(Arc::strong_count(frame)),
         }
     }
 

@@ -45,10 +45,14 @@ impl Turn {
     #[cold]
     fn check_budget(&mut self) {
         let max_bytes = self.state.output_budget.max_bytes();
-        if self.state.store.used_bytes() > max_bytes {
+        if self.counted_bytes() > max_bytes {
             // Free more than is needed, so that the next write does not have to rank the readers again.
             self.end_furthest_behind(max_bytes / 8 * 7);
         }
+    }
+
+    fn counted_bytes(&self) -> usize {
+        self.state.store.used_bytes().saturating_sub(self.state.store.ledger.exempt_bytes())
     }
 
     /// Cleans up the list of connections whose socket has refused data: removes duplicates, and connections that are
@@ -86,11 +90,12 @@ impl Turn {
         let costly_bytes = goal_bytes / 4 / readers.len().max(1);
         let rank = |(reader, Arrears { silence, has_read, bytes, charged_bytes })| {
             let stopped = if silence >= MAX_SILENCE { silence } else { Duration::ZERO };
+            let bytes = bytes.min(charged_bytes);
             (charged_bytes >= costly_bytes).then_some(ReaderRank { stopped, is_new: !has_read, bytes, reader })
         };
         let mut ranking: BinaryHeap<_> = readers.into_iter().filter_map(rank).collect();
         while ranking.len() > 1
-            && self.state.store.used_bytes() > goal_bytes
+            && self.counted_bytes() > goal_bytes
             && let Some(ReaderRank { reader, .. }) = ranking.pop()
         {
             match reader {

@@ -276,7 +276,11 @@ impl Inbox {
             Command::Send { message, .. } | Command::Reply { message, .. } => message.share_bytes(),
             _ => 0,
         };
-        if self.is_full() { Err(SendError::Busy) } else { self.push(command, bytes) }
+        // These commands may take twice the memory, so that a flood of broadcasts does not refuse a bystander's reply.
+        let account = &self.0.account;
+        let is_full =
+            self.waiting() >= self.0.max_waiting || account.is_full() && account.bytes() / 2 >= account.max_bytes();
+        if is_full { Err(SendError::Busy) } else { self.push(command, bytes) }
     }
 
     fn is_full(&self) -> bool {

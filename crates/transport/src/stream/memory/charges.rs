@@ -29,8 +29,8 @@ pub(super) struct SessionCharges {
     /// The charge for the copies, and the session's key in the worker's ledger. `None` until a worker has the session.
     output: Option<(Charge, usize)>,
     copied_bytes: usize,
-    /// The frames of the kept messages, with their sizes, oldest first.
-    frames: VecDeque<(Weak<StoredFrame>, usize)>,
+    /// The frames of the kept messages, oldest first.
+    frames: VecDeque<Weak<StoredFrame>>,
     /// Since when the session keeps messages, and when its client last read a piece of a response.
     behind_since: Instant,
     pub(super) progressed_at: Instant,
@@ -81,7 +81,7 @@ impl SessionCharges {
             self.behind_since = clock::now();
             self.progressed_at = self.behind_since;
         }
-        self.frames.extend(message.frame().map(|frame| (Arc::downgrade(frame), frame.bytes.len())));
+        self.frames.extend(message.frame().map(Arc::downgrade));
         self.set_copied(self.copied_bytes + message.beginning().as_bytes().len());
     }
 
@@ -96,9 +96,8 @@ impl SessionCharges {
     /// Whether further small messages should stay in the worker, where all receivers share them. Otherwise a burst to
     /// many sessions would fill the budget with copies. The session has enough for its next response meanwhile.
     pub(super) fn has_copied_enough(&self) -> bool {
-        let are_many = |ledger: &OutputLedger| ledger.copied_bytes.load(Ordering::Relaxed) >= ledger.max_copied_bytes;
         self.copied_bytes >= Claim::UNCOUNTED_BYTES / 2
-            && self.output.as_ref().is_some_and(|(charge, _)| are_many(&charge.ledger))
+            && self.output.as_ref().is_some_and(|(charge, _)| charge.ledger.has_many_copies())
     }
 
     fn set_copied(&mut self, bytes: usize) {
@@ -119,9 +118,9 @@ impl KeepsOutput for Mutex<MemoryState> {
         let has_read = *progressed_at > *behind_since + Duration::from_millis(100);
         let mut arrears =
             Arrears { silence: now.saturating_duration_since(*progressed_at), has_read, bytes, charged_bytes: bytes };
-        for (frame, bytes) in frames {
-            arrears.bytes += bytes;
-            arrears.charged_bytes += bytes / frame.strong_count().max(1);
+        for frame in frames.iter().filter_map(Weak::upgrade) {
+            arrears.bytes += frame.bytes.len();
+            arrears.charged_bytes += frame.charged_bytes((Arc::strong_count(&frame) - 1).max(1));
         }
         (arrears.bytes > 0).then_some(arrears)
     }
