@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::input::Claim;
-use super::ledger::{InputLedger, Reservation, SMALL_MESSAGE_BYTES};
+use super::ledger::{InputLedger, LONG_UPLOAD_BYTES, Reservation, SMALL_MESSAGE_BYTES};
 
 /// How long a message may wait. A heartbeat may wait behind it, and clients give up on a heartbeat after 25 to 30 s.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -16,7 +16,7 @@ const PACE_BYTES: usize = 80_000;
 
 /// The first reservations for a message of unknown size, such as one that Chromium sends in fragments. Later ones
 /// double. With smaller steps, a crowd of such messages would fill the budget before any of them is complete.
-const FIRST_GUESSES: [usize; 3] = [SMALL_MESSAGE_BYTES, 256 << 10, 2 << 20];
+const FIRST_GUESSES: [usize; 3] = [SMALL_MESSAGE_BYTES, 256 << 10, LONG_UPLOAD_BYTES];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageState {
@@ -87,9 +87,11 @@ impl ArrivingMessage {
         }
         let is_large = self.is_large();
         let bytes = self.memory_bytes(self.reserved_bytes).max(buffer_bytes);
+        // A buffer that has doubled for later fragments takes no memory for them yet.
+        let held_bytes = buffer_bytes.min(announced_bytes);
         let may_grow = announced_bytes < max_bytes;
         self.decide(|ledger, key| match ledger.accounts[key].state {
-            _ if has_grown && is_large => ledger.reserve_large(key, buffer_bytes, Reservation { bytes, may_grow }),
+            _ if has_grown && is_large => ledger.reserve_large(key, held_bytes, Reservation { bytes, may_grow }),
             _ if has_grown => ledger.reserve_small(key, bytes),
             MessageState::Admitted => ledger.count_message(key, bytes),
             _ => {}

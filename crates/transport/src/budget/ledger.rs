@@ -18,6 +18,9 @@ use crate::clock;
 /// A message of up to this size needs no admission.
 pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
 
+/// A message of unknown size that reserves this much is a long upload, which should not be refused any more.
+pub(super) const LONG_UPLOAD_BYTES: usize = 2 << 20;
+
 /// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
 const BYTES_PER_WAITER: usize = 256 << 10;
 
@@ -39,6 +42,8 @@ pub(super) struct InputLedger {
     waiting: BTreeMap<u64, usize>,
     /// The tickets of the admitted messages that are still arriving, and whose size is unknown.
     growing: BTreeSet<u64>,
+    /// What recent long uploads have needed on average. A new one reserves as much, so that it seldom has to ask again.
+    usual_upload_bytes: usize,
     last_ticket: u64,
     searched_at: Option<Instant>,
     /// The keys of the accounts whose holders must learn of a decision.
@@ -111,6 +116,8 @@ impl Account {
         usage.admitted_bytes = if_large(self.credit_bytes.min(self.claimed_bytes));
         match self.state {
             MessageState::Admitted | MessageState::Complete => usage.admitted_bytes += if_large(self.message_bytes),
+            // A long upload that waits to grow still has its reservation.
+            MessageState::Waiting if self.message_bytes >= LONG_UPLOAD_BYTES => {}
             MessageState::Waiting => usage.waiting_bytes = self.message_bytes,
             MessageState::Refused => usage.leaving_bytes = self.message_bytes,
         }
@@ -131,7 +138,14 @@ impl InputLedger {
 
     /// Admits a large message, makes it wait with its `held_bytes`, or refuses it. A message that asks again keeps its
     /// place in the order.
-    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, wanted: Reservation) {
+    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, mut wanted: Reservation) {
+        let account = &self.accounts[key];
+        if account.ticket.is_some() && wanted.bytes <= account.message_bytes {
+            return;
+        }
+        if wanted.may_grow && wanted.bytes >= LONG_UPLOAD_BYTES {
+            wanted.bytes = wanted.bytes.max(self.usual_upload_bytes);
+        }
         self.last_ticket += 1;
         let ticket = *self.accounts[key].ticket.get_or_insert(self.last_ticket);
         self.update(key, |account| {
@@ -150,9 +164,9 @@ impl InputLedger {
         }
     }
 
-    /// Changes the memory of a message that is admitted already.
+    /// Raises the memory of a message that is admitted already.
     pub(super) fn count_message(&mut self, key: usize, bytes: usize) {
-        self.update(key, |account| account.message_bytes = bytes);
+        self.update(key, |account| account.message_bytes = account.message_bytes.max(bytes));
     }
 
     /// Records that the message is complete, and has `bytes`. The holder's claims can then take its memory over.
@@ -163,6 +177,11 @@ impl InputLedger {
         if is_inflated && !is_alone && self.bytes_beside(&self.accounts[key]) > self.max_bytes / 8 * 7 {
             self.refuse(key);
             return self.end_stuck_holders();
+        }
+        let Account { ticket, message_bytes, .. } = self.accounts[key];
+        if message_bytes >= LONG_UPLOAD_BYTES && ticket.is_some_and(|ticket| self.growing.contains(&ticket)) {
+            let needed_bytes = bytes.next_power_of_two().clamp(LONG_UPLOAD_BYTES, message_bytes);
+            self.usual_upload_bytes = self.usual_upload_bytes.max(LONG_UPLOAD_BYTES).midpoint(needed_bytes);
         }
         self.return_ticket(key);
         self.update(key, |account| {
@@ -221,8 +240,10 @@ impl InputLedger {
         if self.growing.first() == Some(&ticket) && self.bytes_beside(account) <= self.max_bytes {
             return true;
         }
+        let is_begun = account.message_bytes >= LONG_UPLOAD_BYTES;
+        let max_bytes = if is_begun { self.max_bytes / 8 * 7 } else { self.max_admitted_bytes() };
         // One message of any allowed size must get through.
-        self.sum.admitted_bytes == 0 || self.bytes_beside(account) + account.wanted.bytes <= self.max_admitted_bytes()
+        self.sum.admitted_bytes == 0 || self.bytes_beside(account) + account.wanted.bytes <= max_bytes
     }
 
     fn max_admitted_bytes(&self) -> usize {

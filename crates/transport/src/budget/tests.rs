@@ -118,7 +118,7 @@ fn the_oldest_message_of_unknown_size_may_always_finish() {
     let budget = budget();
     let mut uploads = [(); 5].map(|()| Upload::begin(&budget, None));
     assert!(uploads.iter_mut().all(|upload| upload.send(2 * MB) == Admitted));
-    assert_eq!(uploads[1].send(MB), Waiting);
+    assert_eq!([1, 2].map(|index| uploads[index].send(MB)), [Admitted, Waiting]);
     assert!((0..7).all(|_| uploads[0].send(MB) == Admitted));
 }
 
@@ -135,6 +135,7 @@ fn ten_times_as_many_senders_who_retry_finish_nearly_as_much() {
                     let upload = place.get_or_insert_with(|| Upload::begin(&budget, is_announced.then_some(bytes)));
                     let state = upload.run(SECOND / 2, bytes.min(1250 * KB) / 5, false);
                     finished += usize::from(upload.sent_bytes >= bytes);
+                    assert!(state != Refused || upload.sent_bytes < MB, "a long upload was in vain");
                     place.take_if(|upload| state == Refused || upload.sent_bytes >= bytes);
                     assert!(budget.used_bytes() <= 19 * MB);
                 }
