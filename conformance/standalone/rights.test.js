@@ -77,6 +77,8 @@ test("a push reaches the others only as the event `client`, and no history keeps
     ...reserved.map((event) => [ann, event, { token: "secret" }, /reserved/]),
     [ann, "x", "x".repeat(65_534), /at most 65536 bytes in event and payload, found 65537/],
     [ann, "x", "x".repeat(65_533), /^ok/],
+    [ann, "x", JSON.parse("[".repeat(101) + "]".repeat(101)), /at most 100 levels of nesting, found 101/],
+    [ann, "x", JSON.parse("[".repeat(100) + "]".repeat(100)), /^ok/],
     [ann, "paid", { from: "backend" }, /^ok/],
     [ann, '","from":"bob', [1], /^ok/],
     [ann, "last", null, /^ok/],

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+pub use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 use wingbeat_transport::{Redaction, SendError};
 
 use crate::channel::{Channel, Context, Reply};
@@ -13,7 +14,7 @@ pub use crate::cluster::{
     AdapterWrapper, Bridge, Extension, Inbox, Lease, LeaseKeeper, LeaseState, SharedChanges, SharedPresence,
     SharedPresences,
 };
-use crate::cluster::{Inbound, Subsystem};
+use crate::cluster::{Envelope, Inbound, Subsystem};
 use crate::delivery::{Broadcast, Position};
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::MODULES as CLIENT_MODULES;
@@ -70,6 +71,28 @@ pub fn extend<A: Send + Sync + 'static, E: Extension>(
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
 }
 
+/// The memory of the endpoint's server.
+pub fn memory(endpoint: &EndpointHandle) -> &ServerMemory {
+    endpoint.pubsub().memory()
+}
+
+/// Call this before a channel broadcasts a push of its client as `event`, with a payload of `bytes`. All connections
+/// with the same socket id count as one sender.
+///
+/// # Errors
+/// Too many pushes of this sender wait for the broker or for a worker. The channel must not broadcast the push.
+pub fn admit_relay<C: Channel>(cx: &Context<C>, event: &str, bytes: usize) -> Result<(), Refusal> {
+    let connection = cx.member().connection;
+    let sender = cx.socket_id().ok_or(connection);
+    cx.endpoint().pubsub().admit_relay(sender, connection.worker(), cx.topic(), event, bytes)
+}
+
+/// Whether `envelope` holds a logout or a kick of at most `max_bytes`.
+#[must_use]
+pub fn is_removal(envelope: &[u8], max_bytes: usize) -> bool {
+    Envelope::decode(envelope, max_bytes).is_ok_and(|it| matches!(it.event(), events::DISCONNECT | events::KICK))
+}
+
 /// The position of a broadcast in its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeptAt(Position);
@@ -119,6 +142,11 @@ pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, Broadcas
 
 #[doc(hidden)]
 impl Inbound {
+    /// The memory of the node.
+    pub fn memory(&self) -> &ServerMemory {
+        &self.local.context.memory
+    }
+
     /// Reports that the adapter has connected again, so it may have missed envelopes. The node also polls
     /// [`Adapter::is_connected`](crate::pubsub::Adapter::is_connected), but would not notice a short outage that way.
     pub fn handle_reconnected(&self) {

@@ -31,6 +31,7 @@ mod last_broadcasts;
 mod last_work;
 mod limits;
 mod long_poll;
+mod memory_shares;
 mod middleware;
 mod model;
 mod mounted;

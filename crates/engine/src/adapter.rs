@@ -50,8 +50,8 @@ pub struct Settings {
     pub node: String,
     /// Which nodes receive the broadcasts of a topic.
     pub routing: Routing,
-    /// The limits of the queue to the broker.
-    pub queue: QueueLimits,
+    /// The limits of the queue to the broker, if the application has set them.
+    pub queue: Option<QueueLimits>,
     /// See [`Adapter::max_envelope_bytes`].
     pub max_envelope_bytes: usize,
     /// How long [`Adapter::start`] waits for the first connection.
@@ -80,7 +80,7 @@ impl<B: Broker> BrokerAdapter<B> {
             cluster: "default".into(),
             node: random_node_name(),
             routing: Routing::default(),
-            queue: QueueLimits::default(),
+            queue: None,
             max_envelope_bytes: DEFAULT_MAX_ENVELOPE_BYTES,
             connect_timeout: Duration::from_secs(5),
         };
@@ -93,7 +93,7 @@ impl<B: Broker> BrokerAdapter<B> {
         if let Some(linked) = self.linked.get() {
             return Ok(linked);
         }
-        let link = Arc::new(Link::new(self.broker.engine(&self.settings)?, self.settings.queue));
+        let link = Arc::new(Link::with_limits(self.broker.engine(&self.settings)?, self.settings.queue));
         Ok(self.linked.get_or_init(|| LinkedParts { bridge: B::bridge(&link), link }))
     }
 

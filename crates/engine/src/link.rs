@@ -78,6 +78,11 @@ impl<E: Engine> Link<E> {
     /// Creates a link. It connects when it [starts](Self::start).
     #[must_use]
     pub fn new(engine: E, limits: QueueLimits) -> Self {
+        Self::with_limits(engine, Some(limits))
+    }
+
+    /// As [`new`](Self::new). Without `limits`, the queue follows the memory of the server.
+    pub(crate) fn with_limits(engine: E, limits: Option<QueueLimits>) -> Self {
         let (outbox, receiver) = LinkOutbox::new(limits);
         let subscriptions = (engine.routing() != Routing::AllNodes).then(|| Arc::new(Subscriptions::new()));
         let (closed, current) = (watch::Sender::new(false), watch::Sender::new(None));
@@ -95,6 +100,7 @@ impl<E: Engine> Link<E> {
         let receiver = self.receiver.lock().take();
         let receiver =
             receiver.filter(|_| self.shared.outbox.state() != OutboxState::Closed).ok_or(AdapterError::Closed)?;
+        self.shared.outbox.count_in(inbound.memory());
         let driver = LinkDriver { shared: self.shared.clone(), receiver, inbound, outage: LinkOutage::default() };
         let (attempted, first) = mpsc::sync_channel(1);
         let attempted = move || {

@@ -2,11 +2,12 @@
 //! out in batches, in the same order. A broadcast counts towards the limits until it was sent, so that they bound all
 //! memory that waits for the broker.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
+use wingbeat_channels::hooks::{QueueAccount, ServerMemory, is_removal};
 use wingbeat_channels::pubsub::AdapterError;
 
 use crate::packet::{Outgoing, Packet, pack};
@@ -15,6 +16,12 @@ use crate::routing::TopicKey;
 /// The size limit of a batch with several messages, in bytes. On a slow link, a batch then takes no longer than the
 /// largest single broadcast.
 const BATCH_BYTES: usize = 1 << 20;
+
+/// The memory of a queued message beside its envelope.
+const MESSAGE_BYTES: usize = 128;
+
+/// The largest logout or kick that a full queue still accepts.
+const MAX_REMOVAL_BYTES: usize = 16 << 10;
 
 /// Limits of the queue to the broker. A broadcast beyond either limit is refused with [`AdapterError::Full`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +54,8 @@ pub(crate) enum OutboxState {
 #[derive(Debug)]
 pub(crate) struct LinkOutbox {
     queue: mpsc::UnboundedSender<OutboxItem>,
-    limits: QueueLimits,
+    /// `None` unless the application has set limits.
+    limits: Option<QueueLimits>,
     usage: Arc<QueueUsage>,
     state: AtomicU8,
 }
@@ -57,12 +65,15 @@ pub(crate) struct LinkOutbox {
 struct QueueUsage {
     messages: AtomicUsize,
     bytes: AtomicUsize,
+    /// Set before the queue opens.
+    account: OnceLock<QueueAccount>,
 }
 
 impl QueueUsage {
     fn release(&self, messages: usize, bytes: usize) {
         self.messages.fetch_sub(messages, Ordering::Relaxed);
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.account.get().inspect(|account| account.remove(bytes + messages * MESSAGE_BYTES));
     }
 }
 
@@ -79,10 +90,18 @@ enum OutboxItem {
 }
 
 impl LinkOutbox {
-    pub(crate) fn new(limits: QueueLimits) -> (Self, OutboxReceiver) {
+    pub(crate) fn new(limits: Option<QueueLimits>) -> (Self, OutboxReceiver) {
         let (queue, items) = mpsc::unbounded_channel();
         let (usage, state) = (Arc::<QueueUsage>::default(), AtomicU8::new(OutboxState::Disconnected as u8));
         (Self { queue, limits, usage: usage.clone(), state }, OutboxReceiver { items, left_over: None, usage })
+    }
+
+    /// Makes the queue count in `memory`. Call this before the queue opens.
+    pub(crate) fn count_in(&self, memory: &ServerMemory) {
+        self.usage.account.get_or_init(|| memory.queue());
+        if let Some(limits) = self.limits {
+            ServerMemory::warn_unless_fits("max_queued", limits.max_bytes, memory.quarter_bytes());
+        }
     }
 
     pub(crate) fn state(&self) -> OutboxState {
@@ -131,11 +150,22 @@ impl LinkOutbox {
             OutboxState::Disconnected => return Err(AdapterError::Engine(Box::new(NotConnected(broker)))),
             OutboxState::Closed => return Err(AdapterError::Closed),
         }
+        let account = self.usage.account.get();
+        let is_short_of_memory = account.is_some_and(QueueAccount::is_full);
+        account.inspect(|account| account.add(size + MESSAGE_BYTES));
         // The counters are raised before the check. Otherwise several threads could pass the check at once, and exceed
         // the limits together.
         let messages = self.usage.messages.fetch_add(1, Ordering::Relaxed);
         let bytes = self.usage.bytes.fetch_add(size, Ordering::Relaxed);
-        if messages >= self.limits.max_messages || bytes.saturating_add(size) > self.limits.max_bytes {
+        let QueueLimits { max_messages, max_bytes } = self.limits.unwrap_or_default();
+        let is_within =
+            |times: usize| messages < times * max_messages && bytes.saturating_add(size) <= times * max_bytes;
+        let fits = match self.limits {
+            Some(_) => is_within(1),
+            // Logouts and kicks have a reserve, so that broadcasts cannot keep them out.
+            None => (is_within(1) && !is_short_of_memory) || (is_within(2) && item.is_removal()),
+        };
+        if !fits {
             self.usage.release(1, size);
             return Err(AdapterError::Full);
         }
@@ -208,6 +238,10 @@ impl OutboxBatch {
 }
 
 impl OutboxItem {
+    fn is_removal(&self) -> bool {
+        matches!(self, Self::Message(_, message) if is_removal(&message.envelope, MAX_REMOVAL_BYTES))
+    }
+
     fn bytes(&self) -> usize {
         match self {
             Self::Message(_, message) => message.envelope.len(),
@@ -255,6 +289,9 @@ pub(crate) struct NotConnected(pub(crate) &'static str);
 
 #[cfg(test)]
 mod tests {
+    use wingbeat_channels::Payload;
+    use wingbeat_channels::pubsub::Envelope;
+
     use super::*;
 
     fn message(bytes: usize) -> Outgoing {
@@ -262,7 +299,7 @@ mod tests {
     }
 
     fn open(max_messages: usize, max_bytes: usize) -> (LinkOutbox, OutboxReceiver) {
-        let (outbox, receiver) = LinkOutbox::new(QueueLimits { max_messages, max_bytes });
+        let (outbox, receiver) = LinkOutbox::new(Some(QueueLimits { max_messages, max_bytes }));
         outbox.set_open(true);
         (outbox, receiver)
     }
@@ -335,5 +372,24 @@ mod tests {
         assert_eq!(receiver.next_batch().await.messages.len(), 1);
         push().unwrap_err();
         assert!(receiver.next_batch().await.is_last);
+    }
+
+    #[tokio::test]
+    async fn a_queue_without_set_limits_follows_the_memory_and_takes_logouts_when_it_is_full() {
+        for (limits, expected) in [(None, 4), (Some(QueueLimits::default()), 10)] {
+            let memory = ServerMemory::new(32 << 20);
+            let (outbox, mut receiver) = LinkOutbox::new(limits);
+            outbox.count_in(&memory);
+            outbox.set_open(true);
+            assert_eq!((0..10).filter(|_| outbox.push(None, message(1 << 20), "test").is_ok()).count(), expected);
+            assert_eq!(memory.queued_bytes(), expected << 20);
+            for (event, fits) in [("news", limits.is_some()), ("disconnect", true), ("phx_kick", true)] {
+                let envelope = Envelope::encode("a", "ann", event, Payload::empty().borrow(), usize::MAX).unwrap();
+                assert_eq!(outbox.push(None, Outgoing { node: None, envelope }, "test").is_ok(), fits, "{event}");
+            }
+            outbox.close();
+            while !receiver.next_batch().await.is_last {}
+            assert_eq!(memory.queued_bytes(), 0);
+        }
     }
 }

@@ -165,6 +165,25 @@ impl Verifier {
         self
     }
 
+    /// Whether the verifier has a key. Only one that fetches its keys from a provider can have none. It then refuses
+    /// every token, so its node should not be ready:
+    ///
+    /// ```
+    /// # use wingbeat_channels::*;
+    /// # fn example(verifier: wingbeat_jwt::Verifier) {
+    /// let endpoint = Endpoint::new(Config::new()).with_state(verifier.clone());
+    /// let endpoint = endpoint.with_ready_check(move || verifier.has_keys());
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        match &self.keys {
+            KeySource::Fixed(keys) => !keys.is_empty(),
+            #[cfg(feature = "jwks")]
+            KeySource::Fetched(provider) => !provider.keys().is_empty(),
+        }
+    }
+
     /// Verifies a token, and parses its claims as `T`. Waits only if the token's key must be fetched. Cancel-safe.
     ///
     /// ```

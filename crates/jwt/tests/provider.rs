@@ -6,6 +6,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use jsonwebtoken::Algorithm::ES256;
 use serde_json::json;
+use wingbeat_channels::{Config, Endpoint};
 use wingbeat_jwt::{DialOptions, Jwks, TlsOptions, Verifier};
 use wingbeat_testkit::Identity;
 
@@ -102,6 +103,23 @@ async fn a_verifier_that_started_without_its_provider_recovers() {
     assert!(verify(&verifier, &signer.token()).await.unwrap_err().is_temporary());
     provider.answer(Answer::keys(&[&signer]));
     verify(&verifier, &signer.token()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_node_is_ready_from_its_first_keys_on() {
+    let provider = Provider::start(Answer::HangUp).await;
+    let signer = Signer::new("k1", ES256);
+    let verifier = provider.verifier();
+    let checked = verifier.clone();
+    let node = Endpoint::new(Config::new()).with_ready_check(move || checked.has_keys()).handle();
+    verify(&verifier, &signer.token()).await.unwrap_err();
+    assert!(!node.is_ready());
+    provider.answer(Answer::keys(&[&signer]));
+    verify(&verifier, &signer.token()).await.unwrap();
+    assert!(node.is_ready());
+    provider.answer(Answer::keys(&[]));
+    verify(&verifier, &Signer::new("k2", ES256).token()).await.unwrap_err();
+    assert!(!verifier.has_keys() && node.is_ready());
 }
 
 #[tokio::test]

@@ -27,6 +27,7 @@ pub mod hooks;
 mod incoming;
 mod message;
 mod payload;
+mod readable;
 mod reading;
 mod reference;
 mod serializer;

@@ -105,10 +105,10 @@ impl Postgres {
     }
 
     /// Limits the queue of broadcasts to PostgreSQL. Beyond either limit, a broadcast returns an error and reaches only
-    /// this node. Default: 65,536 broadcasts, 64 MiB.
+    /// this node. Default: 65,536 broadcasts, and 64 MiB or less if the server is short of memory.
     #[must_use]
     pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
-        self.adapter.settings.queue = QueueLimits { max_messages: messages, max_bytes: bytes };
+        self.adapter.settings.queue = Some(QueueLimits { max_messages: messages, max_bytes: bytes });
         self
     }
 

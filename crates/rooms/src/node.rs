@@ -10,11 +10,13 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use wingbeat_base::alarms::Alarms;
 use wingbeat_channels::{EndpointHandle, Refusal, Topic, hooks};
+use wingbeat_transport::hooks::QueueAccount;
 use wingbeat_transport::{TaskGuard, WorkerId, Workers};
 
 use crate::cluster::RoomCluster;
 use crate::cluster::claims::RoomOwnership;
 use crate::instance::RoomKind;
+use crate::queue::RoomQueue;
 use crate::refused::ServerRefusal;
 use crate::request::RoomRequest;
 use crate::room::Room;
@@ -26,6 +28,9 @@ use crate::{Map, random_id};
 /// The shortest time between two searches for rooms without members. Each search looks at all rooms.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The memory of a room beside its topic. The server cannot know the size of the application's state.
+const ROOM_BYTES: usize = 768;
+
 /// The rooms of one endpoint.
 pub(crate) struct NodeRooms {
     pub(crate) endpoint: EndpointHandle,
@@ -34,6 +39,8 @@ pub(crate) struct NodeRooms {
     pub(crate) cluster: OnceLock<RoomCluster>,
     pub(crate) summary: RoomLogSummary,
     rooms: Mutex<Map<Topic, Arc<RoomSlot>>>,
+    /// The size of the requests of other nodes that wait for any room.
+    queued: Arc<QueueAccount>,
     alarms: OnceLock<Box<[Alarms<Arc<RoomSlot>>]>>,
     /// A drain has closed all connections, so rooms end as soon as they can.
     is_draining: AtomicBool,
@@ -51,6 +58,7 @@ impl NodeRooms {
     pub(crate) fn new(endpoint: EndpointHandle) -> Self {
         let (kinds, cluster, rooms, alarms, is_draining, is_drain_late, summary, generation) = Default::default();
         Self {
+            queued: Arc::new(hooks::memory(&endpoint).queue()),
             endpoint,
             kinds,
             cluster,
@@ -116,8 +124,10 @@ impl NodeRooms {
             return (slot.offer(request, start), slot);
         }
         let worker = workers.ids().nth(rooms.len() % workers.len()).expect("there is at least one worker");
-        let slot = Arc::new(RoomSlot::new(self.next_id(), topic.clone(), kind.clone(), worker));
+        let queue = RoomQueue::new(self.queued.clone());
+        let slot = Arc::new(RoomSlot::new(self.next_id(), topic.clone(), kind.clone(), worker, queue));
         rooms.insert(topic.clone(), slot.clone());
+        hooks::memory(&self.endpoint).keep(ROOM_BYTES + topic.len());
         drop(rooms);
         start(Runner::new(self.clone(), slot.clone(), workers.task_guard(worker)), Work::Request(request));
         (OfferResult::Started, slot)
@@ -133,6 +143,7 @@ impl NodeRooms {
         let mut rooms = self.rooms.lock();
         if rooms.get(&slot.topic).is_some_and(|found| Arc::ptr_eq(found, slot)) {
             rooms.remove(&slot.topic);
+            hooks::memory(&self.endpoint).release(ROOM_BYTES + slot.topic.len());
         }
         if rooms.capacity() > 4 * rooms.len() + 64 {
             rooms.shrink_to_fit();

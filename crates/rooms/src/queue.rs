@@ -4,19 +4,26 @@
 //! limits bound its memory. Only the requests of other nodes need a limit in bytes in this queue.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+
+use wingbeat_transport::hooks::QueueAccount;
 
 use crate::request::RoomRequest;
 
 /// The total size of the requests of other nodes that may wait for one room, in bytes. A single request may be larger.
 const MAX_BYTES: usize = 32 << 20;
 
+/// This much may wait for a room whatever waits for the others, so that busy rooms do not stop a quiet one.
+const MIN_BYTES: usize = 4 << 10;
+
 /// The place of a request in its queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QueueTicket(u64);
 
 /// The requests that wait for one room. An empty queue has no allocation, because most rooms are idle.
-#[derive(Default)]
 pub(crate) struct RoomQueue {
+    /// The size of the requests of other nodes, for all rooms together.
+    account: Arc<QueueAccount>,
     /// The ticket of the first request.
     first: u64,
     waiting: Option<Box<QueuedRequests>>,
@@ -32,6 +39,10 @@ struct QueuedRequests {
 }
 
 impl RoomQueue {
+    pub(crate) fn new(account: Arc<QueueAccount>) -> Self {
+        Self { account, first: 0, waiting: None }
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &RoomRequest> {
         self.waiting.iter().flat_map(|waiting| &waiting.requests)
     }
@@ -41,11 +52,14 @@ impl RoomQueue {
     pub(crate) fn push(&mut self, request: RoomRequest, max_requests: usize) -> Result<QueueTicket, RoomRequest> {
         let (QueuedRequests { requests, bytes, of_tasks }, more) =
             (&mut **self.waiting.get_or_insert_default(), request.bytes());
-        let is_full = requests.len() - *of_tasks >= max_requests || *bytes > 0 && more > 0 && *bytes + more > MAX_BYTES;
+        let is_full = requests.len() - *of_tasks >= max_requests || !has_space(&self.account, *bytes, more);
         if is_full && request.has_caller() {
             return Err(request);
         }
-        *bytes += more;
+        if more > 0 {
+            *bytes += more;
+            self.account.add(more);
+        }
         *of_tasks += usize::from(request.is_of_task());
         requests.push_back(request);
         Ok(QueueTicket(self.first + requests.len() as u64 - 1))
@@ -57,7 +71,7 @@ impl RoomQueue {
             self.waiting = None;
             return None;
         };
-        waiting.bytes -= request.bytes();
+        waiting.release(request.bytes(), &self.account);
         waiting.of_tasks -= usize::from(request.is_of_task());
         self.first += 1;
         Some(request)
@@ -77,7 +91,44 @@ impl RoomQueue {
             RoomRequest::Join(..) => None,
             _ => return None,
         };
-        waiting.bytes -= request.bytes();
-        Some(std::mem::replace(request, RoomRequest::Withdrawn(member)))
+        let request = std::mem::replace(request, RoomRequest::Withdrawn(member));
+        waiting.release(request.bytes(), &self.account);
+        Some(request)
+    }
+}
+
+impl QueuedRequests {
+    fn release(&mut self, bytes: usize, account: &QueueAccount) {
+        // Local requests do not touch the account, because all threads share it.
+        if bytes > 0 {
+            self.bytes -= bytes;
+            account.remove(bytes);
+        }
+    }
+}
+
+/// Whether a room for which `bytes` wait may queue `more`. It may hold as much as is still free for all rooms.
+fn has_space(account: &QueueAccount, bytes: usize, more: usize) -> bool {
+    if more == 0 || bytes + more <= MIN_BYTES {
+        return true;
+    }
+    let free_bytes = account.max_bytes().saturating_sub(account.bytes());
+    bytes < free_bytes && (bytes == 0 || bytes + more <= MAX_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_transport::hooks::ServerMemory;
+
+    use super::*;
+
+    #[test]
+    fn all_rooms_share_one_limit_and_each_leaves_space_for_the_next() {
+        let account = ServerMemory::new(64 << 20).queue();
+        let fill = |()| {
+            (0..).take_while(|mib| has_space(&account, mib << 20, 1 << 20)).inspect(|_| account.add(1 << 20)).count()
+        };
+        assert_eq!([(); 5].map(fill), [4, 2, 1, 1, 0]);
+        assert!(has_space(&account, 100, 100));
     }
 }

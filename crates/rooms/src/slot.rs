@@ -30,7 +30,6 @@ pub(crate) struct RoomSlot {
     state: Mutex<RoomSlotState>,
 }
 
-#[derive(Default)]
 struct RoomSlotState {
     idle: Option<Box<Runner>>,
     queue: RoomQueue,
@@ -86,9 +85,9 @@ impl Work {
 
 impl RoomSlot {
     /// Creates the entry of a room that is not claimed or loaded yet.
-    pub(crate) fn new(id: u64, topic: Topic, kind: Arc<RoomKind>, worker: WorkerId) -> Self {
-        let (generation, is_superseded, state) = Default::default();
-        Self { id, topic, kind, worker, generation, is_superseded, state }
+    pub(crate) fn new(id: u64, topic: Topic, kind: Arc<RoomKind>, worker: WorkerId, queue: RoomQueue) -> Self {
+        let state = Mutex::new(RoomSlotState { idle: None, queue, is_woken: false, has_ended: false });
+        Self { id, topic, kind, worker, generation: 0.into(), is_superseded: false.into(), state }
     }
 
     /// Hands a request to the room. An idle room is started on its own worker.

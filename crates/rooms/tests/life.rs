@@ -24,6 +24,18 @@ fn a_room_ticks_on_the_paused_clock_until_it_is_unloaded() {
 }
 
 #[test]
+fn a_room_counts_in_the_memory_until_it_is_unloaded() {
+    alone(RoomOptions::new().with_unload_after(SECOND), async |node, _| {
+        let memory = wingbeat_channels::hooks::memory(node.0.handle());
+        let before = memory.client_bytes();
+        node.call(Edit::Add { n: 1 }).await.unwrap();
+        assert!(memory.client_bytes() > before);
+        sleep(60 * SECOND).await;
+        assert_eq!(memory.client_bytes(), before);
+    });
+}
+
+#[test]
 fn a_room_is_saved_once_some_time_after_its_first_change() {
     here_and_elsewhere(RoomOptions::new(), async |node, store| {
         let (_, channel) = node.join().await;

@@ -3,9 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::Level;
+use wingbeat::channels::hooks::admit_relay;
+use wingbeat::phoenix::hooks::check_readable;
 use wingbeat::phoenix::{events, shorten};
 use wingbeat::prelude::*;
-use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE};
+use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE, TrackError};
 use wingbeat::token::TokenError;
 
 use crate::claims::UserClaims;
@@ -83,7 +85,7 @@ impl Channel for Member {
             let reason = format!("missing the right send in {topic}");
             return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
         }
-        relay(&event, &payload, cx).map_or_else(Outcome::reason, |()| Outcome::ok(json!({})))
+        relay(&event, &payload, cx).map_or_else(Outcome::from, |()| Outcome::ok(json!({})))
     }
 
     async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
@@ -132,14 +134,31 @@ impl Member {
         match (&self.meta, self.due_meta(cx)) {
             (None, None) => self.rights(cx).join,
             (Some(old), Some(new)) if old.get() == new.get() => true,
-            (Some(_), Some(new)) => cx.update(sub(cx).to_owned(), &*self.meta.insert(new)).is_ok(),
+            (Some(_), Some(new)) => match cx.update(sub(cx).to_owned(), &new) {
+                Ok(_) => {
+                    self.meta = Some(new);
+                    true
+                }
+                // A full server would refuse a new join, too. So the member keeps its old meta until the next token.
+                Err(error) => matches!(error, TrackError::NoMemory),
+            },
             _ => false,
         }
     }
 }
 
 /// Sends a push to the other members.
-fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), String> {
+fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Refusal> {
+    let payload = check_push(event, payload).map_err(Refusal::reason)?;
+    let from = sub(cx);
+    admit_relay(cx, CLIENT_EVENT, from.len() + event.len() + payload.get().len())?;
+    // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
+    let sent = cx.try_broadcast_from(CLIENT_EVENT, RelayedPush { from, event, payload });
+    sent.map_err(|_| Refusal::reason("the push has not reached all members"))
+}
+
+/// Returns the JSON of a push that may be relayed.
+fn check_push<'a>(event: &str, payload: &'a Payload) -> Result<&'a RawValue, String> {
     if events::is_reserved(event) {
         return Err(format!("the event {:?} is reserved by the protocol", shorten(event)));
     }
@@ -148,9 +167,8 @@ fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Str
     if bytes > MAX_PUSH_BYTES {
         return Err(format!("expected at most {MAX_PUSH_BYTES} bytes in event and payload, found {bytes}"));
     }
-    // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
-    let sent = cx.try_broadcast_from(CLIENT_EVENT, RelayedPush { from: sub(cx), event, payload });
-    sent.map_err(|_| "the push has not reached all members".into())
+    check_readable(payload.get())?;
+    Ok(payload)
 }
 
 fn token_in(payload: &Payload) -> Result<Option<String>, Refusal> {

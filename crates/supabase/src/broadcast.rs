@@ -3,10 +3,12 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use wingbeat_channels::hooks::admit_relay;
 use wingbeat_channels::{Context, Outcome, Payload, Reply};
 use wingbeat_phoenix::from_json;
 
@@ -32,6 +34,8 @@ enum BroadcastRefusal {
     Unreadable,
     /// The client wants the broadcast stored, but the server keeps no broadcasts of this channel.
     Persist,
+    /// Too many broadcasts of this client wait for the broker or for a worker. Holds the time to retry.
+    RateLimited(Option<Duration>),
 }
 
 impl BroadcastRefusal {
@@ -41,6 +45,7 @@ impl BroadcastRefusal {
             Self::TooLarge => "payload_size_exceeded",
             Self::Unreadable => "invalid_payload",
             Self::Persist => NOT_KEPT,
+            Self::RateLimited(_) => "rate_limited",
         }
     }
 }
@@ -63,29 +68,37 @@ impl Broadcaster {
         }
         let dialect = &cx.socket().dialect;
         let checked = check(payload, grants, dialect.limits.max_payload_bytes, dialect.keeps(cx.topic()));
-        let fault = match checked {
-            Ok(payload) => {
-                self.send(payload, cx);
-                return if self.acks { Reply::status("ok").into() } else { Outcome::NoReply };
-            }
+        let fault = match checked.and_then(|payload| self.send(payload, cx)) {
+            Ok(()) => return if self.acks { Reply::status("ok").into() } else { Outcome::NoReply },
             Err(fault) => fault,
         };
         tracing::debug!(topic = ?cx.topic(), reason = fault.reason(), "a broadcast is refused");
         if self.acks {
             // The reply has the text twice: clients read the field `reason`, except after a broadcast with `persist`,
             // when they read `error`.
-            return Outcome::error(json!({ "reason": fault.reason(), "error": fault.reason() }));
+            let mut response = json!({ "reason": fault.reason(), "error": fault.reason() });
+            if let BroadcastRefusal::RateLimited(Some(retry_after)) = fault {
+                response["retry_after_ms"] = json!(retry_after.as_millis());
+            }
+            return Outcome::error(response);
         }
         push_error(cx, BROADCAST, fault.reason());
         Outcome::NoReply
     }
 
-    fn send<A: Send + Sync + 'static>(self, payload: Payload, cx: &mut Context<RealtimeChannel<A>>) {
+    fn send<A: Send + Sync + 'static>(
+        self,
+        payload: Payload,
+        cx: &mut Context<RealtimeChannel<A>>,
+    ) -> Result<(), BroadcastRefusal> {
+        admit_relay(cx, BROADCAST, payload.borrow().len())
+            .map_err(|refusal| BroadcastRefusal::RateLimited(refusal.retry_after()))?;
         // The endpoint logs a failure. The client gets no error, because it cannot do anything about it.
         let _ = match self.receives_own {
             true => cx.try_broadcast(BROADCAST, payload),
             false => cx.try_broadcast_from(BROADCAST, payload),
         };
+        Ok(())
     }
 }
 

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
+use wingbeat_phoenix::hooks::check_readable;
 use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
 
 /// The most messages of a batch. A whole batch fits into a client's output queue, which holds 1,024 messages by
@@ -20,9 +21,6 @@ pub(crate) const MAX_MESSAGES: usize = 1_000;
 
 /// The longest topic, event or id.
 pub(crate) const MAX_NAME_CHARACTERS: usize = 1_024;
-
-/// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
-pub(crate) const MAX_DEPTH: usize = 100;
 
 /// The largest id that may be written with a fraction or an exponent, such as `7.0`. A larger float may have been
 /// rounded to the id of another user.
@@ -225,44 +223,7 @@ fn check_payload(json: &str) -> Result<(), String> {
     if !json.starts_with('{') {
         return Err(format!("expected an object, found {}", kind(json)));
     }
-    let (mut at, mut depth, mut deepest) = (0, 0, 0);
-    while let Some(byte) = json.as_bytes().get(at) {
-        let mut len = 1;
-        match byte {
-            b'"' => len = string_len(&json.as_bytes()[at..]),
-            b'0'..=b'9' => len = check_number(&json[at..])?,
-            b'{' | b'[' => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
-        at += len;
-    }
-    match deepest {
-        ..=MAX_DEPTH => Ok(()),
-        _ => Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {deepest}")),
-    }
-}
-
-/// The length of the string at the start of `json`, with its quotes.
-fn string_len(json: &[u8]) -> usize {
-    let mut at = 1;
-    loop {
-        match json.get(at) {
-            Some(b'"') | None => return at + 1,
-            Some(b'\\') => at += 2,
-            Some(_) => at += json[at..].iter().take_while(|byte| !matches!(byte, b'"' | b'\\')).count(),
-        }
-    }
-}
-
-/// Returns the length of the number at the start of `json`. Refuses a number that does not fit a 64-bit float, such as
-/// `1e400`, because MessagePack cannot carry it.
-fn check_number(json: &str) -> Result<usize, String> {
-    let len = json.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E')).count();
-    match from_json::<f64>(&json[..len]) {
-        Ok(_) => Ok(len),
-        Err(_) => Err("expected numbers that fit a 64-bit float, found one beyond 1.8e308".into()),
-    }
+    check_readable(json)
 }
 
 /// A struct that must be written as a JSON object. Without this wrapper, serde would also accept an array of its

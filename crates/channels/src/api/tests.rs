@@ -4,8 +4,9 @@
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use serde_json::{Value, json};
+use wingbeat_phoenix::hooks::MAX_DEPTH;
 
-use super::request::{MAX_DEPTH, MAX_MESSAGES, MAX_NAME_CHARACTERS, batch, broadcast, disconnect, kick};
+use super::request::{MAX_MESSAGES, MAX_NAME_CHARACTERS, batch, broadcast, disconnect, kick};
 use crate::hooks::EXTENSION_EVENT;
 use crate::presence::{PRESENCE_COUNT, PRESENCE_DIFF, PRESENCE_STATE};
 

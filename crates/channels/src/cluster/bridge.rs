@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use wingbeat_phoenix::{PayloadRef, Topic};
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::adapter::AdapterError;
 
@@ -23,6 +24,9 @@ pub trait Bridge: Send + Sync {
 
 /// A bridge's access to the presences of its endpoint. It does nothing once the endpoint is gone.
 pub trait SharedPresences: Send {
+    /// The memory of the server.
+    fn memory(&self) -> ServerMemory;
+
     /// The changes of this node's own presences since the last call. Topics in which clients get no list are left out,
     /// because the Phoenix nodes would send these presences to their clients.
     fn take_own_changes(&mut self) -> SharedChanges;

@@ -5,27 +5,25 @@
 
 use std::sync::Arc;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use wingbeat_base::warn_throttled;
+use wingbeat_transport::hooks::{QueueAccount, QueueCharge, ServerMemory};
 
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
-
-/// The memory for all envelopes that wait for one subsystem, in bytes.
-const MAX_BYTES: usize = 128 << 20;
 
 /// The memory that an envelope takes beside its topic and its payload.
 const ENVELOPE_BYTES: usize = 256;
 
 /// Receives envelopes of other nodes, in the order of their arrival.
 #[derive(Debug)]
-pub struct Inbox(mpsc::UnboundedReceiver<(Envelope, OwnedSemaphorePermit)>);
+pub struct Inbox(mpsc::UnboundedReceiver<(Envelope, QueueCharge)>);
 
 /// Fills the inboxes of one subsystem, which share one limit.
 pub(crate) struct InboxSender {
     subsystem: Subsystem,
-    senders: Vec<mpsc::UnboundedSender<(Envelope, OwnedSemaphorePermit)>>,
-    free_bytes: Arc<Semaphore>,
+    senders: Vec<mpsc::UnboundedSender<(Envelope, QueueCharge)>>,
+    account: Arc<QueueAccount>,
 }
 
 impl Inbox {
@@ -41,8 +39,8 @@ impl Inbox {
 }
 
 impl InboxSender {
-    pub(crate) fn new(subsystem: Subsystem) -> Self {
-        Self { subsystem, senders: Vec::new(), free_bytes: Arc::new(Semaphore::new(MAX_BYTES)) }
+    pub(crate) fn new(subsystem: Subsystem, memory: &ServerMemory) -> Self {
+        Self { subsystem, senders: Vec::new(), account: Arc::new(memory.queue()) }
     }
 
     /// Adds an inbox. The first one has the index 0.
@@ -55,7 +53,7 @@ impl InboxSender {
     /// Queues `envelope` in the inbox `index`. Returns `false`, and logs that, if there is no space.
     pub(crate) fn send(&self, index: usize, envelope: Envelope) -> bool {
         let bytes = envelope.topic().len() + envelope.payload().borrow().len() + ENVELOPE_BYTES;
-        let Ok(counted) = self.free_bytes.clone().try_acquire_many_owned(bytes.min(MAX_BYTES) as u32) else {
+        let Some(counted) = self.account.try_charge(bytes) else {
             warn_throttled!(subsystem = ?self.subsystem, "dropping messages of other nodes: they arrive faster than this node handles them");
             return false;
         };
@@ -76,11 +74,11 @@ mod tests {
         let payload = vec![0; (1 << 20) - ENVELOPE_BYTES];
         let envelope = Envelope::encode("a", "", "e", PayloadRef::Binary(&payload), usize::MAX).unwrap();
         let envelope = Envelope::decode(&envelope, usize::MAX).unwrap();
-        let mut sender = InboxSender::new(Subsystem::Presence);
+        let mut sender = InboxSender::new(Subsystem::Presence, &ServerMemory::new(128 << 20));
         let mut inboxes = [sender.add_inbox(), sender.add_inbox()];
-        let fill = || (0..200).filter(|count| sender.send(count % 2, envelope.clone())).count();
-        assert_eq!(fill(), 128);
-        assert_eq!(inboxes[1].take_waiting().count(), 64);
-        assert_eq!(fill(), 64);
+        let fill = || (0..20).filter(|count| sender.send(count % 2, envelope.clone())).count();
+        assert_eq!(fill(), 16);
+        assert_eq!(inboxes[1].take_waiting().count(), 8);
+        assert_eq!(fill(), 8);
     }
 }

@@ -84,7 +84,7 @@ impl Cluster {
 
     /// As [`register`](Self::register), for a subsystem with one task that handles its envelopes.
     pub(crate) fn open_inbox(&self, subsystem: Subsystem) -> Inbox {
-        let mut sender = InboxSender::new(subsystem);
+        let mut sender = InboxSender::new(subsystem, &self.local.context.memory);
         let inbox = sender.add_inbox();
         self.register(subsystem, move |envelope| _ = sender.send(0, envelope));
         inbox

@@ -283,6 +283,23 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
+    /// Keeps the node from being [ready](EndpointHandle::is_ready) until `check` has returned `true` once. Use it for
+    /// something that every login needs, such as the keys of an identity provider. `is_ready` calls the check, so the
+    /// check must neither block nor call `is_ready`. An endpoint can have several checks.
+    ///
+    /// ```
+    /// # use wingbeat_channels::*;
+    /// static SETTINGS: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+    ///
+    /// let endpoint = Endpoint::new(Config::new()).with_ready_check(|| SETTINGS.get().is_some());
+    /// assert!(!endpoint.handle().is_ready());
+    /// ```
+    #[must_use]
+    pub fn with_ready_check(self, check: impl Fn() -> bool + Send + 'static) -> Self {
+        self.shared.handle.ready_checks().add(check);
+        self
+    }
+
     /// Mounts the HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences: see
     /// `docs/guide/publishing.md`. If `options` has no key, nothing is mounted. Other paths under `/api` stay the
     /// application's.

@@ -4,6 +4,7 @@
 mod behind;
 mod leaving;
 mod listing;
+mod ready_checks;
 mod revocations;
 mod tasks;
 
@@ -11,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use listing::SocketListers;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
+use ready_checks::ReadyChecks;
 use tasks::EarlyTasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::hooks::ServerMemory;
@@ -69,6 +71,7 @@ struct EndpointServices {
     tokens: Tokens,
     listing: SocketListers,
     tasks: EarlyTasks,
+    ready_checks: ReadyChecks,
 }
 
 impl EndpointHandle {
@@ -76,7 +79,19 @@ impl EndpointHandle {
         let pubsub = Arc::new(PubSub::new(Arc::new(telemetry), memory));
         let presence = Arc::new(PresenceService::new(pubsub.clone()));
         let (online, listing, tasks) = Default::default();
-        Self(Arc::new(EndpointServices { pubsub, presence, online, tokens, listing, tasks }))
+        Self(Arc::new(EndpointServices {
+            pubsub,
+            presence,
+            online,
+            tokens,
+            listing,
+            tasks,
+            ready_checks: ReadyChecks::default(),
+        }))
+    }
+
+    pub(crate) fn ready_checks(&self) -> &ReadyChecks {
+        &self.0.ready_checks
     }
 
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
@@ -131,7 +146,7 @@ impl EndpointHandle {
         self.telemetry().stats()
     }
 
-    pub(crate) fn pubsub(&self) -> &PubSub {
+    pub(crate) fn pubsub(&self) -> &Arc<PubSub> {
         &self.0.pubsub
     }
 
@@ -143,7 +158,13 @@ impl EndpointHandle {
         self.0.presence.flush_at_shutdown(workers);
         self.0.presence.start_replication();
         if let Some(online) = self.online() {
-            online.clone().start(self.telemetry().clone(), self.0.presence.replica(), workers, has_threads);
+            online.clone().start(
+                self.telemetry().clone(),
+                self.pubsub().memory(),
+                self.0.presence.replica(),
+                workers,
+                has_threads,
+            );
         }
         if let Some(extension) = self.pubsub().extension() {
             extension.start(workers, has_threads);
@@ -252,6 +273,7 @@ impl EndpointHandle {
     /// - got its first lease, if it has rooms.
     ///
     /// With [online reports](crate::online), the node also needs a lease, and a copy of what other nodes have reported.
+    /// Every node also waits for the [checks of the application](crate::Endpoint::with_ready_check).
     ///
     /// The node then stays ready until it [drains](crate::Running::drain), even while its [broker is
     /// unavailable](Self::is_broker_available). The only exception is the time in which it is not
@@ -267,7 +289,7 @@ impl EndpointHandle {
     /// ```
     pub fn is_ready(&self) -> bool {
         let has_started = self.pubsub().cluster().is_none_or(|cluster| cluster.is_ready());
-        has_started && !self.telemetry().is_draining() && self.is_alive()
+        has_started && self.ready_checks().have_succeeded() && !self.telemetry().is_draining() && self.is_alive()
     }
 
     /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or

@@ -17,7 +17,8 @@ use std::time::Duration;
 pub struct History {
     pub(super) max_messages: usize,
     pub(super) max_age: Duration,
-    pub(super) max_bytes: usize,
+    pub(crate) max_bytes: usize,
+    pub(super) has_default_size: bool,
     pub(super) without_events: &'static [&'static str],
     /// Whether the messages are [revocations](super::revocations), which the node keeps in a map instead. A logout
     /// follows each new one in the shared log. No history keeps these logouts, and no node may miss one.
@@ -25,13 +26,14 @@ pub struct History {
 }
 
 impl History {
-    /// The default limits: 100 messages for each topic, for 5 minutes, and 64 MiB for all topics of the pattern.
+    /// The default limits: 100 messages for each topic, for 5 minutes, and up to 64 MiB for all topics of the pattern.
     #[must_use]
     pub const fn new() -> Self {
         Self {
             max_messages: 100,
             max_age: Duration::from_secs(300),
             max_bytes: 64 << 20,
+            has_default_size: true,
             without_events: &[],
             has_revocations: false,
         }
@@ -51,9 +53,18 @@ impl History {
 
     /// Sets how much memory the messages of all topics of the pattern may take on each node. Default: 64 MiB. Beyond it
     /// the oldest messages are dropped, no matter of which topic.
+    ///
+    /// Without a broker, the default is at most a sixteenth of the server's memory.
     #[must_use]
     pub const fn with_max_bytes(self, max_bytes: usize) -> Self {
-        Self { max_bytes, ..self }
+        Self { max_bytes, has_default_size: false, ..self }
+    }
+
+    /// Lowers the size to `max_bytes`, unless the application has set it.
+    pub(crate) fn limit_default_size(&mut self, max_bytes: usize) {
+        if self.has_default_size {
+            self.max_bytes = self.max_bytes.min(max_bytes);
+        }
     }
 
     /// Sets the events that are not kept, such as `typing`. Default: none. They are broadcast as in a topic without

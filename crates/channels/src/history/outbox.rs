@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use wingbeat_transport::hooks::QueueAccount;
 
 use super::entry::{EntryContent, LogMessage};
 use super::feed::FullQueue;
@@ -24,7 +25,8 @@ use super::log::{NewEntry, max_quiet};
 use super::marks::to_mark;
 use super::unread::UnreadEntries;
 
-/// How many messages may wait, and their size in bytes. Beyond it a broadcast is refused, and no client gets it.
+/// How many messages may wait, and their size in bytes. Beyond it, or if the server is short of memory, a broadcast is
+/// refused, and no client gets it.
 const MAX_MESSAGES: usize = 10_000;
 const MAX_BYTES: usize = 8 << 20;
 
@@ -61,7 +63,10 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
     waiting: VecDeque<OutboxMessage<C>>,
-    bytes: usize,
+    /// The size of `waiting`.
+    account: QueueAccount,
+    /// How many messages were ever added.
+    added: u64,
     /// The number of groups in `waiting` that have an id.
     with_id: usize,
     broadcasts: PendingCall<C>,
@@ -134,7 +139,8 @@ impl<C> Outbox<C> {
         let max_quiet = max_quiet(max_age);
         Self {
             waiting: VecDeque::new(),
-            bytes: 0,
+            account: QueueAccount::default(),
+            added: 0,
             with_id: 0,
             broadcasts: PendingCall { entries: VecDeque::new(), retry_at: None },
             notes: PendingCall { entries: VecDeque::new(), retry_at: None },
@@ -148,6 +154,17 @@ impl<C> Outbox<C> {
             max_entry_bytes: MAX_ENTRY_BYTES,
             holds_broadcasts: false,
         }
+    }
+
+    /// Makes a new outbox count in the memory of a server.
+    pub(crate) fn with_account(self, account: QueueAccount) -> Self {
+        Self { account, ..self }
+    }
+
+    /// The serial numbers of the messages that are neither confirmed nor given up.
+    pub(crate) fn unconfirmed_numbers(&self) -> std::ops::Range<u64> {
+        let messages = self.unconfirmed() - usize::from(self.notice.is_some());
+        self.added - messages as u64..self.added
     }
 
     /// Adds a message. Returns `confirm` if there is no space.
@@ -183,11 +200,12 @@ impl<C> Outbox<C> {
     }
 
     fn reserve(&mut self, messages: usize, bytes: usize) -> Result<(), FullQueue> {
-        let bytes = self.bytes + bytes;
-        if self.waiting.len() + messages > MAX_MESSAGES || (bytes > MAX_BYTES && !self.waiting.is_empty()) {
+        let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
+        if self.waiting.len() + messages > MAX_MESSAGES || (is_full && !self.waiting.is_empty()) {
             return Err(FullQueue);
         }
-        self.bytes = bytes;
+        self.account.add(bytes);
+        self.added += messages as u64;
         Ok(())
     }
 
@@ -322,7 +340,7 @@ impl<C> Outbox<C> {
 
     fn pop_waiting(&mut self) -> Option<OutboxMessage<C>> {
         let next = self.waiting.pop_front()?;
-        self.bytes -= next.message.len();
+        self.account.remove(next.message.len());
         self.with_id -= usize::from(next.id.is_some() && next.group_bytes.is_some());
         Some(next)
     }
@@ -403,6 +421,7 @@ mod tests {
     use std::time::SystemTime;
 
     use bytes::Bytes;
+    use wingbeat_transport::hooks::ServerMemory;
 
     use super::*;
 
@@ -441,7 +460,7 @@ mod tests {
             assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
             outbox.handle_confirmed(&[true], now).len()
         });
-        assert_eq!((entries, outbox.bytes), ([4, 9, 3], 0));
+        assert_eq!((entries, outbox.account.bytes()), ([4, 9, 3], 0));
     }
 
     /// The id and the mark of each entry in the next call.
@@ -544,5 +563,16 @@ mod tests {
             assert_eq!(EntryContent::decode(&entries[0].entry), Ok(EntryContent { mark, messages: Vec::new() }));
             outbox.handle_confirmed(&[true], due);
         }
+    }
+
+    #[test]
+    fn a_small_server_has_a_small_outbox() {
+        let now = Instant::now();
+        let mut outbox = Outbox::new(60 * SECOND, now).with_account(ServerMemory::new(16 << 20).queue());
+        assert_eq!((0..8).filter(|_| outbox.push_together(group(1, 1 << 20), None, now).is_ok()).count(), 2);
+        next_call(&mut outbox, now);
+        assert_eq!(outbox.unconfirmed_numbers(), 0..2);
+        outbox.handle_confirmed(&[true], now);
+        assert_eq!(outbox.unconfirmed_numbers(), 1..2);
     }
 }

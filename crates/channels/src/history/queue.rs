@@ -7,12 +7,13 @@
 
 use std::collections::VecDeque;
 
+use wingbeat_transport::hooks::QueueAccount;
+
 use crate::delivery::{Broadcast, Position, WorkerSet};
 
-/// The number of items that may wait for one worker, and the size of their messages in bytes. Beyond either limit, a
-/// node stops reading the shared log. A node without a shared log refuses the broadcast, and no client gets it.
+/// The number of items that may wait for one worker. Beyond it, or beyond the memory for the queues, a node stops
+/// reading the shared log. A node without a shared log refuses the broadcast, and no client gets it.
 const MAX_ITEMS: usize = 1 << 20;
-const MAX_BYTES: usize = 256 << 20;
 
 /// For each worker, the queue of the messages and gaps of histories that it has not delivered yet; see the
 /// [module](self).
@@ -24,6 +25,8 @@ pub(super) struct FeedQueues {
     /// The position after the newest queued item; `None` before the first item, and after a [`FeedItem::Pause`].
     last: Option<Position>,
     newest: Serial,
+    /// Counts only the largest queue. The other queues hold its newest messages, and share their memory.
+    account: QueueAccount,
 }
 
 /// The serial number of a message or another item in the workers' queues, counted over all workers. Unlike a position,
@@ -56,9 +59,9 @@ pub(super) enum FeedItem {
 }
 
 impl FeedQueues {
-    pub(super) fn new(workers: usize) -> Self {
+    pub(super) fn new(workers: usize, account: QueueAccount) -> Self {
         let by_worker = (0..workers).map(|_| FeedQueue::default()).collect();
-        Self { by_worker, busy: Vec::new(), last: None, newest: Serial::default() }
+        Self { by_worker, busy: Vec::new(), last: None, newest: Serial::default(), account }
     }
 
     /// Adds `item` to the queues of the workers in `to`, and to all that are not empty.
@@ -73,6 +76,11 @@ impl FeedQueues {
         }
         self.busy.iter().for_each(|worker| self.by_worker[*worker].push(self.newest, item.clone()));
         self.last = item.position();
+        self.update_account();
+    }
+
+    fn update_account(&self) {
+        self.account.set(self.busy.iter().map(|worker| self.by_worker[*worker].bytes).max().unwrap_or(0));
     }
 
     /// The workers whose queue is not empty, and the serial number of the item that was queued last.
@@ -81,7 +89,7 @@ impl FeedQueues {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.busy.iter().any(|worker| self.by_worker[*worker].is_full())
+        self.account.is_full() || self.busy.iter().any(|worker| self.by_worker[*worker].items.len() >= MAX_ITEMS)
     }
 
     /// Removes the items of `worker` up to `last`.
@@ -91,6 +99,7 @@ impl FeedQueues {
         if queue.items.is_empty() {
             self.busy.retain(|busy| *busy != worker);
         }
+        self.update_account();
         items
     }
 
@@ -110,14 +119,10 @@ impl FeedQueue {
         match (self.items.back_mut(), &item) {
             // Merge consecutive gaps into one, because each gap is sent to all members.
             (Some((_, FeedItem::Gap(last))), FeedItem::Gap(upto)) => return *last = *upto,
-            (_, FeedItem::Message(broadcast)) => self.bytes += broadcast.len(),
+            (_, FeedItem::Message(broadcast)) => self.bytes += broadcast.memory_bytes(),
             _ => {}
         }
         self.items.push_back((serial, item));
-    }
-
-    fn is_full(&self) -> bool {
-        self.items.len() >= MAX_ITEMS || self.bytes >= MAX_BYTES
     }
 
     fn take_items(&mut self, last: Serial) -> VecDeque<(Serial, FeedItem)> {
@@ -126,7 +131,7 @@ impl FeedQueue {
             return std::mem::take(self).items;
         }
         let taken: VecDeque<_> = self.items.drain(..count).collect();
-        self.bytes -= taken.iter().filter_map(|(_, item)| item.message()).map(Broadcast::len).sum::<usize>();
+        self.bytes -= taken.iter().filter_map(|(_, item)| item.message()).map(Broadcast::memory_bytes).sum::<usize>();
         taken
     }
 }
@@ -151,6 +156,7 @@ mod tests {
     use std::sync::Arc;
 
     use wingbeat_phoenix::Payload;
+    use wingbeat_transport::hooks::ServerMemory;
 
     use super::*;
 
@@ -158,11 +164,16 @@ mod tests {
     fn a_few_large_messages_fill_the_queue() {
         let payload = Payload::Binary(vec![0; 1 << 20].into());
         let large = FeedItem::Message(Broadcast::new(Arc::default(), "t".into(), "e", payload, None));
-        let mut queue = FeedQueue::default();
-        (0..255).for_each(|_| queue.push(Serial(1), large.clone()));
-        assert!(!queue.is_full());
-        queue.push(Serial(1), large);
-        assert!(queue.is_full());
-        assert_eq!((queue.take_items(Serial::MAX).len(), queue.is_full()), (256, false));
+        let memory = ServerMemory::new(128 << 20);
+        let mut queues = FeedQueues::new(2, memory.queue());
+        for _ in 0..8 {
+            assert!(!queues.is_full());
+            queues.push(&large, WorkerSet::of(0) | WorkerSet::of(1));
+        }
+        for worker in 0..2 {
+            assert_eq!((queues.is_full(), memory.queued_bytes()), (true, 16 << 20));
+            assert_eq!(queues.take_items(worker, Serial::MAX).len(), 8);
+        }
+        assert_eq!((queues.is_full(), memory.queued_bytes()), (false, 0));
     }
 }

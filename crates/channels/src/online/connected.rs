@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic};
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::output::OnlineOutput;
 use crate::presence::{
@@ -57,6 +58,10 @@ impl ConnectedUsers {
         }
         let replication = Replication::new(options, SHARDS, usize::MAX, 0, Duration::ZERO);
         Self { state, replication, has_cluster, visitors: Vec::new() }
+    }
+
+    pub(super) fn count_in(&mut self, memory: &ServerMemory) {
+        self.state.count_in(memory.clone(), |()| 0);
     }
 
     pub(super) fn has(&self, id: &str) -> bool {

@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use wingbeat_transport::hooks::QueueAccount;
+
 use super::change::ChangeRecord;
 use super::connected::{ConnectedUsers, UserMovement};
 use super::copies::{LedgerEffect, LedgerReplica};
@@ -89,6 +91,7 @@ impl Differences {
     pub(super) fn queue(
         &mut self,
         copies: &mut LedgerReplica,
+        account: &QueueAccount,
         due: Duration,
         change: impl Fn(&str, bool) -> ChangeRecord,
         output: &mut OnlineOutput,
@@ -97,7 +100,7 @@ impl Differences {
         let mut left_out = 0;
         let mut queue = |id: &PresenceKey, is_online| {
             let ledger = copies.ledger();
-            if ledger.is_online(id) == is_online || !ledger.has_space_for(id) {
+            if ledger.is_online(id) == is_online || !ledger.has_space_for(id, account) {
                 left_out += 1;
                 return false;
             }

@@ -4,11 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use wingbeat_transport::hooks::QueueAccount;
 
 use super::change::ChangeRecord;
 use crate::presence::PresenceKey;
 
-/// The most memory that all queued changes may take, in bytes.
+/// The most memory that all queued changes may take, in bytes. A large node has no more, because all other nodes
+/// keep a copy.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
 
 /// The most queued changes of one user, so that a user whose reports always fail cannot fill the queue.
@@ -53,8 +55,14 @@ impl ReportLedger {
         self.queued.get(id).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn has_space_for(&self, id: &str) -> bool {
-        self.queued_bytes + change_bytes(id) <= MAX_QUEUE_BYTES && self.queued(id).len() < MAX_CHANGES_PER_USER
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queued_bytes
+    }
+
+    /// The changes get only half of what `account` allows, because they stay for as long as the reporter fails.
+    pub(super) fn has_space_for(&self, id: &str, account: &QueueAccount) -> bool {
+        self.queued_bytes + change_bytes(id) <= MAX_QUEUE_BYTES.min(account.max_bytes() / 2)
+            && self.queued(id).len() < MAX_CHANGES_PER_USER
     }
 
     pub(super) fn apply(&mut self, entry: LedgerEntry) {
@@ -115,21 +123,24 @@ fn change_bytes(id: &str) -> usize {
 mod tests {
     use std::time::SystemTime;
 
+    use wingbeat_transport::hooks::ServerMemory;
+
     use super::*;
 
     #[test]
     fn the_queue_is_limited_in_bytes_also_in_a_copy() {
         let (mut ledger, mut copy, id) =
             (ReportLedger::default(), ReportLedger::default(), |user| format!("{user:0896}"));
-        for user in 0..20_000 {
-            if ledger.has_space_for(&id(user)) {
+        let account = ServerMemory::new(128 << 20).queue();
+        for user in 0..5_000 {
+            if ledger.has_space_for(&id(user), &account) {
                 ledger.apply(LedgerEntry::Queued(ChangeRecord::new(&id(user), user % 2 == 0, SystemTime::now(), || 0)));
             }
         }
-        assert_eq!(ledger.waiting().len(), MAX_QUEUE_BYTES / 2_048);
+        assert_eq!(ledger.waiting().len(), (8 << 20) / 2_048);
         ledger.apply(LedgerEntry::Reported(id(0).into()));
         ledger.entries().for_each(|entry| copy.apply(entry));
-        assert!(copy == ledger && copy.has_space_for(&id(0)) && copy.is_online(&id(0)));
+        assert!(copy == ledger && copy.has_space_for(&id(0), &account) && copy.is_online(&id(0)));
     }
 
     #[test]

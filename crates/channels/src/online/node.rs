@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wingbeat_phoenix::Payload;
+use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 
 use super::Retry;
 use super::calls::{ReportAttempt, ReportCall, ReporterCalls};
@@ -61,6 +62,8 @@ pub(super) struct OnlineNode {
     lease: Option<u64>,
     connected: ConnectedUsers,
     copies: LedgerReplica,
+    /// The size of the queued reports at the last tick.
+    account: QueueAccount,
     differences: Differences,
     role: ReportingRole,
     now: Duration,
@@ -95,12 +98,19 @@ impl OnlineNode {
             lease: None,
             connected: ConnectedUsers::new(replica, has_cluster),
             copies: LedgerReplica::new(has_cluster),
+            account: QueueAccount::default(),
             differences: Differences::new(offline_after),
             role: ReportingRole::Following,
             now: Duration::ZERO,
             settled_from: LISTEN_FOR,
             heard_until: Duration::ZERO,
         }
+    }
+
+    /// Makes the users and the queued reports of a new node count in `memory`.
+    pub(super) fn with_memory(mut self, memory: &ServerMemory) -> Self {
+        self.connected.count_in(memory);
+        Self { account: memory.queue(), ..self }
     }
 
     pub(super) fn is_alone(&self) -> bool {
@@ -162,6 +172,7 @@ impl OnlineNode {
         self.now += ONLINE_TICK;
         let movements = self.connected.handle_tick(changes, self.now, &mut self.output);
         self.note_movements(movements);
+        self.account.set(self.copies.ledger().queued_bytes());
         self.differences.prune(&self.connected, self.copies.ledger(), self.now);
         self.watch_broker(standing.lease);
         let complete_until = self.lease.and(self.connected.complete_until(self.now));
@@ -172,7 +183,13 @@ impl OnlineNode {
             let due = if complete_until >= heard_before + BACKLOG_AFTER { heard_before } else { complete_until };
             let due = if self.now >= self.settled_from { due } else { Duration::ZERO };
             let change = |id: &str, is_online| ChangeRecord::new(id, is_online, moment.wall, self.random);
-            reporting.unconfirmed.extend(self.differences.queue(&mut self.copies, due, change, &mut self.output));
+            reporting.unconfirmed.extend(self.differences.queue(
+                &mut self.copies,
+                &self.account,
+                due,
+                change,
+                &mut self.output,
+            ));
         }
         self.copies.handle_tick(self.term().is_some(), self.now, &mut self.output);
     }

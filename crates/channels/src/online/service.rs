@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use wingbeat_base::random_u64;
 use wingbeat_transport::Workers;
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::Reporter;
 use super::driver::{ListRequest, OnlineDriver};
@@ -48,13 +49,15 @@ impl OnlineService {
     pub(crate) fn start(
         self: Arc<Self>,
         telemetry: Arc<Telemetry>,
+        memory: &ServerMemory,
         replica: Replica,
         workers: &Workers,
         has_threads: bool,
     ) {
         let (sender, requests) = mpsc::channel(1);
         self.list_requests.get_or_init(|| sender);
-        let node = OnlineNode::new(replica, self.offline_after, self.link.get().is_some(), random_u64);
+        let node =
+            OnlineNode::new(replica, self.offline_after, self.link.get().is_some(), random_u64).with_memory(memory);
         let guard = workers.task_guard(post::first(workers));
         let run = OnlineDriver::new(self, node, telemetry).run(requests, workers.clone(), guard);
         background::start_with_workers(workers, has_threads.then_some("wingbeat-online"), Box::pin(run));

@@ -1,6 +1,7 @@
 //! The errors of tracking a presence.
 
 use wingbeat_phoenix::{PayloadError, Topic};
+use wingbeat_transport::hooks::{ServerMemory, note_limit};
 
 use crate::refusal::Refusal;
 
@@ -58,16 +59,23 @@ pub enum TrackError {
     /// [`PresenceOptions::max_metas_per_key`](super::PresenceOptions::max_metas_per_key) allows.
     #[error("a key may have {0} presences in a topic, and this one has them already")]
     TooManyMetasOfKey(usize),
+    /// The server has no memory for another presence, or for a longer meta. Try again later.
+    #[error("the server has no memory for the presence")]
+    NoMemory,
 }
 
 wingbeat_base::debug_as_sentence!(TrackError);
 
-/// If the topic or the key has reached its limit of presences, the client gets the reason `too many presences`. All
-/// other errors are [internal](Refusal::internal).
+/// If the topic or the key has reached its limit of presences, the client gets the reason `too many presences`. If the
+/// server has no memory, the client gets a time to retry. All other errors are [internal](Refusal::internal).
 impl From<TrackError> for Refusal {
     fn from(error: TrackError) -> Self {
         match error {
             TrackError::TooManyMetas(_) | TrackError::TooManyMetasOfKey(_) => Self::reason("too many presences"),
+            TrackError::NoMemory => {
+                note_limit("memory", None);
+                Self::unavailable("unavailable").with_retry_after(ServerMemory::RETRY_AFTER)
+            }
             error => Self::internal(error),
         }
     }

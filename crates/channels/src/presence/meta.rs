@@ -232,7 +232,7 @@ impl MetaObject {
     }
 
     /// The text between the braces.
-    fn members(&self) -> &str {
+    pub(super) fn members(&self) -> &str {
         self.0[1..self.0.len() - 1].trim_ascii()
     }
 }

@@ -40,6 +40,7 @@ mod clock;
 mod consumer;
 mod delta;
 mod error;
+mod footprint;
 mod lingering;
 mod list_pace;
 mod meta;

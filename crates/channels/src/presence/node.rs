@@ -65,7 +65,7 @@ impl PresenceService {
         let Some(cluster) = self.pubsub.cluster() else { return };
         let max_bytes = max_message_bytes(cluster, shards);
         let replica = self.replica();
-        let mut inboxes = InboxSender::new(Subsystem::Presence);
+        let mut inboxes = InboxSender::new(Subsystem::Presence, self.pubsub.memory());
         let ignored_log = Arc::new(LogThrottle::new(WARN_EVERY));
         let mut nodes = Vec::new();
         self.greeting_shards.send_replace(Some(shards));

@@ -105,9 +105,9 @@ impl PresenceService {
             let replica = self.replica();
             let shard = |_| {
                 let local = self.pubsub.local().clone();
-                Mutex::new(PresenceShard::new(PresenceSet::new(replica.clone()), move |topic| {
-                    local.has_subscribers(topic)
-                }))
+                let mut state = PresenceSet::new(replica.clone());
+                state.count_in(self.pubsub.memory().clone(), |meta: &Meta| meta.as_json().len());
+                Mutex::new(PresenceShard::new(state, move |topic| local.has_subscribers(topic)))
             };
             (0..self.shard_count()).map(shard).collect()
         })
@@ -234,8 +234,11 @@ impl PresenceService {
         when: PublishWhen,
     ) -> Result<PhxRef, TrackError> {
         let object = MetaObject::new(meta, self.rules.of(topic).options.max_meta_bytes)?;
-        let updated =
-            self.change(topic, when, |shard, moment| shard.update(topic, owner, key, &object, &self.refs, moment));
+        let updated = self.change(topic, when, |shard, moment| {
+            shard
+                .check_update(topic, owner, key, &object)
+                .map(|()| shard.update(topic, owner, key, &object, &self.refs, moment))
+        })?;
         updated.ok_or_else(|| TrackError::NotTracked { topic: topic.clone(), key: key.to_string() })
     }
 

@@ -157,7 +157,20 @@ impl PresenceShard {
         if self.state.members(topic, key).len() >= max {
             return Err(TrackError::TooManyMetasOfKey(max));
         }
-        Ok(())
+        if self.state.footprint.has_space() { Ok(()) } else { Err(TrackError::NoMemory) }
+    }
+
+    /// Checks that the server has the memory to replace a meta with `object`.
+    pub(super) fn check_update(
+        &self,
+        topic: &Topic,
+        owner: u64,
+        key: &str,
+        object: &MetaObject,
+    ) -> Result<(), TrackError> {
+        let is_no_longer = |before: &Meta| object.members().len() <= before.object().members().len();
+        let fits = self.state.footprint.has_space() || self.state.meta(topic, owner, key).is_none_or(is_no_longer);
+        if fits { Ok(()) } else { Err(TrackError::NoMemory) }
     }
 
     /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{PayloadError, Topic};
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::clock::{Dot, ReplicaIndex};
 use super::delta::{PresenceChange, PresenceKey, Section, SentPresence, ShardDiff};
@@ -63,6 +64,10 @@ impl PresenceService {
 }
 
 impl SharedPresences for Sharing {
+    fn memory(&self) -> ServerMemory {
+        self.service.upgrade().map(|service| service.pubsub.memory().clone()).unwrap_or_default()
+    }
+
     fn take_own_changes(&mut self) -> SharedChanges {
         let mut changes = SharedChanges::default();
         let Some(service) = self.service.upgrade() else { return changes };

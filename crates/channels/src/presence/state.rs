@@ -18,9 +18,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use wingbeat_phoenix::Topic;
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::clock::{Dot, Replica, ReplicaIndex, SeenDots};
 use super::delta::{PresenceChange, PresenceKey, Section, SentPresence, ShardDiff};
+use super::footprint::PresenceFootprint;
 use super::roster::{StoredPresence, TopicRoster};
 use super::rosters::{RosterLocation, Rosters};
 
@@ -42,6 +44,8 @@ pub(crate) struct PresenceSet<M> {
     /// The latest leaves of this node's own presences, for nodes that have missed them. `None` if the state is not
     /// replicated.
     removals: Option<RemovedDots>,
+    /// Counts all presences, also those that are not listed.
+    pub(super) footprint: PresenceFootprint<M>,
 }
 
 /// What this node stores about one replica (one run of a node): whether it is up, and its presences.
@@ -72,7 +76,13 @@ impl<M: Clone> PresenceSet<M> {
     /// An empty state that is not replicated. It keeps no data for other nodes until `replicate` is called.
     pub(crate) fn new(replica: Replica) -> Self {
         let own = KnownReplica::new(replica);
-        Self { rosters: Rosters::new(), replicas: vec![Some(own)], removals: None }
+        let footprint = PresenceFootprint { memory: ServerMemory::default(), meta_bytes: |_| 0 };
+        Self { rosters: Rosters::new(), replicas: vec![Some(own)], removals: None, footprint }
+    }
+
+    /// Makes the presences count in `memory`. Call this while the state is empty.
+    pub(crate) fn count_in(&mut self, memory: ServerMemory, meta_bytes: fn(&M) -> usize) {
+        self.footprint = PresenceFootprint { memory, meta_bytes };
     }
 
     /// Starts to keep data for other nodes, which know this state as `replica`. A node that has missed at most
@@ -115,7 +125,9 @@ impl<M: Clone> PresenceSet<M> {
         let place = self.rosters.place(topic, key)?;
         let left = self.tick();
         let dot = self.tick();
+        self.footprint.keep(topic, key, &meta);
         let replaced = self.rosters.replace(place, before, StoredPresence { dot, owner, meta })?;
+        self.footprint.release(topic, key, &replaced.meta);
         if let Some(removals) = &mut self.removals {
             removals.push(left.clock(), before.clock());
             let own = self.replicas[0].as_mut().expect("a state knows itself");
@@ -190,6 +202,7 @@ impl<M: Clone> PresenceSet<M> {
 
     fn insert(&mut self, topic: &Topic, key: &PresenceKey, member: StoredPresence<M>) {
         let dot = member.dot;
+        self.footprint.keep(topic, key, &member.meta);
         let place = self.rosters.insert(topic, key, member);
         if (dot.replica() != ReplicaIndex::OWN || self.removals.is_some())
             && let Some(Some(known)) = self.replicas.get_mut(dot.replica().slot())
@@ -199,11 +212,24 @@ impl<M: Clone> PresenceSet<M> {
     }
 
     fn take(&mut self, place: RosterLocation, dot: Dot) -> Option<(Topic, PresenceKey, StoredPresence<M>)> {
-        let taken = self.rosters.remove(place, dot)?;
+        let (topic, key, member) = self.rosters.remove(place, dot)?;
+        self.footprint.release(&topic, &key, &member.meta);
         if let Some(Some(known)) = self.replicas.get_mut(dot.replica().slot()) {
             known.dots.remove(&dot.clock());
         }
-        Some(taken)
+        Some((topic, key, member))
+    }
+
+    /// Stores a presence of a replica that is down.
+    fn hide(&mut self, index: ReplicaIndex, value: SentPresence<M>) {
+        self.footprint.keep(&value.topic, &value.key, &value.meta);
+        if let Some(replaced) = self.known_mut(index).hidden.insert(value.clock, value) {
+            self.release_hidden(&replaced);
+        }
+    }
+
+    fn release_hidden(&self, value: &SentPresence<M>) {
+        self.footprint.release(&value.topic, &value.key, &value.meta);
     }
 }
 
@@ -292,6 +318,7 @@ impl<M: Clone> PresenceSet<M> {
         let known = self.known_mut(index);
         known.is_up = true;
         for value in std::mem::take(&mut known.hidden).into_values() {
+            self.release_hidden(&value);
             diff.joins.extend(self.add(index, value).map(|change| PresenceChange { is_back: true, ..change }));
         }
         diff
@@ -305,7 +332,7 @@ impl<M: Clone> PresenceSet<M> {
         for (clock, place) in std::mem::take(&mut self.known_mut(index).dots) {
             let Some((topic, key, member)) = self.take(place, Dot::new(index, clock)) else { continue };
             let hidden = SentPresence { clock, topic: topic.clone(), key: key.clone(), meta: member.meta.clone() };
-            self.known_mut(index).hidden.insert(clock, hidden);
+            self.hide(index, hidden);
             diff.leaves.push(PresenceChange { topic, key, meta: member.meta, is_back: false });
         }
         diff
@@ -315,6 +342,7 @@ impl<M: Clone> PresenceSet<M> {
     pub(crate) fn replica_permdown(&mut self, replica: &Replica) -> ShardDiff<M> {
         let diff = self.replica_down(replica);
         if let Some(index) = self.index_of_other(replica) {
+            self.known(index).hidden.values().for_each(|value| self.release_hidden(value));
             self.replicas[index.slot()] = None;
         }
         diff
@@ -367,20 +395,20 @@ impl<M: Clone> PresenceSet<M> {
     }
 
     fn remove(&mut self, index: ReplicaIndex, clock: u64) -> Option<PresenceChange<M>> {
-        let known = self.known_mut(index);
-        known.hidden.remove(&clock);
-        let place = known.dots.get(&clock).copied()?;
+        if let Some(value) = self.known_mut(index).hidden.remove(&clock) {
+            self.release_hidden(&value);
+        }
+        let place = self.known(index).dots.get(&clock).copied()?;
         let (topic, key, member) = self.take(place, Dot::new(index, clock))?;
         Some(PresenceChange { topic, key, meta: member.meta, is_back: false })
     }
 
     fn add(&mut self, index: ReplicaIndex, value: SentPresence<M>) -> Option<PresenceChange<M>> {
-        let SentPresence { clock, topic, key, meta } = value;
-        let known = self.known_mut(index);
-        if !known.is_up {
-            known.hidden.insert(clock, SentPresence { clock, topic, key, meta });
+        if !self.known(index).is_up {
+            self.hide(index, value);
             return None;
         }
+        let SentPresence { clock, topic, key, meta } = value;
         let change = PresenceChange { topic, key, meta: meta.clone(), is_back: false };
         self.insert(&change.topic, &change.key, StoredPresence { dot: Dot::new(index, clock), owner: 0, meta });
         Some(change)

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{Payload, Topic, TopicPattern, events};
+use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::{SendError, Workers};
 
 use crate::cluster::{Cluster, Destination, SharedLogDriver, background};
@@ -37,11 +38,12 @@ impl Histories {
     /// Keeps the broadcasts of these topics: in the shared log of `cluster`, or on this node alone. `log_bytes` is the
     /// size that the operator has set for that log.
     pub(crate) fn new(
-        histories: Vec<(TopicPattern, History)>,
+        mut histories: Vec<(TopicPattern, History)>,
         cluster: Option<&Cluster>,
         log_bytes: Option<usize>,
         local: Arc<LocalDelivery>,
     ) -> Result<Self, NoSharedLog> {
+        fit_into_memory(&mut histories, &local.context.memory, cluster.is_some());
         let has_logouts = histories.iter().any(|(_, history)| history.has_revocations);
         let broker_appends = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
         let has_unkept = broker_appends || (has_logouts && cluster.is_some());
@@ -92,6 +94,20 @@ impl Histories {
     }
 }
 
+/// Lowers the default sizes on a small server, and warns if the histories may still take too much of its memory.
+///
+/// A node of a cluster keeps the default. Otherwise it would drop messages that the broker has stored, and whether a
+/// client gets them would depend on the node that it reaches.
+fn fit_into_memory(histories: &mut [(TopicPattern, History)], memory: &ServerMemory, has_cluster: bool) {
+    if !has_cluster {
+        histories.iter_mut().for_each(|(_, history)| history.limit_default_size(memory.history_bytes()));
+    }
+    let sizes = histories.iter().filter(|(_, history)| !history.has_revocations).map(|(_, history)| history.max_bytes);
+    // This is a quarter of a stated limit. Without a limit, it follows the memory of the machine.
+    let max_bytes = memory.max_client_bytes(Newcomer::Connection) / 2;
+    ServerMemory::warn_unless_fits("histories", sizes.fold(0, usize::saturating_add), max_bytes);
+}
+
 /// Delivers the messages that the driver reads from the shared log.
 impl Destination for Arc<Histories> {
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
@@ -119,5 +135,22 @@ impl Destination for Arc<Histories> {
 impl std::fmt::Debug for Histories {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Histories").field("patterns", self.feed.patterns()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_default_size_without_a_cluster_follows_the_memory() {
+        for (memory_mib, has_cluster, expected) in
+            [(128, false, [8, 64]), (128, true, [64, 64]), (2048, false, [64, 64])]
+        {
+            let histories = [History::new(), History::new().with_max_bytes(64 << 20)];
+            let mut histories = histories.map(|history| (TopicPattern::parse("*").unwrap(), history));
+            fit_into_memory(&mut histories, &ServerMemory::new(memory_mib << 20), has_cluster);
+            assert_eq!(histories.map(|(_, history)| history.max_bytes >> 20), expected);
+        }
     }
 }

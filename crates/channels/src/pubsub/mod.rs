@@ -14,6 +14,7 @@ mod batch;
 mod error;
 mod histories;
 mod readiness;
+mod relay;
 #[cfg(feature = "metrics")]
 mod reporting;
 mod sending;
@@ -29,6 +30,7 @@ use wingbeat_transport::{WorkerId, Workers};
 pub(crate) use self::batch::{BatchAttempt, BatchError};
 pub use self::error::BroadcastError;
 pub(crate) use self::histories::{Histories, NoSharedLog};
+use self::relay::RelayShares;
 pub(crate) use self::sending::sendable;
 pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
@@ -59,6 +61,7 @@ pub(crate) struct PubSub {
     name: OnceLock<String>,
     /// Whether this node has warned of a broadcast that a broker would refuse.
     has_warned_of_size: AtomicBool,
+    relayed: RelayShares,
 }
 
 impl PubSub {
@@ -77,6 +80,7 @@ impl PubSub {
             extension: OnceLock::new(),
             name: OnceLock::new(),
             has_warned_of_size: AtomicBool::new(false),
+            relayed: RelayShares::default(),
         }
     }
 

@@ -34,7 +34,7 @@ impl PubSub {
         }
     }
 
-    fn driver(&self) -> Option<&SharedLogDriver> {
+    pub(super) fn driver(&self) -> Option<&SharedLogDriver> {
         self.histories()?.driver()
     }
 }

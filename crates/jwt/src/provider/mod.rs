@@ -114,7 +114,12 @@ impl FetchThread {
             let number = self.begin();
             let fetched = self.fetch(number);
             let interval = self.jwks.refresh_interval;
-            let pause = if fetched.failure.is_some() { interval.min(RETRY_INTERVAL) } else { interval };
+            let pause = match fetched.failure {
+                // A node without keys is not ready, so no client comes whose token would cause a fetch.
+                _ if fetched.keys.is_empty() => interval.min(PERIOD),
+                Some(_) => interval.min(RETRY_INTERVAL),
+                None => interval,
+            };
             self.results.send_replace(fetched);
             if self.woken.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
                 return;

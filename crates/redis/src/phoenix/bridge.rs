@@ -126,7 +126,7 @@ impl PhoenixBridge {
         if !self.is_for_this_node(&packet) {
             return;
         }
-        let handled = match self.tracker.as_ref().and_then(|tracker| tracker.receive(&packet)) {
+        let handled = match self.tracker.as_ref().and_then(|tracker| tracker.receive(&packet, inbound.memory())) {
             Some(handled) => handled,
             None if body.len() > max => Err(BridgeError::PacketTooLarge { bytes: body.len(), max }),
             None => self.deliver(&packet, inbound),

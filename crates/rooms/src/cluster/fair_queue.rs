@@ -11,13 +11,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use bytes::Bytes;
+use wingbeat_transport::hooks::QueueAccount;
 
 use super::message::{BodyKind, WireMessage};
 
-/// The memory limit of one room's queue (a lane), in bytes. `MAX_BYTES` is the limit of all lanes together. An empty
-/// lane always accepts a short message.
+/// The most memory of one room's queue (a lane), in bytes. A server that is short of memory allows less.
 const MAX_LANE_BYTES: usize = 64 << 20;
-const MAX_BYTES: usize = 256 << 20;
 
 /// The memory that a message takes beside its body.
 const MESSAGE_BYTES: usize = 256;
@@ -66,7 +65,7 @@ pub(super) struct FairQueue {
     long: VecDeque<SendLane>,
     /// The bytes of short messages that were sent since the last part of a long message.
     short_bytes: usize,
-    bytes: usize,
+    account: QueueAccount,
     streams: u64,
 }
 
@@ -83,9 +82,9 @@ impl MessagePiece {
 }
 
 impl FairQueue {
-    pub(super) fn new(part_bytes: usize) -> Self {
+    pub(super) fn new(part_bytes: usize, account: QueueAccount) -> Self {
         let (lanes, short, long) = Default::default();
-        Self { part_bytes, lanes, short, long, short_bytes: 0, bytes: 0, streams: 0 }
+        Self { part_bytes, lanes, short, long, short_bytes: 0, account, streams: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -102,8 +101,8 @@ impl FairQueue {
         let (bytes, is_short) = (piece.bytes(), piece.body.len() <= self.part_bytes);
         let fits = match self.lanes.get(&lane) {
             Some(queue) if piece.kind.is_none() && queue.pieces.back() == Some(&piece) => return true,
-            Some(queue) => queue.bytes + bytes <= MAX_LANE_BYTES && self.bytes + bytes <= MAX_BYTES,
-            None => is_short || self.bytes + bytes <= MAX_BYTES,
+            Some(queue) => self.has_space_in(queue, bytes),
+            None => is_short || !self.account.is_full(),
         };
         if !fits && piece.kind.is_some() {
             return false;
@@ -111,11 +110,19 @@ impl FairQueue {
         let queue = self.lanes.entry(lane).or_default();
         queue.pieces.push_back(piece);
         queue.bytes += bytes;
-        self.bytes += bytes;
+        self.account.add(bytes);
         if queue.pieces.len() == 1 {
             self.line_up(lane);
         }
         true
+    }
+
+    /// Beside its first message, a lane may take half of the queue. It may always take the size of one part, so that the
+    /// members of a quiet room need not join again when other rooms fill the queue.
+    fn has_space_in(&self, queue: &LaneQueue, bytes: usize) -> bool {
+        let waiting_bytes = queue.bytes - queue.pieces.front().map_or(0, MessagePiece::bytes);
+        let has_memory = !self.account.is_full() && waiting_bytes < self.account.max_bytes() / 2;
+        queue.bytes + bytes <= MAX_LANE_BYTES && (has_memory || waiting_bytes + bytes <= self.part_bytes)
     }
 
     /// If the answer to the request `id` is still queued, drops the part of its body that was not sent yet.
@@ -126,7 +133,7 @@ impl FairQueue {
         if let Some(piece) = queue.pieces.iter_mut().find(is_due) {
             let bytes = std::mem::take(&mut piece.body).len();
             queue.bytes -= bytes;
-            self.bytes -= bytes;
+            self.account.remove(bytes);
         }
     }
 
@@ -144,7 +151,7 @@ impl FairQueue {
         });
         let Some((piece, member)) = found else { return false };
         queue.bytes -= piece.body.len();
-        self.bytes -= piece.body.len();
+        self.account.remove(piece.body.len());
         let message = member.map_or(WireMessage::Miss { id }, |member| WireMessage::Leave { member });
         *piece = MessagePiece { message, kind: None, body: Bytes::new(), stream: None };
         true
@@ -170,7 +177,7 @@ impl FairQueue {
             (piece, bytes)
         };
         queue.bytes -= bytes;
-        self.bytes -= bytes;
+        self.account.remove(bytes);
         self.short_bytes = if is_long { 0 } else { self.short_bytes.saturating_add(bytes) };
         if piece.message != WireMessage::Part {
             self.line_up(lane);
@@ -191,6 +198,8 @@ impl FairQueue {
 
 #[cfg(test)]
 mod tests {
+    use wingbeat_transport::hooks::ServerMemory;
+
     use super::*;
 
     const PART: usize = 1024;
@@ -211,13 +220,13 @@ mod tests {
                 done.push((id, sent));
             }
         }
-        assert_eq!((queue.is_empty(), queue.bytes), (true, 0));
+        assert_eq!((queue.is_empty(), queue.account.bytes()), (true, 0));
         done
     }
 
     #[test]
     fn a_room_keeps_its_order_and_delays_no_other() {
-        let mut queue = FairQueue::new(PART);
+        let mut queue = FairQueue::new(PART, QueueAccount::default());
         for (id, topic, bytes) in [(1, "a", 100 * PART), (2, "a", 1), (3, "b", 1), (4, "c", 3 * PART)] {
             assert!(queue.push(SendLane::of(topic), answer(id, bytes)));
         }
@@ -226,14 +235,14 @@ mod tests {
 
     #[test]
     fn the_first_of_many_long_messages_does_not_wait_for_all() {
-        let mut queue = FairQueue::new(PART);
+        let mut queue = FairQueue::new(PART, QueueAccount::default());
         (0..100).for_each(|id| assert!(queue.push(SendLane::of(&id.to_string()), answer(id, 10 * PART))));
         assert_eq!(send_all(&mut queue)[0], (0, 37 * PART));
     }
 
     #[test]
     fn short_messages_do_not_starve_a_long_one() {
-        let mut queue = FairQueue::new(PART);
+        let mut queue = FairQueue::new(PART, QueueAccount::default());
         queue.push(SendLane::of("long"), answer(0, 4 * PART));
         (1..1000).for_each(|id| assert!(queue.push(SendLane::of("short"), answer(id, PART / 2))));
         assert!(send_all(&mut queue).contains(&(0, 8 * PART)));
@@ -241,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_full_lane_refuses_only_its_own_messages_with_a_body() {
-        let (mut queue, lane) = (FairQueue::new(PART), SendLane::of("a"));
+        let (mut queue, lane) = (FairQueue::new(PART, QueueAccount::default()), SendLane::of("a"));
         assert!(queue.push(lane, answer(1, MAX_LANE_BYTES - MESSAGE_BYTES)));
         assert!(!queue.push(lane, answer(2, 1)));
         assert!(queue.push(SendLane::of("b"), answer(3, 2 * PART)));
@@ -250,5 +259,13 @@ mod tests {
         }
         queue.cut_answer(lane, 1);
         assert_eq!(send_all(&mut queue), [(1, 0), (4, 0), (3, 2 * PART)]);
+    }
+
+    #[test]
+    fn busy_rooms_fill_the_queue_of_a_small_server_and_a_quiet_room_still_sends() {
+        let mut queue = FairQueue::new(PART, ServerMemory::new(64 << 20).queue());
+        let mut fill = |topic, bytes| (0..9).filter(|id| queue.push(SendLane::of(topic), answer(*id, bytes))).count();
+        assert_eq!([fill("a", 1 << 20), fill("b", 1 << 20), fill("c", 1 << 20), fill("quiet", 1)], [5, 3, 0, 4]);
+        assert_eq!(send_all(&mut queue).len(), 12);
     }
 }

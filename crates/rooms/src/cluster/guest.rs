@@ -37,7 +37,6 @@ pub(crate) struct Guest {
     window: Semaphore,
 }
 
-#[derive(Default)]
 struct GuestState {
     requests: Map<u64, SentRequest>,
     mirrors: Map<Topic, GuestMembers>,
@@ -83,7 +82,9 @@ impl Drop for SentRequestGuard<'_> {
 /// The methods that send joins, calls and leaves to the owners of rooms, and that end the channels of local members.
 impl Guest {
     pub(super) fn new(wire: Arc<Wire>, endpoint: EndpointHandle) -> Self {
-        Self { wire, endpoint, state: Mutex::default(), window: Semaphore::new(2 * PART_BYTES) }
+        let failed = FailedMembers::new(hooks::memory(&endpoint));
+        let state = Mutex::new(GuestState { requests: Map::default(), mirrors: Map::default(), failed });
+        Self { wire, endpoint, state, window: Semaphore::new(2 * PART_BYTES) }
     }
 
     /// The name of the node that owns the room of `topic`. `None` unless the room has members on this node.

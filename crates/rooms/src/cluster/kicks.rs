@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_channels::hooks::Recipient;
+use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
 
 use crate::Map;
 
@@ -23,9 +24,7 @@ const ARRIVED_AFTER: Duration = Duration::from_secs(30);
 /// The most kicks that an owner remembers, which take 2 MiB. Beyond this, it forgets the oldest.
 const MAX_KICKS: usize = 1 << 16;
 
-/// The limit for the memory in which a guest remembers members whose channels have ended with `phx_error`. Each counts
-/// as `FAILED_MEMBER_BYTES` plus its topic. Beyond the limit, the oldest are forgotten.
-const MAX_FAILED_BYTES: usize = 64 << 20;
+/// The memory in which a guest remembers a member whose channel has ended with `phx_error`, beside its topic.
 const FAILED_MEMBER_BYTES: usize = 256;
 
 /// The recent kicks of members on other nodes, the oldest first.
@@ -61,12 +60,14 @@ impl SentKicks {
 }
 
 /// The members on this node, of rooms elsewhere, whose channels have recently ended with `phx_error`.
-#[derive(Default)]
 pub(super) struct FailedMembers {
     recipients: Map<u64, Recipient>,
     /// When each member's channel has failed, the oldest failure first.
     failures: VecDeque<MemberFailure>,
-    bytes: usize,
+    /// While this is full, the oldest members are forgotten.
+    account: QueueAccount,
+    /// Other queues cannot push the limit below this size, because a forgotten member could miss its kick.
+    min_bytes: usize,
 }
 
 struct MemberFailure {
@@ -76,9 +77,18 @@ struct MemberFailure {
 }
 
 impl FailedMembers {
+    pub(super) fn new(memory: &ServerMemory) -> Self {
+        Self {
+            recipients: Map::default(),
+            failures: VecDeque::new(),
+            account: memory.queue(),
+            min_bytes: memory.history_bytes(),
+        }
+    }
+
     pub(super) fn add(&mut self, topic: &str, member: u64, recipient: Recipient) {
         let bytes = FAILED_MEMBER_BYTES + topic.len();
-        self.bytes += bytes;
+        self.account.add(bytes);
         self.failures.push_back(MemberFailure { at: Instant::now(), member, bytes });
         self.recipients.insert(member, recipient);
         self.forget_old();
@@ -90,14 +100,15 @@ impl FailedMembers {
 
     pub(super) fn forget_old(&mut self) {
         while let Some(&MemberFailure { at, member, bytes }) = self.failures.front()
-            && (at.elapsed() >= KEPT_FOR || self.bytes > MAX_FAILED_BYTES)
+            && (at.elapsed() >= KEPT_FOR || (self.account.bytes() > self.min_bytes && self.account.is_full()))
         {
             self.failures.pop_front();
             self.recipients.remove(&member);
-            self.bytes -= bytes;
+            self.account.remove(bytes);
         }
         if self.failures.is_empty() {
-            *self = Self::default();
+            self.recipients = Map::default();
+            self.failures = VecDeque::new();
         }
     }
 }

@@ -21,7 +21,7 @@ use absent::AbsentNodes;
 use claims::RoomClaims;
 use guest::Guest;
 use parking_lot::Mutex;
-use wingbeat_channels::hooks::{Inbox, LeaseKeeper};
+use wingbeat_channels::hooks::{Inbox, LeaseKeeper, memory};
 use wingbeat_channels::{Adapter, EndpointHandle};
 use wire::Wire;
 
@@ -44,7 +44,7 @@ impl RoomCluster {
         endpoint: EndpointHandle,
     ) -> Self {
         let claims = Arc::new(RoomClaims::new(keeper));
-        let wire = Arc::new(Wire::new(adapter));
+        let wire = Arc::new(Wire::new(adapter, memory(&endpoint).clone()));
         let guest = Guest::new(wire.clone(), endpoint);
         Self { claims, wire, guest, absent: AbsentNodes::default(), inbox: Mutex::new(Some(inbox)) }
     }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use wingbeat_channels::Payload;
+use wingbeat_transport::hooks::QueueAccount;
 
 use super::message;
 
@@ -24,21 +25,18 @@ pub(crate) const PART_BYTES: usize = 128 << 10;
 /// A snapshot up to this size is part of the answer to the join.
 const MAX_SMALL_BYTES: usize = 2 << 10;
 
-/// The memory of all snapshots that wait to be fetched. Beyond it, joins of other nodes are refused.
-const MAX_WAITING_BYTES: usize = 256 << 20;
-
 /// How long a member that its room has dismissed can still fetch its snapshot.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The snapshots that this node keeps until their guests fetch them.
-#[derive(Default)]
 pub(crate) struct Snapshots(Mutex<UnfetchedSnapshots>);
 
 #[derive(Default)]
 struct UnfetchedSnapshots {
     /// The part of each snapshot that is not fetched yet, by member id.
     rests: HashMap<u64, Bytes>,
-    bytes: usize,
+    /// The size of `rests`. While it is full, joins of other nodes are refused.
+    account: QueueAccount,
     /// The members whose snapshots wait for a save. The value is whether the member's node has already asked for the
     /// snapshot.
     held: HashMap<u64, bool>,
@@ -48,6 +46,10 @@ struct UnfetchedSnapshots {
 }
 
 impl Snapshots {
+    pub(super) fn new(account: QueueAccount) -> Self {
+        Self(Mutex::new(UnfetchedSnapshots { account, ..UnfetchedSnapshots::default() }))
+    }
+
     pub(crate) fn is_small(snapshot: &Payload) -> bool {
         snapshot.borrow().len() <= MAX_SMALL_BYTES
     }
@@ -56,8 +58,8 @@ impl Snapshots {
     pub(crate) fn keep(&self, member: u64, snapshot: &Payload, is_held: bool) -> Option<usize> {
         let snapshot = Bytes::copy_from_slice(message::body(Some(snapshot)).1);
         let (mut waiting, bytes) = (self.0.lock(), snapshot.len());
-        (waiting.bytes + bytes <= MAX_WAITING_BYTES).then(|| {
-            waiting.bytes += bytes;
+        (bytes <= MAX_SMALL_BYTES || !waiting.account.is_full()).then(|| {
+            waiting.account.add(bytes);
             waiting.rests.insert(member, snapshot);
             waiting.held.extend(is_held.then_some((member, false)));
             bytes
@@ -80,7 +82,7 @@ impl Snapshots {
         let mut waiting = self.0.lock();
         let mut rest = waiting.rests.remove(&member)?;
         let part = rest.split_to(max_bytes.min(rest.len()));
-        waiting.bytes -= part.len();
+        waiting.account.remove(part.len());
         if !rest.is_empty() {
             waiting.rests.insert(member, rest);
         }
@@ -114,23 +116,34 @@ impl Snapshots {
 impl UnfetchedSnapshots {
     fn forget(&mut self, member: u64) {
         self.held.remove(&member);
-        self.bytes -= self.rests.remove(&member).map_or(0, |rest| rest.len());
+        self.account.remove(self.rests.remove(&member).map_or(0, |rest| rest.len()));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use wingbeat_transport::hooks::ServerMemory;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn the_snapshot_of_a_dismissed_member_stays_only_for_its_grace_period() {
-        let snapshots = Snapshots::default();
+        let snapshots = Snapshots::new(QueueAccount::default());
         snapshots.keep(1, &Payload::Binary(Bytes::from_static(b"abc")), false);
         snapshots.forget_later(1);
         snapshots.forget_expired();
         assert_eq!(snapshots.take(1, 1).unwrap(), "a");
         tokio::time::advance(GRACE_PERIOD).await;
         snapshots.forget_expired();
-        assert_eq!((snapshots.take(1, 1), snapshots.0.lock().bytes), (None, 0));
+        assert_eq!((snapshots.take(1, 1), snapshots.0.lock().account.bytes()), (None, 0));
+    }
+
+    #[test]
+    fn a_small_server_keeps_one_largest_snapshot_at_a_time() {
+        let snapshots = Snapshots::new(ServerMemory::new(16 << 20).queue());
+        let keep = |member, bytes| snapshots.keep(member, &Payload::Binary(vec![0; bytes].into()), true).is_some();
+        assert_eq!([keep(1, 4 << 20), keep(2, 4 << 20), keep(3, 100)], [true, false, true]);
+        snapshots.forget(1);
+        assert!(keep(2, 4 << 20));
     }
 }

@@ -18,6 +18,7 @@ use wingbeat_channels::hooks::{EXTENSION_EVENT, ROOMS_GONE_AFTER, ROOMS_HEARTBEA
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
+use wingbeat_transport::hooks::ServerMemory;
 
 use super::fair_queue::{FairQueue, MessagePiece, SendLane};
 use super::kicks::SentKicks;
@@ -52,6 +53,7 @@ pub(crate) struct Wire {
     /// The recent kicks. If you need both locks, lock `sessions` first.
     kicks: Mutex<SentKicks>,
     log: LogThrottle,
+    memory: ServerMemory,
 }
 
 type WireSessions = BTreeMap<SessionId, WireSession>;
@@ -79,9 +81,16 @@ enum EnvelopeTarget<'a> {
 
 /// The methods that send messages to other nodes.
 impl Wire {
-    pub(super) fn new(adapter: Arc<dyn Adapter>) -> Self {
-        let (sessions, snapshots, kicks, log) = Default::default();
-        Self { adapter, topic: format!("{:x}", random_id()), sessions, snapshots, kicks, log }
+    pub(super) fn new(adapter: Arc<dyn Adapter>, memory: ServerMemory) -> Self {
+        Self {
+            adapter,
+            topic: format!("{:x}", random_id()),
+            sessions: Mutex::default(),
+            snapshots: Snapshots::new(memory.queue()),
+            kicks: Mutex::default(),
+            log: LogThrottle::default(),
+            memory,
+        }
     }
 
     /// Returns the session in which this node is a guest of `node`, and opens it if needed. Returns `None` if `node`
@@ -470,7 +479,10 @@ impl Wire {
             };
             self.transmit(EnvelopeTarget::Node(&session.node), &ack, &[]);
         }
-        let new = || Pacing { window: SendWindow::new(self.part_bytes()), queue: FairQueue::new(self.part_bytes()) };
+        let new = || Pacing {
+            window: SendWindow::new(self.part_bytes()),
+            queue: FairQueue::new(self.part_bytes(), self.memory.queue()),
+        };
         let pacing = session.pacing.get_or_insert_with(new);
         if let Some(number) = head.got {
             pacing.window.handle_ack(number, Instant::now().into_std());

@@ -10,6 +10,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
+use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
 use wingbeat::transport::Listener;
@@ -122,7 +123,9 @@ impl Options {
         let histories = self.histories().map_err(named("history"))?;
         self.warn_of_empty_variables();
 
+        let verifier = gate.verifier.clone();
         let mut endpoint = endpoint
+            .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
             .with_state(gate)
             .socket_with::<Client>("/socket", Client::mount_options(origins))
             .with_presence("*", PresenceOptions::new().with_linger(LINGER))

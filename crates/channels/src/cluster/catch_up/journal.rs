@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use wingbeat_transport::hooks::{QueueAccount, ServerMemory};
+
 use super::cut::{BrokerCutoff, MARGIN, MAX_CUT};
 use super::message::{CatchUpMessage, NodeRunId, Offer, RemovalId, RemovalRecord};
 use super::series::{DatedNumber, RemovalSeries, Time};
@@ -15,9 +17,6 @@ const KEEP_FOR: Time = MAX_CUT + MARGIN;
 /// they were missed.
 const KEEP_ENDED_RUNS_FOR: Time = 2 * KEEP_FOR;
 const KEEP_SILENT_RUNS_FOR: Time = 24 * 3_600_000;
-
-/// The memory for removals, in bytes. Beyond it, the oldest ones are forgotten.
-pub(super) const MAX_BYTES: usize = 128 << 20;
 
 /// The most node processes that are remembered, and the most requests of other nodes that wait for their answer.
 const MAX_RUNS: usize = 16_384;
@@ -72,7 +71,10 @@ struct RunRemovals {
 pub(super) struct Journal {
     own: NodeRunId,
     sources: BTreeMap<NodeRunId, RunRemovals>,
-    bytes: usize,
+    account: QueueAccount,
+    /// Beyond this size, the oldest removals are forgotten. The size does not depend on the other queues, because a node
+    /// that cannot fetch a removal logs all its users out.
+    max_bytes: usize,
     is_status_due: bool,
     /// How many removals this node had made when it last sent a `Status` message to the other nodes.
     announced: u64,
@@ -88,9 +90,16 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub(super) fn new(own: NodeRunId) -> Self {
+    pub(super) fn new(own: NodeRunId, memory: &ServerMemory) -> Self {
         let sources = BTreeMap::from([(own, RunRemovals::default())]);
-        Self { own, sources, starting_for: STARTING_FOR, ..Self::default() }
+        Self {
+            own,
+            sources,
+            account: memory.queue(),
+            max_bytes: memory.history_bytes(),
+            starting_for: STARTING_FOR,
+            ..Self::default()
+        }
     }
 
     /// The id in the cluster for the next removal that this node makes.
@@ -276,7 +285,7 @@ impl Journal {
         self.mention(run, now);
         let is_new = self.change(run, |series| series.add(at, removal)).unwrap_or(true);
         let oldest_of = |(run, source): (&NodeRunId, &RunRemovals)| Some((*run, source.series.oldest()?));
-        while self.bytes > MAX_BYTES
+        while self.account.bytes() > self.max_bytes
             && let Some((run, oldest)) = self.sources.iter().filter_map(oldest_of).min_by_key(|(_, it)| it.time)
         {
             self.forget(run, oldest);
@@ -294,7 +303,7 @@ impl Journal {
         let RunRemovals { series, has_asked, waited, .. } = self.sources.get_mut(&run)?;
         let (bytes, complete) = (series.bytes, series.complete.number);
         let result = change(series);
-        self.bytes = self.bytes + series.bytes - bytes;
+        self.account.set(self.account.bytes() + series.bytes - bytes);
         if series.complete.number > complete {
             (*has_asked, *waited) = (false, 0);
         }

@@ -70,9 +70,9 @@ impl CatchUp {
     pub(super) fn new(local: Arc<LocalDelivery>) -> Self {
         let (run, (sending, ticked_at, has_messages)) = (random_u64(), Default::default());
         Self {
+            journal: Journal::new(run, &local.context.memory).into(),
             local,
             run,
-            journal: Journal::new(run).into(),
             sending,
             started_at: Instant::now(),
             ticked_at,

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use wingbeat_base::SeededRandom;
+use wingbeat_transport::hooks::ServerMemory;
 
-use super::journal::{MAX_BYTES, MissCause};
+use super::journal::MissCause;
 use super::message::{NodeRunId, Offer};
 use super::*;
 
@@ -48,7 +49,13 @@ impl JournalNetwork {
         let (removed, misses) = Default::default();
         self.nodes.insert(
             run,
-            JournalNode { journal: Journal::new(run), started_at: self.now, is_cut: true, removed, misses },
+            JournalNode {
+                journal: Journal::new(run, &ServerMemory::default()),
+                started_at: self.now,
+                is_cut: true,
+                removed,
+                misses,
+            },
         );
         self.connect(run);
     }
@@ -185,7 +192,7 @@ fn the_time_between_a_pause_and_a_cut_does_not_count() {
 
 #[test]
 fn pauses_in_close_succession_add_up() {
-    let mut journal = Journal::new(0);
+    let mut journal = Journal::new(0, &ServerMemory::default());
     journal.handle_pause(0, 200_000);
     journal.handle_pause(202_000, 402_000);
     journal.handle_disconnected(403_000);
@@ -289,12 +296,25 @@ fn what_happened_before_the_start_of_a_node_does_not_concern_it() {
 }
 
 #[test]
+fn the_journal_keeps_its_share_beside_full_queues_and_takes_no_more() {
+    let memory = ServerMemory::new(64 << 20);
+    let other = memory.queue();
+    other.add(memory.quarter_bytes());
+    let mut journal = Journal::new(0, &memory);
+    let large = Removal { id: "x".repeat(1 << 16).into(), topic: None };
+    (0..200).for_each(|_| assert!(journal.add(journal.next_label(), &large, 0)));
+    drop(other);
+    assert_eq!((memory.queued_bytes().div_ceil(1 << 20), journal.take_miss(0)), (4, None));
+}
+
+#[test]
 fn a_full_journal_lets_nobody_through() {
     let mut network = JournalNetwork::of(2);
     network.cut(0);
     let large = Removal { id: "x".repeat(1 << 16).into(), topic: None };
     network.at(1, |JournalNode { journal, .. }, now| {
-        (0..MAX_BYTES >> 16).for_each(|_| assert!(journal.add(journal.next_label(), &large, now)));
+        (0..ServerMemory::default().history_bytes() >> 16)
+            .for_each(|_| assert!(journal.add(journal.next_label(), &large, now)));
         journal.announce(false);
     });
     for (from, to) in [(1, 0), (0, 1), (1, 0)] {
@@ -334,7 +354,7 @@ fn each_node_gets_each_removal_once_through_random_cuts_and_losses() {
 #[test]
 fn no_number_in_a_message_makes_the_journal_panic() {
     for seed in 0..500 {
-        let (mut journal, mut random) = (Journal::new(0), SeededRandom::new(seed));
+        let (mut journal, mut random) = (Journal::new(0, &ServerMemory::default()), SeededRandom::new(seed));
         for now in (0..100).map(|step| step * 20_000) {
             let mut any = || [0, 1, 2, 3, u64::MAX - 1, u64::MAX][random.index(6)];
             let (run, [at, other]) = (any() % 2, [(); 2].map(|()| AgedNumber(any(), any() as u32)));

@@ -103,6 +103,7 @@ impl SharedLogDriver {
         log.set_limits(None);
         nodes.set_log(feed.clone(), filled.clone());
         let max_age = feed.patterns().max_age().max(min_age);
+        let outbox = Outbox::new(max_age, Instant::now()).with_account(feed.context().memory.queue());
         let driver = Arc::new(Self {
             log,
             feed,
@@ -111,7 +112,7 @@ impl SharedLogDriver {
             telemetry,
             outage: Mutex::default(),
             confirmed_at: Mutex::new(Instant::now()),
-            outbox: Mutex::new(Some(Outbox::new(max_age, Instant::now()))),
+            outbox: Mutex::new(Some(outbox)),
             filled,
             settled: Notify::new(),
             upkeep: Mutex::new(LogUpkeep::new(Instant::now())),
@@ -172,6 +173,19 @@ impl SharedLogDriver {
         pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
         self.filled.notify_one();
         Ok(confirmed)
+    }
+
+    /// Waits until the messages that are in the outbox now are confirmed or given up.
+    pub(crate) async fn wait_for_queued(&self) {
+        let unconfirmed = || self.with_outbox(|outbox, _| outbox.unconfirmed_numbers());
+        let Some(queued) = unconfirmed() else { return };
+        loop {
+            let settled = self.settled.notified();
+            if unconfirmed().is_none_or(|numbers| numbers.start >= queued.end) {
+                return;
+            }
+            settled.await;
+        }
     }
 
     /// Waits until all messages are appended, or the broker confirms nothing any more.

@@ -136,7 +136,10 @@ impl Feed {
     /// Creates a queue for each worker. Later calls do nothing.
     pub(crate) fn start(&self, workers: usize) {
         let state = self.state();
-        self.started.get_or_init(|| StartedFeed { start: state.last(), queues: Mutex::new(FeedQueues::new(workers)) });
+        self.started.get_or_init(|| StartedFeed {
+            start: state.last(),
+            queues: Mutex::new(FeedQueues::new(workers, self.context.memory.queue())),
+        });
     }
 
     pub(crate) fn context(&self) -> &BroadcastContext {

@@ -304,3 +304,25 @@ proptest! {
         assert_eq!((one.cloud_len(), other.cloud_len()), (0, 0), "row T30: all dots are there, so no cloud is");
     }
 }
+
+#[test]
+fn presences_count_in_the_memory_for_as_long_as_they_are_stored() {
+    let memory = ServerMemory::default();
+    let megabytes = || memory.client_bytes() >> 20;
+    let [mut own, mut other] = ["a", "b"].map(state);
+    own.count_in(memory.clone(), |meta| (*meta as usize) << 20);
+    join(&mut own, "t", 1, "ann", 8);
+    own.update(&"t".into(), 1, &"ann".into(), 1);
+    join(&mut other, "t", 1, "bob", 2);
+    own.replica_up(&replica("b"));
+    own.merge(other.section(&replica("b"), 0).unwrap());
+    own.replica_down(&replica("b"));
+    assert_eq!(megabytes(), 3);
+    other.update(&"t".into(), 1, &"bob".into(), 4);
+    own.merge(other.section(&replica("b"), 0).unwrap());
+    own.replica_up(&replica("b"));
+    assert_eq!(megabytes(), 5);
+    own.replica_permdown(&replica("b"));
+    own.leave("t", 1, "ann");
+    assert_eq!(memory.client_bytes(), 0);
+}

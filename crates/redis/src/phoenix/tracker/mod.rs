@@ -15,12 +15,12 @@ mod peer;
 mod runner;
 mod warnings;
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender, TrySendError};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
-use wingbeat_channels::hooks::SharedPresences;
+use wingbeat_channels::hooks::{QueueAccount, QueueCharge, ServerMemory, SharedPresences};
 use wingbeat_engine::{Engine, Link};
 use wingbeat_token::hooks::etf::Term;
 
@@ -36,10 +36,9 @@ const DISPATCHER: &str = "Elixir.Phoenix.PubSub";
 /// The limit for a packet with the state of a Phoenix node, also when it is inflated.
 pub(super) const MAX_PACKET_BYTES: usize = 64 << 20;
 
-/// The limits of the queue of messages for the Tracker's thread. Further messages are dropped, and the protocol
-/// recovers as from any lost message.
+/// How many messages may wait for the Tracker's thread, if the server has the memory. Further messages are dropped, and
+/// the protocol recovers as from any lost message.
 const MAX_WAITING: usize = 1_000;
-const MAX_WAITING_BYTES: usize = 2 * MAX_PACKET_BYTES;
 
 /// The handle of the Tracker's thread. The connection to Redis passes the messages of one `Phoenix.Presence` module to
 /// it.
@@ -47,6 +46,7 @@ const MAX_WAITING_BYTES: usize = 2 * MAX_PACKET_BYTES;
 pub(super) struct TrackerHandle {
     shared: Arc<TrackerShared>,
     inbox: SyncSender<QueuedTrackerMessage>,
+    account: OnceLock<Arc<QueueAccount>>,
     /// The receiving end of `inbox`, until `start` gives it to the Tracker's thread.
     receiver: Mutex<Option<Receiver<QueuedTrackerMessage>>>,
 }
@@ -58,7 +58,6 @@ struct TrackerShared {
     /// The prefix of the Tracker's topics. The topic of a shard is this prefix, followed by the shard's number.
     topic: String,
     atom_keys: AtomKeys,
-    waiting_bytes: AtomicUsize,
     /// Whether a new connection to Redis has subscribed to the channel of Phoenix, and the Tracker's thread has yet to
     /// handle that.
     is_newly_connected: AtomicBool,
@@ -69,6 +68,7 @@ struct TrackerShared {
 struct QueuedTrackerMessage {
     shard: u32,
     message: Vec<u8>,
+    charge: QueueCharge,
 }
 
 impl TrackerHandle {
@@ -77,9 +77,8 @@ impl TrackerHandle {
     pub(super) fn new(module: &str, name: Term, atom_keys: AtomKeys) -> Self {
         let (inbox, receiver) = mpsc::sync_channel(MAX_WAITING);
         let topic = format!("{TOPIC_PREFIX}{module}_shard");
-        let shared =
-            TrackerShared { name, topic, atom_keys, waiting_bytes: 0.into(), is_newly_connected: false.into() };
-        Self { shared: Arc::new(shared), inbox, receiver: Mutex::new(Some(receiver)) }
+        let shared = TrackerShared { name, topic, atom_keys, is_newly_connected: false.into() };
+        Self { shared: Arc::new(shared), inbox, account: OnceLock::new(), receiver: Mutex::new(Some(receiver)) }
     }
 
     /// Starts the Tracker's thread, which runs until the result is dropped.
@@ -100,18 +99,16 @@ impl TrackerHandle {
 
     /// Queues the message of `packet` for the Tracker's thread, without blocking. Returns `None` if the packet is not
     /// from the Tracker of the configured presence module.
-    pub(super) fn receive(&self, packet: &PhoenixPacket<'_>) -> Option<Result<(), BridgeError>> {
+    pub(super) fn receive(&self, packet: &PhoenixPacket<'_>, memory: &ServerMemory) -> Option<Result<(), BridgeError>> {
         let shard = packet.topic.strip_prefix(&self.shared.topic)?.parse().ok()?;
         packet.dispatcher.as_atom().filter(|dispatcher| *dispatcher == DISPATCHER)?;
-        let (waiting, bytes) = (&self.shared.waiting_bytes, packet.message.len());
-        if waiting.load(Ordering::Relaxed) + bytes > MAX_WAITING_BYTES {
+        let Some(charge) = self.account.get_or_init(|| memory.queue().into()).try_charge(packet.message.len()) else {
             return Some(Err(BridgeError::TrackerBusy));
-        }
-        waiting.fetch_add(bytes, Ordering::Relaxed);
-        let Err(error) = self.inbox.try_send(QueuedTrackerMessage { shard, message: packet.message.into() }) else {
+        };
+        let Err(error) = self.inbox.try_send(QueuedTrackerMessage { shard, message: packet.message.into(), charge })
+        else {
             return Some(Ok(()));
         };
-        waiting.fetch_sub(bytes, Ordering::Relaxed);
         Some(match error {
             TrySendError::Full(_) => Err(BridgeError::TrackerBusy),
             // The thread has stopped sharing presences, and has already logged why.

@@ -25,8 +25,6 @@ const MIN_PROBES: u32 = 3;
 const FIRST_RETRY: Duration = Duration::from_millis(1_500);
 const LAST_RETRY: Duration = Duration::from_secs(60);
 
-/// The limit for the presences of all other replicas together.
-const MAX_LISTED_BYTES: usize = 256 << 20;
 /// The estimated bytes of memory that a presence takes in addition to its topic, key and meta.
 const ENTRY_BYTES: usize = 300;
 
@@ -63,6 +61,7 @@ pub(super) struct RemotePresences {
     structs: StructFields,
     last_id: u64,
     bytes: usize,
+    /// The limit for all these presences, which the Tracker's thread sets from the memory of the server.
     pub(super) max_bytes: usize,
     /// The joins and leaves that have not been passed to the endpoint yet.
     pub(super) changes: SharedChanges,
@@ -163,7 +162,7 @@ impl RetryTimer {
 impl RemotePresences {
     pub(super) fn new(structs: StructFields) -> Self {
         let (changes, left_out) = (SharedChanges::default(), Vec::new());
-        Self { structs, last_id: 0, bytes: 0, max_bytes: MAX_LISTED_BYTES, changes, left_out }
+        Self { structs, last_id: 0, bytes: 0, max_bytes: usize::MAX, changes, left_out }
     }
 
     fn add(&mut self, entry: &TrackerEntry<'_>) -> Option<ListedEntry> {

@@ -55,7 +55,9 @@ pub(super) fn start<E: Engine>(
     let incarnation = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i128;
     let random = random_u64() as u32;
     let replica = TrackerReplica { name: shared.name.clone(), incarnation };
-    let machine = TrackerMachine::new(replica, structs, shared.atom_keys.clone(), random);
+    let mut machine = TrackerMachine::new(replica, structs, shared.atom_keys.clone(), random);
+    // That is half of what all clients may keep.
+    machine.listing.max_bytes = presences.memory().assumed_bytes() / 4;
     let sender = Arc::new(TrackerSender { shared, link, goodbye: Mutex::new(Some(machine.goodbye())) });
     let runner = TrackerThread {
         machine,
@@ -89,8 +91,8 @@ impl<E: Engine> TrackerThread<E> {
                 }
             }
             match self.inbox.recv_timeout(tick_at - now) {
-                Ok(QueuedTrackerMessage { shard, message }) => {
-                    sender.shared.waiting_bytes.fetch_sub(message.len(), Ordering::Relaxed);
+                Ok(QueuedTrackerMessage { shard, message, charge }) => {
+                    drop(charge);
                     let now = begun.elapsed();
                     let output = self.machine.handle_message(shard, &message, now);
                     self.carry_out(output, now);

@@ -1,0 +1,51 @@
+//! The limits for JSON that the server passes on to clients.
+
+use crate::from_json;
+
+/// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
+pub const MAX_DEPTH: usize = 100;
+
+/// Checks that every client can read `json`, which must be valid.
+///
+/// # Errors
+/// It is nested too deeply, or has a number that is too large.
+pub fn check_readable(json: &str) -> Result<(), String> {
+    let (mut at, mut depth, mut deepest) = (0, 0, 0);
+    while let Some(byte) = json.as_bytes().get(at) {
+        let mut len = 1;
+        match byte {
+            b'"' => len = string_len(&json.as_bytes()[at..]),
+            b'0'..=b'9' => len = check_number(&json[at..])?,
+            b'{' | b'[' => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
+            b'}' | b']' => depth -= 1,
+            _ => {}
+        }
+        at += len;
+    }
+    match deepest {
+        ..=MAX_DEPTH => Ok(()),
+        _ => Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {deepest}")),
+    }
+}
+
+/// The length of the string at the start of `json`, with its quotes.
+fn string_len(json: &[u8]) -> usize {
+    let mut at = 1;
+    loop {
+        match json.get(at) {
+            Some(b'"') | None => return at + 1,
+            Some(b'\\') => at += 2,
+            Some(_) => at += json[at..].iter().take_while(|byte| !matches!(byte, b'"' | b'\\')).count(),
+        }
+    }
+}
+
+/// Returns the length of the number at the start of `json`. Refuses a number that does not fit a 64-bit float, such as
+/// `1e400`, because MessagePack cannot carry it.
+fn check_number(json: &str) -> Result<usize, String> {
+    let len = json.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E')).count();
+    match from_json::<f64>(&json[..len]) {
+        Ok(_) => Ok(len),
+        Err(_) => Err("expected numbers that fit a 64-bit float, found one beyond 1.8e308".into()),
+    }
+}
