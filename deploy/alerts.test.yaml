@@ -263,4 +263,63 @@ tests:
         exp_alerts:
           - exp_labels: { job: wingbeat, instance: bad, limit: input_budget, severity: warning }
             exp_annotations:
-              summary: A node disconnects clients because their messages take too much memory. Its log names them.
+              summary: A node refuses messages of clients because its memory for input is full. Its log names them.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_memory_used_bytes{job="wingbeat", instance="bad", part="clients"}', values: 90x15 }
+      - { series: 'wingbeat_memory_max_bytes{job="wingbeat", instance="bad", part="clients"}', values: 100x15 }
+      - { series: 'wingbeat_memory_used_bytes{job="wingbeat", instance="good", part="clients"}', values: 90x5 70x9 }
+      - { series: 'wingbeat_memory_max_bytes{job="wingbeat", instance="good", part="clients"}', values: 100x15 }
+    alert_rule_test:
+      - { alertname: WingbeatMemoryShort, eval_time: 9m }
+      - alertname: WingbeatMemoryShort
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, part: clients, severity: warning }
+            exp_annotations:
+              summary: A node uses more than 80 % of one part of its memory. Add memory or nodes.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="bad", limit="memory"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="good", limit="memory"}', values: 0x11 }
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="good", limit="input_wait"}', values: 0+1x11 }
+    alert_rule_test:
+      - { alertname: WingbeatMemoryFull, eval_time: 1m }
+      - alertname: WingbeatMemoryFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, limit: memory, severity: critical }
+            exp_annotations:
+              summary: A node refuses connects or joins because its memory is full. Add memory or nodes.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", instance="bad", status="503"}', values: 0+1x11 }
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", instance="good", status="503"}', values: 0 1x10 }
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", instance="good", status="200"}', values: 0+900x11 }
+    alert_rule_test:
+      - { alertname: WingbeatApiUnavailable, eval_time: 4m }
+      - alertname: WingbeatApiUnavailable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, status: "503", severity: warning }
+            exp_annotations:
+              summary: A node keeps refusing calls of the HTTP API with 503. Check its load and its broker.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_connects_total{job="wingbeat", instance="bad", result="refused"}', values: 0+50x15 }
+      - { series: 'wingbeat_channels_connects_total{job="wingbeat", instance="bad", result="ok"}', values: 0+1x15 }
+      - { series: 'wingbeat_channels_connects_total{job="wingbeat", instance="good", result="refused"}', values: 0+50x15 }
+      - { series: 'wingbeat_channels_connects_total{job="wingbeat", instance="good", result="ok"}', values: 0+10x15 }
+      - { series: 'wingbeat_channels_connects_total{job="wingbeat", instance="quiet", result="refused"}', values: 0+1x15 }
+    alert_rule_test:
+      - { alertname: WingbeatLoginsRefused, eval_time: 4m }
+      - alertname: WingbeatLoginsRefused
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: A node refuses nearly all logins. Check its secret or its keys; its log says why.

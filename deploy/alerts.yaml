@@ -119,7 +119,7 @@ groups:
         expr: increase(wingbeat_limits_total{limit="input_budget"}[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: A node disconnects clients because their messages take too much memory. Its log names them.
+          summary: A node refuses messages of clients because its memory for input is full. Its log names them.
 
       - alert: WingbeatOutputBudgetFull
         expr: increase(wingbeat_limits_total{limit="output_budget"}[10m]) > 0
@@ -132,3 +132,34 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A node drops lines of its log, because it cannot write them fast enough.
+
+      - alert: WingbeatMemoryShort
+        expr: wingbeat_memory_used_bytes / wingbeat_memory_max_bytes > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A node uses more than 80 % of one part of its memory. Add memory or nodes.
+
+      - alert: WingbeatMemoryFull
+        expr: increase(wingbeat_limits_total{limit="memory"}[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A node refuses connects or joins because its memory is full. Add memory or nodes.
+
+      - alert: WingbeatApiUnavailable
+        # WingbeatApiFails misses one overloaded node among many.
+        expr: rate(wingbeat_channels_api_calls_total{status="503"}[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A node keeps refusing calls of the HTTP API with 503. Check its load and its broker.
+
+      - alert: WingbeatLoginsRefused
+        # Raise the minimum of 20 if a few clients with expired tokens cause this alert at quiet times.
+        expr: |
+          (sum by (job, instance) (increase(wingbeat_channels_connects_total{result!="ok"}[5m])) > 20)
+          / sum by (job, instance) (increase(wingbeat_channels_connects_total[5m])) > 0.95
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A node refuses nearly all logins. Check its secret or its keys; its log says why.

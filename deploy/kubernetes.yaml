@@ -64,7 +64,8 @@ spec:
             # Kubernetes still sends new connections to a pod for a moment after it has begun to stop it.
             preStop:
               sleep: { seconds: 5 }
-          # The server's budgets for input and output follow the memory limit.
+          # The server divides the memory limit among clients, input, output and queues, and refuses new clients when it is
+          # full. With a broker, a history keeps its 64 MiB: below 512Mi, give it a smaller size in WINGBEAT_HISTORY.
           resources:
             requests: { cpu: "1", memory: 1Gi }
             limits: { memory: 1Gi }
