@@ -1,5 +1,8 @@
 //! The limits for JSON that the server passes on to clients.
 
+use alloc::format;
+use alloc::string::String;
+
 use crate::from_json;
 
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
