@@ -247,3 +247,22 @@ fn cl_har7_har8_har10_har11_files_of_others() {
         assert_eq!(entries.len(), 1 + said.len() + others);
     }
 }
+
+#[test]
+fn optional_fields_of_another_shape_are_ignored() {
+    let of_entry = ["_webSocketClose", "_webSocketFrames", "_webSocketConnection", "_resourceType", "startedDateTime"];
+    let object = json!({ "code": 1000, "timestamp": 12.5, "mask": "none" });
+    for shape in [json!("aborted"), json!(7), Value::Null, json!([object]), object] {
+        let mut entry = json!({
+            "request": { "httpVersion": shape, "headers": shape },
+            "response": { "content": shape },
+            "_webSocketMessages": [{ "type": "send", "data": "hi", "_frame": shape, "_fin": shape }],
+        });
+        for field in of_entry {
+            entry[field] = shape.clone();
+        }
+        let (_, frames, others) = read(entry).unwrap_or_else(|error| panic!("{shape}: {error}"));
+        assert_eq!((frames.len(), others.len()), (1, 0), "{shape}");
+        assert_eq!(&frames[0].content().expect("a payload")[..], b"hi");
+    }
+}

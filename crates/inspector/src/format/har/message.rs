@@ -6,13 +6,18 @@ use std::borrow::Cow;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
+use serde::{
+    Deserialize, Deserializer, Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
+use serde_json::value::RawValue;
 use wingbeat_websocket::{MessageKind, Opcode};
 
 use crate::{
     format::{
         date,
         frame::{FrameJsonDetails, FrameOutline, decoded},
+        objects::leniently,
     },
     record::{self, Entry, Frame, Side, Timestamp},
 };
@@ -30,7 +35,7 @@ pub(in crate::format) struct HarMessage<'m> {
     #[serde(deserialize_with = "number", serialize_with = "whole")]
     opcode: Option<f64>,
     data: Option<Cow<'m, str>>,
-    #[serde(rename = "_fin")]
+    #[serde(rename = "_fin", deserialize_with = "optional")]
     fin: Option<bool>,
     #[serde(rename = "_masked", skip_deserializing)]
     masked: bool,
@@ -38,7 +43,7 @@ pub(in crate::format) struct HarMessage<'m> {
     compressed: bool,
     #[serde(rename = "_wireLength", skip_deserializing)]
     wire_length: u64,
-    #[serde(rename = "_frame")]
+    #[serde(rename = "_frame", deserialize_with = "optional")]
     details: Option<FrameJsonDetails<'m>>,
 }
 
@@ -118,9 +123,19 @@ impl<'m> HarMessage<'m> {
         let text = || Bytes::from(data.clone().into_owned());
         // Some programs write binary data as text instead of base64.
         let content = if bits == Opcode::Text as u8 { text() } else { decoded(&data).unwrap_or_else(|_| text()) };
-        let frame = details.frame(number, FrameOutline { connection, at, from, opcode: bits, message, content })?;
+        let outline = || FrameOutline { connection, at, from, opcode: bits, message, content: content.clone() };
+        // The `_frame` of another program may use our names for other values.
+        let mut plain = FrameJsonDetails::default();
+        plain.fin = details.fin;
+        let frame = details.frame(number, outline()).or_else(|_| plain.frame(number, outline()))?;
         Ok(Entry::Frame(Box::new(frame)))
     }
+}
+
+/// Reads an optional field, or ignores it if it has another shape. Programs use the same names for different contents.
+pub(super) fn optional<'de, D: Deserializer<'de>, T: DeserializeOwned>(deserializer: D) -> Result<Option<T>, D::Error> {
+    let json = Box::<RawValue>::deserialize(deserializer)?;
+    Ok(leniently(json.get(), |json| serde_json::from_str(json)).ok())
 }
 
 /// Reads a number, or a text that contains one.

@@ -14,7 +14,8 @@
 //! | `_webSocketConnection` | its number, the client's address, its socket id and topics |
 //!
 //! Control frames are not in `_webSocketMessages`, because other programs expect only text and binary messages there.
-//! Users keep such files, so all fields must keep their names and meanings.
+//! Users keep such files, so all fields must keep their names and meanings. Other programs use some of these
+//! names for other contents, so the reader ignores a field of this table if it has another shape.
 //!
 //! Files from other programs may lack these fields. In them, a message with an opcode from 8 to 10 is a control frame,
 //! one with opcode -1 or type `error` is a violation of the protocol, numbers may be texts, times may be in any order,

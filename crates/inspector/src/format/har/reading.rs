@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::message::{HarMessage, number};
+use super::message::{HarMessage, number, optional};
 use crate::{
     format::{
         ReadError, Recording,
@@ -31,27 +31,29 @@ struct HarLog {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(in crate::format) struct HarEntry {
-    #[serde(rename = "startedDateTime")]
+    #[serde(rename = "startedDateTime", deserialize_with = "optional")]
     pub(in crate::format) started: Option<String>,
     pub(in crate::format) request: HarRequest,
     pub(in crate::format) response: HarResponse,
-    #[serde(rename = "_resourceType")]
+    #[serde(rename = "_resourceType", deserialize_with = "optional")]
     pub(in crate::format) resource_type: Option<String>,
     #[serde(rename = "_webSocketMessages")]
     pub(in crate::format) messages: Option<Vec<HarMessage<'static>>>,
-    #[serde(rename = "_webSocketFrames")]
+    #[serde(rename = "_webSocketFrames", deserialize_with = "optional")]
     frames: Option<Vec<Box<RawValue>>>,
-    #[serde(rename = "_webSocketClose")]
+    #[serde(rename = "_webSocketClose", deserialize_with = "optional")]
     pub(in crate::format) close: Option<EndJson>,
-    #[serde(rename = "_webSocketConnection")]
+    #[serde(rename = "_webSocketConnection", deserialize_with = "optional")]
     connection: Option<NumberedConnection>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(in crate::format) struct HarRequest {
+    #[serde(deserialize_with = "optional")]
     method: Option<String>,
     pub(in crate::format) url: Option<String>,
+    #[serde(deserialize_with = "optional")]
     http_version: Option<String>,
     #[serde(deserialize_with = "fields")]
     pub(in crate::format) headers: Vec<(String, String)>,
@@ -64,6 +66,7 @@ pub(in crate::format) struct HarResponse {
     pub(in crate::format) status: Option<f64>,
     #[serde(deserialize_with = "fields")]
     pub(in crate::format) headers: Vec<(String, String)>,
+    #[serde(deserialize_with = "optional")]
     content: Option<HarContent>,
 }
 
@@ -78,9 +81,10 @@ fn fields<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, Str
     #[derive(Deserialize)]
     struct HarHeader {
         name: Option<String>,
+        #[serde(default, deserialize_with = "optional")]
         value: Option<String>,
     }
-    let fields = Option::<Vec<HarHeader>>::deserialize(deserializer)?.unwrap_or_default();
+    let fields = optional::<_, Vec<HarHeader>>(deserializer)?.unwrap_or_default();
     Ok(fields.into_iter().filter_map(|field| Some((field.name?, field.value.unwrap_or_default()))).collect())
 }
 
@@ -156,10 +160,9 @@ impl HarEntry {
         let opened_at = opened_at.or(first.map(Timestamp::of_number)).unwrap_or_default();
         let state = self.connection.map(|connection| connection.state).unwrap_or_default();
         let handshake = handshake(self.request, self.response);
-        let mut recorded = Vec::new();
-        for frame in self.frames.into_iter().flatten() {
-            recorded.push(of_connection(id, ndjson::entry(frame.get())?)?);
-        }
+        let frames = self.frames.into_iter().flatten();
+        let mut recorded: Vec<_> =
+            frames.filter_map(|frame| of_connection(id, ndjson::entry(frame.get()).ok()?)).collect();
         recorded.extend(numbered(id, opened_at, messages, last_number(&recorded))?);
         recorded.sort_by_key(|entry| match entry {
             Entry::Frame(frame) => (frame.at, frame.number),
@@ -214,12 +217,12 @@ fn numbered(id: u64, opened_at: Timestamp, messages: Vec<HarMessage<'_>>, last: 
     entries.collect()
 }
 
-/// Sets the connection of a frame or violation.
-fn of_connection(id: u64, mut entry: Entry) -> Result<Entry, String> {
+/// Sets the connection of a frame or violation. `None` for any other entry.
+fn of_connection(id: u64, mut entry: Entry) -> Option<Entry> {
     match &mut entry {
         Entry::Frame(frame) => frame.connection = id,
         Entry::Violation { connection, .. } => *connection = id,
-        Entry::Open(_) | Entry::End { .. } => return Err("expected a frame, found an opening or an end".to_owned()),
+        Entry::Open(_) | Entry::End { .. } => return None,
     }
-    Ok(entry)
+    Some(entry)
 }
