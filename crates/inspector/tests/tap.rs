@@ -113,4 +113,6 @@ async fn cl_in4_a_refusal_is_shown_with_what_it_says() {
     assert_eq!((connection.handshake.status, frames.len()), (403, 0));
     assert!(connection.handshake.url.ends_with("/echo?token=***"), "{}", connection.handshake.url);
     assert!(!connection.handshake.body.is_empty());
+    let rows = Watcher::new(&recorder, "".parse().unwrap(), None).take(100);
+    assert_eq!(rows.last().unwrap().preview, "refused with 403");
 }

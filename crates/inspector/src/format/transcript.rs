@@ -31,6 +31,8 @@ pub fn write(entries: &[Entry], out: impl io::Write) -> io::Result<()> {
 #[derive(Debug, Default)]
 pub struct Transcript {
     opened: HashMap<u64, Timestamp>,
+    /// The status of each refused connection that has not ended yet.
+    refusals: HashMap<u64, u16>,
 }
 
 impl Transcript {
@@ -40,7 +42,10 @@ impl Transcript {
             let (id, at) = (entry.connection(), entry.at());
             let since = at.since(*self.opened.entry(id).or_insert(at)).as_secs_f64();
             match entry {
-                Entry::Open(connection) => writeln!(out, "{} #{id} {}", date::format(at), opening(connection))?,
+                Entry::Open(connection) => {
+                    self.refusals.extend(connection.handshake.refusal().map(|status| (id, status)));
+                    writeln!(out, "{} #{id} {}", date::format(at), opening(connection))?;
+                }
                 Entry::Frame(frame) => {
                     if let Some(text) = frame_text(frame) {
                         writeln!(out, "{since:>+14.6} #{id} {} {text}", arrow(frame.from))?;
@@ -51,7 +56,7 @@ impl Transcript {
                 }
                 Entry::End { end, .. } => {
                     self.opened.remove(&id);
-                    writeln!(out, "{} #{id} {}", date::format(at), ending(end))?;
+                    writeln!(out, "{} #{id} {}", date::format(at), ending(end, self.refusals.remove(&id)))?;
                 }
             }
         }
@@ -72,11 +77,14 @@ fn opening(connection: &Connection) -> String {
     format!("{}{client}: {}{faults}", readable(&connection.handshake.url), connection.handshake.status)
 }
 
-fn ending(end: &End) -> String {
+fn ending(end: &End, refusal: Option<u16>) -> String {
     let reason = if end.reason.is_empty() { String::new() } else { format!(" {}", readable(&end.reason)) };
     let by = end.by.map(|side| format!(" by the {}", side.name())).unwrap_or_default();
     let cause = end.cause.as_ref().map(|cause| format!(": {}", readable(cause))).unwrap_or_default();
-    format!("closed with {}{reason}{by}{cause}", end.code)
+    match refusal {
+        Some(status) => format!("refused with {status}"),
+        None => format!("closed with {}{reason}{by}{cause}", end.code),
+    }
 }
 
 /// The content of a frame; `None` if its message continues.

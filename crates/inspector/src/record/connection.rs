@@ -71,6 +71,13 @@ impl Handshake {
         matches!((self.method.as_str(), self.status), ("CONNECT", 200..=299) | (_, 101))
     }
 
+    /// The status with which the server refused the WebSocket. `None` if it accepted, or if no status is known. A
+    /// refused connection has no close code.
+    #[must_use]
+    pub fn refusal(&self) -> Option<u16> {
+        (self.status != 0 && !self.is_accepted()).then_some(self.status)
+    }
+
     /// The first request header with this name. Upper and lower case are equal.
     #[must_use]
     pub fn request_header(&self, name: &str) -> Option<&str> {

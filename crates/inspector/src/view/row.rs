@@ -126,16 +126,20 @@ impl Row {
     }
 
     /// The row for the end of a connection.
-    pub(super) fn of_end(connection: u64, end: &End) -> Self {
+    pub(super) fn of_end(connection: &Connection, end: &End) -> Self {
         let by = end.by.map_or_else(String::new, |by| format!(" by the {}", by.name()));
         let reason = if end.reason.is_empty() { String::new() } else { format!(": {}", end.reason) };
         let clean = if end.is_clean { "" } else { ", not clean" };
         let cause = end.cause.as_ref().map_or_else(String::new, |cause| format!(" ({cause})"));
+        let preview = match connection.handshake.refusal() {
+            Some(status) => format!("refused with {status}"),
+            None => format!("{}{by}{reason}{clean}{cause}", code_with_name(end.code)),
+        };
         Self {
-            connection,
+            connection: connection.id,
             kind: "end",
             at: end.at.seconds(),
-            preview: format!("{}{by}{reason}{clean}{cause}", code_with_name(end.code)),
+            preview,
             is_error: !end.is_clean || !is_normal_code(end.code),
             ..Self::default()
         }

@@ -94,7 +94,7 @@ impl Watcher {
             Entry::Open(connection) => Some(Row::of_open(&connection)).filter(|_| takes_everything),
             // Show this violation whatever the filter is: filters check frames, and this violation belongs to no frame.
             Entry::Violation { from, what, .. } => Some(Row::of_violation(id, at, from, what)),
-            Entry::End { end, .. } => Some(Row::of_end(id, &end)).filter(|_| takes_everything),
+            Entry::End { end, .. } => Some(Row::of_end(&watched.connection, &end)).filter(|_| takes_everything),
         };
         let since_previous = at.since(watched.previous).as_secs_f64();
         let since_open = at.since(watched.connection.opened_at).as_secs_f64();

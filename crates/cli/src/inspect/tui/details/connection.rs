@@ -36,7 +36,7 @@ pub(in super::super) fn lines(connection: &Connection, width: usize, theme: Them
     if connection.forgotten_frames > 0 {
         lines.push(text("not kept", &counted(connection.forgotten_frames, "frame")));
     }
-    lines.extend(end.as_ref().map(|end| ending(end, theme)));
+    lines.extend(end.as_ref().map(|end| ending(end, handshake.refusal(), theme)));
     lines.push(Line::default());
     lines.extend(heads(handshake, theme));
     wrapped(lines, width, Wrap::Words(2), theme)
@@ -47,12 +47,15 @@ fn tally(tally: &Tally) -> String {
     format!("{messages} in {frames}, {} bytes", count(tally.wire_bytes))
 }
 
-fn ending(end: &End, theme: Theme) -> Line<'static> {
+fn ending(end: &End, refusal: Option<u16>, theme: Theme) -> Line<'static> {
     let by = end.by.map_or("nobody has sent a Close".to_owned(), |by| format!("the {} closed first", by.name()));
     let clean = if end.is_clean { "both sides have sent a Close" } else { "not clean" };
     let reason = if end.reason.is_empty() { String::new() } else { format!(" {:?}", end.reason) };
     let cause = end.cause.as_ref().map(|cause| format!("; {cause}")).unwrap_or_default();
     let at = time_of_day(end.at.seconds());
+    if let Some(status) = refusal {
+        return named("refused", &format!("{at} with {status}"), TextRole::Bad, theme);
+    }
     let role = if end.is_clean { TextRole::Plain } else { TextRole::Bad };
     named("ended", &format!("{at} with {}{reason}: {by}, {clean}{cause}", end.code), role, theme)
 }
