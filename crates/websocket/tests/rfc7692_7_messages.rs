@@ -237,6 +237,16 @@ fn ws_d20_the_limit_on_the_ratio_applies_only_to_large_messages() {
 }
 
 #[test]
+fn ws_d20_a_blank_image_passes_up_to_the_limit_on_messages() {
+    let limit = Limits::DEFAULT.max_message_bytes;
+    for (size, error) in [(800 * 600 * 4, None), (limit + 1, Some(ProtocolError::MessageTooBig { limit }))] {
+        let bytes = masked(FIN | RSV1 | BINARY, &deflated(NO_TAKEOVER, &vec![0; size]));
+        let outcome = outcome_with(Role::Server, DeflateConfig::DEFAULT, Limits::DEFAULT, &bytes);
+        assert_eq!((outcome.received.len(), outcome.error), (usize::from(error.is_none()), error), "{size}");
+    }
+}
+
+#[test]
 fn ws_d20_100_kb_of_repetitive_json_pass() {
     let json = format!("[{}]", r#"{"id":1,"name":"wing","tags":["a","b"],"ok":true},"#.repeat(2000));
     let bytes = masked(FIN | RSV1 | TEXT, &deflated(NO_TAKEOVER, json.as_bytes()));

@@ -37,7 +37,7 @@ impl DeflateConfig {
     pub const MAX_WINDOW_BITS: u8 = 15;
 
     /// Windows of 15 bits, no context takeover, level 3. Messages of 512 bytes and more are compressed. A message that
-    /// inflates to more than 1 MiB may be at most 100 times as large as its compressed form.
+    /// inflates to more than 32 MiB may be at most 100 times as large as its compressed form.
     pub const DEFAULT: Self = Self {
         server_max_window_bits: Self::MAX_WINDOW_BITS,
         client_max_window_bits: Self::MAX_WINDOW_BITS,
@@ -46,7 +46,7 @@ impl DeflateConfig {
         level: 3,
         min_bytes: 512,
         max_ratio: 100,
-        ratio_floor_bytes: 1 << 20,
+        ratio_floor_bytes: 32 << 20,
     };
 
     /// Limits the server's window to 2^`bits` bytes. Default: 15. Values outside of 9 to 15 become the nearest of them.
@@ -99,7 +99,9 @@ impl DeflateConfig {
         Self { max_ratio, ..self }
     }
 
-    /// Sets the inflated size, in bytes, up to which a message may have any ratio. Default: 1 MiB.
+    /// Sets the inflated size, in bytes, up to which a message may have any ratio. Default: 32 MiB, which is more
+    /// than the default limits on messages allow: honest data, such as a blank image, expands as much as a
+    /// decompression bomb. So the ratio only protects a connection that accepts very large messages.
     #[must_use]
     pub const fn with_ratio_floor_bytes(self, ratio_floor_bytes: usize) -> Self {
         Self { ratio_floor_bytes, ..self }
