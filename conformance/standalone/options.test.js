@@ -112,3 +112,18 @@ test("--api-listen takes the API off the public port, in both versions of HTTP",
     session.destroy();
   }
 });
+
+test("WebSockets over HTTP/2 are offered unless a flag or a variable turns them off", limit, async (t) => {
+  for (const [flags, value, isOffered] of [
+    ["", undefined, true],
+    ["", "", true],
+    ["", "true", false],
+    ["--no-http2-websockets", undefined, false],
+  ]) {
+    const server = await serve(t, flags, { WINGBEAT_NO_HTTP2_WEBSOCKETS: value });
+    const session = connect(server.url);
+    const [settings] = await once(session, "remoteSettings");
+    session.destroy();
+    assert.equal(settings.enableConnectProtocol, isOffered, `${flags} ${value}`);
+  }
+});

@@ -31,6 +31,10 @@ pub(crate) struct Listen {
     /// Enables TLS with a new self-signed certificate for localhost, 127.0.0.1 and ::1
     #[arg(long, conflicts_with = "tls_cert")]
     dev_cert: bool,
+    /// Offers no WebSockets over HTTP/2 (RFC 8441), so browsers open a TCP connection for each; other requests still
+    /// use HTTP/2
+    #[arg(long, env = "WINGBEAT_NO_HTTP2_WEBSOCKETS", value_parser = switch)]
+    no_http2_websockets: bool,
     /// Requires a PROXY protocol header (v1 or v2) on each connection; only proxies given with --trusted-proxy can
     /// connect, or only those on this machine if none is given
     #[arg(long)]
@@ -83,6 +87,7 @@ impl Listen {
             config.transport = config.transport.with_listener(believing(Listener::unix(path)));
         }
         config.transport = config.transport.with_shared_port(self.shared_port);
+        config.transport.http2.has_websockets = !self.no_http2_websockets;
         Ok(match self.max_connections_per_address {
             Some(most) => config.with_max_connections_per_address(Some(most)),
             None => config,
@@ -96,6 +101,11 @@ impl Listen {
             _ => Ok(None),
         }
     }
+}
+
+/// Reads the variable of a flag. An empty variable counts as not set.
+fn switch(text: &str) -> Result<bool, &'static str> {
+    if text.is_empty() { Ok(false) } else { text.parse().map_err(|_| "expected true or false") }
 }
 
 /// Creates a self-signed certificate. Its key is only kept in memory.

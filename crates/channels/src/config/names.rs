@@ -23,8 +23,9 @@ pub(super) const NAMES: [&str; 13] = [
 /// The setting that `wingbeat::log::init` reads.
 const LOG_NAME: &str = "WINGBEAT_LOG_FORMAT";
 
-/// The settings of `wingbeat serve` for its broker and for the standalone server. The program reads them itself.
-const PROGRAM_NAMES: [&str; 24] = [
+/// The settings of `wingbeat serve` for HTTP/2, its broker and the standalone server. The program reads them itself.
+const PROGRAM_NAMES: [&str; 25] = [
+    "WINGBEAT_NO_HTTP2_WEBSOCKETS",
     "WINGBEAT_NATS",
     "WINGBEAT_REDIS",
     "WINGBEAT_POSTGRES",
