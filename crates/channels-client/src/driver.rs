@@ -27,7 +27,7 @@ use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
 use crate::questions::HandlerAnswer;
 use crate::retry_after;
-use crate::session::{ChannelId, Fallback, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy};
+use crate::session::{ChannelId, Fallback, Hint, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 
@@ -175,9 +175,9 @@ impl SocketDriver {
                 Some(answer) = self.dispatcher.handlers.next(), if !answers_wait => self.handle_answer(answer),
                 Some(()) = OptionFuture::from(answers_wait.then(|| sleep(SPACE_CHECK_INTERVAL))) => {}
                 Some(()) = self.released.next() => {}
-                () = hints.next() => {
+                is_online = hints.next() => {
                     self.report_connection();
-                    self.dispatcher.session.probe(now());
+                    self.dispatcher.session.probe(if is_online { Hint::NewNetwork } else { Hint::Doubt }, now());
                 }
                 Some(()) = OptionFuture::from(due) => {
                     self.report_connection();
@@ -282,6 +282,14 @@ impl SocketDriver {
         // Do not count the answer to a question against `MAX_EXCESS_BYTES`, however large it is: its handler has
         // already waited for space in the output.
         self.excess_bytes = 0;
+    }
+
+    /// Call this before a leave or a disconnect. The application may have answered a question just before, and the
+    /// task has not polled that handler since.
+    fn send_ready_answers(&mut self, channel: Option<ChannelId>) {
+        for answer in self.dispatcher.handlers.take_ready(channel) {
+            self.handle_answer(answer);
+        }
     }
 
     /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
@@ -394,7 +402,7 @@ impl SocketDriver {
             self.excess_bytes = self.excess_bytes.saturating_add(bytes);
         }
         connection.feed(frame)?;
-        session.note_output(bytes, now());
+        session.note_output(outgoing.message_ref, bytes, now());
         self.queued_bytes += connection.waiting_bytes().saturating_sub(before) as u64;
         Ok(())
     }
@@ -438,7 +446,8 @@ impl SocketDriver {
             DriverCommand::Push { channel, message, answer } => session.push(channel, message, answer, now),
             DriverCommand::Overflow(channel) => session.handle_overflow(channel, now),
             DriverCommand::Leave { channel, timeout, answer } => {
-                session.leave(channel, answer, timeout.unwrap_or(self.options.timeout), now);
+                self.send_ready_answers(Some(channel));
+                self.dispatcher.session.leave(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }
             DriverCommand::Listen { channel, listener } => {
                 if let Some(entry) = self.dispatcher.channels.get_mut(&channel) {
@@ -468,7 +477,8 @@ impl SocketDriver {
                 self.disconnect_waiters.clear();
             }
             DriverCommand::Disconnect { code, reason, done } => {
-                session.disconnect(code, reason, now);
+                self.send_ready_answers(None);
+                self.dispatcher.session.disconnect(code, reason, now);
                 self.disconnect_waiters.push(done);
             }
         }

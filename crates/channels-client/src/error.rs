@@ -37,7 +37,8 @@ pub enum PushError {
     /// the later pushes of the channel fail, too, until the earlier ones have ended.
     #[error("the send buffer is full")]
     BufferFull,
-    /// You left the channel, or the server closed it. The message was not sent, or will get no reply.
+    /// You left the channel, or the server closed it. The message will get no reply. If you pushed it before
+    /// the channel closed, the server may have handled it, or may still do so.
     #[error("the channel is closed")]
     Closed,
     /// The channel was never joined. Call [`Channel::join`](crate::Channel::join) first.

@@ -5,8 +5,8 @@ use std::mem;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{Payload, PayloadRef, RawPayload};
@@ -142,6 +142,21 @@ impl RunningHandlers {
                 self.handlers.push(running);
             }
         }
+    }
+
+    /// Returns the answers that need no more waiting, of `channel` or else of all channels.
+    pub(crate) fn take_ready(&mut self, channel: Option<ChannelId>) -> Vec<HandlerAnswer> {
+        let mut ready = Vec::new();
+        for mut running in mem::take(&mut self.handlers) {
+            if channel.is_none_or(|channel| channel == running.channel)
+                && let Some(answer) = (&mut running).now_or_never()
+            {
+                ready.push(answer);
+            } else {
+                self.handlers.push(running);
+            }
+        }
+        ready
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -191,8 +191,8 @@ async fn output_that_never_had_to_wait_is_no_sign_of_life() {
     while begin.elapsed() < 300 * SECOND
         && matches!(room.push_within("say", 1, 7 * SECOND).await, Err(PushError::Timeout))
     {}
-    // The first timeout starts a probe of 3 s.
-    assert_eq!(begin.elapsed().as_secs(), 10);
+    // The first timeout starts a probe of 30 s.
+    assert_eq!(begin.elapsed().as_secs(), 37);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, sleep};
-use wingbeat_channels_client::{Channel, Push, PushError, Socket};
+use wingbeat_channels_client::{Channel, Push, PushError, Socket, Transport};
 use wingbeat_websocket::Received;
 
-use crate::support::{Server, connect};
+use crate::support::{NEW_SESSION, Server, connect, read_request, respond};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -96,4 +97,26 @@ async fn a_leave_and_a_disconnect_wait_only_for_the_running_attempt() {
     let (left, ()) = tokio::join!(room.leave(), socket.disconnect());
     assert!(left.is_ok() && matches!(push.await, Err(PushError::Closed)));
     assert_eq!(begin.elapsed().as_secs(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_poll_goes_on_polling_until_its_last_post_is_answered() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_transport(Transport::LongPoll));
+    let mut polls = server.next_stream().await;
+    respond(&mut polls, "200 OK", NEW_SESSION).await;
+    read_request(&mut polls).await;
+    let room = socket.channel("room:1", json!({}));
+    room.join();
+    let mut posts = server.next_stream().await;
+    let disconnecting = tokio::spawn(async move { socket.disconnect().await });
+    sleep(SECOND).await;
+    polls.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 14\r\n\r\n{\"status\":204}").await.unwrap();
+    respond(&mut polls, "200 OK", r#"{"status":500}"#).await;
+    sleep(SECOND).await;
+    assert!(!disconnecting.is_finished(), "a failed poll does not cancel the POST");
+    let begin = Instant::now();
+    respond(&mut posts, "200 OK", r#"{"status":200}"#).await;
+    disconnecting.await.unwrap();
+    assert_eq!(begin.elapsed(), Duration::ZERO);
 }

@@ -1,4 +1,4 @@
-//! A message that times out starts a short test of the connection.
+//! A join that times out starts a short test of the connection, and a push a long one.
 
 use std::time::Duration;
 
@@ -28,7 +28,53 @@ async fn a_silent_server_gets_3_s_and_more_if_the_link_may_be_slow() {
         let (mut client, room) = (server.accept().await, socket.channel("room:1", json!({})));
         tokio::join!(room.join(), client.accept_join()).0.unwrap();
         room.push("say", "x".repeat(bytes));
+        let other = socket.channel("room:2", json!({}));
+        other.join();
         assert_eq!(patience(&socket).await, seconds, "{bytes} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reply_confirms_the_output_before_its_push_and_no_later_output() {
+    for (answered, seconds) in [(2, 13), (1, 23)] {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let room = socket.channel("room:1", json!({}));
+        tokio::join!(room.join(), client.accept_join()).0.unwrap();
+        let mut pushes = Vec::new();
+        for _ in 0..3 {
+            room.push("draw", "x".repeat(40_000));
+            pushes.push(client.expect("draw").await);
+        }
+        client.reply(&pushes[answered], "ok", json!({})).await;
+        room.leave();
+        assert_eq!(patience(&socket).await, seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_push_without_a_reply_leaves_the_server_the_full_timeout_of_a_heartbeat() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    tokio::join!(room.join(), client.accept_join()).0.unwrap();
+    room.push("typing", json!({}));
+    assert_eq!(patience(&socket).await, 40);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_message_on_a_slow_link_outlasts_all_timeouts() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    room.join();
+    let download = async {
+        client.0.stream.write_all(&[0x81, 126, 0xFF, 0xFF]).await.unwrap();
+        for _ in 0..100 {
+            sleep(2 * SECOND).await;
+            client.0.stream.write_all(&[b' '; 500]).await.unwrap();
+        }
+    };
+    tokio::select! {
+        seconds = patience(&socket) => panic!("the client gave up after {seconds} s"),
+        () = download => {}
     }
 }
 
@@ -40,6 +86,13 @@ async fn after_a_probe_has_failed_the_next_connection_gets_the_full_time() {
     assert_eq!(patience(&socket).await, 13);
     let _also_silent = server.accept().await;
     assert_eq!(patience(&socket).await, 60);
+    // The reply to a regular heartbeat allows probes again.
+    let mut client = server.accept().await;
+    client.accept_join().await;
+    let heartbeat = client.expect("heartbeat").await;
+    client.reply(&heartbeat, "ok", json!({})).await;
+    room.leave();
+    assert_eq!(patience(&socket).await, 13);
 }
 
 #[tokio::test(start_paused = true)]

@@ -234,3 +234,23 @@ async fn a_program_can_still_handle_the_event_by_itself() {
     assert_eq!(ids.recv().await.unwrap(), 2);
     expect_silence(&channel, &mut client).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_right_before_a_leave_or_a_disconnect_is_sent() {
+    // The socket's task picks at random among its ready events, so each ending is tried often.
+    for leaves in [true, false].repeat(16) {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let (channel, join_ref) = join(&socket, &mut client).await;
+        let gate = answer_slowly(&channel);
+        expect_silence(&channel, &mut client).await;
+        ask(&mut client, &join_ref, 1, "slow", json!(7)).await;
+        expect_silence(&channel, &mut client).await;
+        gate.add_permits(1);
+        if leaves {
+            channel.leave();
+        } else {
+            socket.disconnect().await;
+        }
+        assert_eq!(answer(&mut client).await, ok(1, 7));
+    }
+}

@@ -66,6 +66,8 @@ pub(crate) struct LongPoll {
     received: VecDeque<Received<'static>>,
     /// The close code, once the application has closed the session. The session ends when all queued messages are sent.
     closing: Option<CloseCode>,
+    /// Whether the polls have failed while the session closes.
+    have_polls_ended: bool,
     closed: Option<ConnectionEnd>,
     /// The `Retry-After` of the response that ended the session.
     pub(crate) retry_after: Option<Duration>,
@@ -106,6 +108,7 @@ impl LongPoll {
             posted_bytes: 0,
             received: VecDeque::new(),
             closing: None,
+            have_polls_ended: false,
             closed: None,
             retry_after: None,
         })
@@ -154,7 +157,7 @@ impl LongPoll {
             if !self.received.is_empty() {
                 return Poll::Ready(true);
             }
-            if self.closing.is_none() {
+            if !self.have_polls_ended {
                 let polling = self.polling.get_or_insert_with(|| poll(&self.requester, &self.token, self.cursor, None));
                 if let Poll::Ready(answer) = polling.as_mut().poll(cx) {
                     self.polling = None;
@@ -175,7 +178,7 @@ impl LongPoll {
                     let after = Some(Duration::from_millis(*millis));
                     self.polling = Some(poll(&self.requester, &self.token, self.cursor, after));
                 }
-                None => self.end(CloseCode::INTERNAL_ERROR, "a poll was not answered"),
+                None => self.end_polls(CloseCode::INTERNAL_ERROR, "a poll was not answered"),
             }
             return;
         };
@@ -192,8 +195,8 @@ impl LongPoll {
             // A 403 also means that the session is gone, not that the login is invalid. A server that does not know the
             // session treats the poll as a new connection, and passes the session's token to its `connect` callback,
             // which may refuse that token.
-            403 | 410 => self.end(SESSION_GONE, "session_gone"),
-            _ => self.end(CloseCode::INTERNAL_ERROR, "internal server error"),
+            403 | 410 => self.end_polls(SESSION_GONE, "session_gone"),
+            _ => self.end_polls(CloseCode::INTERNAL_ERROR, "internal server error"),
         }
     }
 
@@ -224,10 +227,9 @@ impl LongPoll {
     }
 
     /// Sends the queued messages, then ends the session. There is no closing request: the server notices that the polls
-    /// stop.
+    /// stop. They go on until then, because the server takes no more messages while too many replies wait.
     pub(crate) fn close(&mut self, code: CloseCode) {
         self.closing.get_or_insert(code);
-        self.polling = None;
     }
 
     pub(crate) fn outcome(&self) -> Option<&ConnectionEnd> {
@@ -259,6 +261,15 @@ impl LongPoll {
         self.posts += 1;
         let post = numbered_post(self.posts, content_type, body);
         self.posting = Some(Box::pin(async move { requester.request(Some(&token), None, Some(post)).await.ok() }));
+    }
+
+    /// Ends the session after a failed poll. A closing session still sends its messages, which may well succeed.
+    fn end_polls(&mut self, code: CloseCode, reason: &str) {
+        if self.closing.is_some() {
+            self.have_polls_ended = true;
+        } else {
+            self.end(code, reason);
+        }
     }
 
     fn end(&mut self, code: CloseCode, reason: &str) {

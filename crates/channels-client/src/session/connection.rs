@@ -6,6 +6,7 @@ use std::time::Duration;
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
+use super::unconfirmed::UnconfirmedOutput;
 use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError};
 use crate::retry_after;
@@ -88,6 +89,8 @@ impl<A> ProtocolSession<A> {
         }
         self.connection = ConnectionState::Open;
         self.reconnect.succeeded_at = Some(now);
+        self.has_heartbeats = needs_heartbeat;
+        self.unconfirmed = UnconfirmedOutput::default();
         if needs_heartbeat {
             self.await_heartbeat(now);
         }

@@ -9,7 +9,7 @@ use wingbeat_phoenix::{Payload, Topic, events};
 
 use super::timers::DeadlineKey;
 use super::{
-    ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
+    ChannelId, ChannelRecord, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
     SessionAction,
 };
 use crate::error::{ChannelError, PushError};
@@ -143,7 +143,7 @@ impl<A> ProtocolSession<A> {
                 let message_ref = self.next_ref();
                 self.send_leave(channel, Some(join_ref), message_ref);
             }
-            self.probe_after_timeout(now);
+            self.probe_after_timeout(Hint::Doubt, now);
         }
         self.handle_join_answer(channel, Err(PushError::Timeout), now);
     }

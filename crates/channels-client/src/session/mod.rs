@@ -23,6 +23,7 @@ mod pushing;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod unconfirmed;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -34,8 +35,10 @@ use wingbeat_websocket::CloseCode;
 use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
+pub(crate) use self::probe::Hint;
 use self::probe::Probe;
 use self::timers::{DeadlineKey, Timers};
+use self::unconfirmed::UnconfirmedOutput;
 use crate::delays::Delays;
 use crate::error::{ChannelError, PushError};
 use crate::history::HistoryState;
@@ -135,6 +138,8 @@ pub(crate) struct ProtocolSession<A> {
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
     by_long_poll: bool,
+    /// Whether the open connection needs regular heartbeats. A WebSocket does, and long poll does not.
+    has_heartbeats: bool,
     /// When to send the next heartbeat, or when the reply to the last one is overdue.
     heartbeat: Option<DeadlineKey>,
     /// Whether input has arrived since the last heartbeat was sent, or the server has read output that waited.
@@ -145,6 +150,7 @@ pub(crate) struct ProtocolSession<A> {
     /// The value of `sent_bytes` when the last heartbeat was sent; `None` if no output was waiting then.
     sent_before_heartbeat: Option<u64>,
     probe: Probe,
+    unconfirmed: UnconfirmedOutput,
     /// The deadline for a new WebSocket to open, and then for the server to reply to a heartbeat on it; see
     /// [`Fallback`].
     trial: Option<DeadlineKey>,
@@ -279,12 +285,14 @@ impl<A> ProtocolSession<A> {
             retry_after: None,
             fallback,
             by_long_poll,
+            has_heartbeats: false,
             heartbeat: None,
             has_received: false,
             sent_bytes: 0,
             waiting_bytes: 0,
             sent_before_heartbeat: None,
             probe: Probe::default(),
+            unconfirmed: UnconfirmedOutput::default(),
             trial: None,
             has_received_in_trial: false,
             channels: BTreeMap::new(),

@@ -5,7 +5,7 @@
 use wingbeat_phoenix::{Incoming, Payload, events};
 
 use super::{
-    ChannelId, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, PushMessage, SessionAction,
+    ChannelId, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, PushMessage, SessionAction,
     parse_ref,
 };
 use crate::error::PushError;
@@ -99,17 +99,19 @@ impl<A> ProtocolSession<A> {
     }
 
     pub(super) fn handle_overdue(&mut self, message_ref: u64, now: Instant) {
-        if self.messages.get(&message_ref).is_some_and(|pending| pending.unsent.is_none()) {
-            self.probe_after_timeout(now);
+        if let Some(pending) = self.messages.get(&message_ref).filter(|pending| pending.unsent.is_none()) {
+            let hint = if matches!(pending.purpose, Purpose::Push(_)) { Hint::NoReply } else { Hint::Doubt };
+            self.probe_after_timeout(hint, now);
         }
         self.settle(message_ref, Err(PushError::Timeout), now);
     }
 
     pub(super) fn handle_reply(&mut self, incoming: &Incoming<'_>, now: Instant) {
-        let message_ref = incoming.message_ref.as_deref().and_then(parse_ref);
-        let Some(message_ref) = message_ref.filter(|message_ref| self.messages.contains_key(message_ref)) else {
+        let Some(message_ref) = incoming.message_ref.as_deref().and_then(parse_ref) else { return };
+        self.unconfirmed.handle_reply(message_ref, now);
+        if !self.messages.contains_key(&message_ref) {
             return;
-        };
+        }
         let answer = match (incoming.payload.to_payload(), incoming.status.as_deref()) {
             (Ok(response), Some("ok")) => Ok(response),
             (Ok(response), status) => Err(PushError::Refused { status: status.unwrap_or_default().into(), response }),
@@ -140,7 +142,10 @@ impl<A> ProtocolSession<A> {
             (Purpose::Push(to) | Purpose::Ping(to), _) => self.actions.push_back(SessionAction::Answer(to, answer)),
             (Purpose::Join, Some(channel)) => self.handle_join_answer(channel, answer, now),
             (Purpose::Leave, Some(channel)) => self.close(channel),
-            (Purpose::Heartbeat, _) => self.await_heartbeat(now),
+            (Purpose::Heartbeat, _) => {
+                self.resume_probes();
+                self.await_heartbeat(now);
+            }
             (Purpose::Trial, _) => self.handle_trial_passed(),
             (Purpose::Reauth, _) => self.actions.extend(answer.err().map(SessionAction::ReauthFailed)),
             (Purpose::Join | Purpose::Leave, None) => {}

@@ -1,23 +1,28 @@
 //! Hints of the browser that the connection may be dead: the network is back, or the page wakes up.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use js_sys::Reflect;
 use tokio::sync::Notify;
 use wasm_bindgen::closure::Closure;
 use wasm_bindgen::{JsCast as _, JsValue};
-use web_sys::EventTarget;
+use web_sys::{Event, EventTarget};
 
 pub(crate) struct Hints {
     hinted: Rc<Notify>,
-    listener: Closure<dyn FnMut()>,
+    is_online: Rc<Cell<bool>>,
+    listener: Closure<dyn FnMut(Event)>,
 }
 
 impl Hints {
     pub(crate) fn watch() -> Self {
         let hinted = Rc::new(Notify::new());
         let notify = hinted.clone();
-        let listener: Closure<dyn FnMut()> = Closure::new(move || {
+        let is_online = Rc::new(Cell::new(false));
+        let noted = is_online.clone();
+        let listener: Closure<dyn FnMut(Event)> = Closure::new(move |event: Event| {
+            noted.set(noted.get() || event.type_() == "online");
             if !property(&document(), "hidden").is_truthy() {
                 notify.notify_one();
             }
@@ -25,12 +30,13 @@ impl Hints {
         for (target, event) in events() {
             let _ = target.add_event_listener_with_callback(event, listener.as_ref().unchecked_ref());
         }
-        Self { hinted, listener }
+        Self { hinted, is_online, listener }
     }
 
-    /// Waits for the next hint. Cancel-safe.
-    pub(crate) async fn next(&self) {
+    /// Waits for the next hint. Returns whether the browser has come online since the last one. Cancel-safe.
+    pub(crate) async fn next(&self) -> bool {
         self.hinted.notified().await;
+        self.is_online.take()
     }
 }
 

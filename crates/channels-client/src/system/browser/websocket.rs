@@ -36,6 +36,8 @@ pub(crate) struct WebSocket {
 impl WebSocket {
     /// The client cannot pause reading, because the browser reads whatever the server sends.
     pub(crate) const CAN_PAUSE: bool = false;
+    /// The browser reports a message only when all of it has arrived.
+    pub(crate) const SHOWS_PARTS: bool = false;
 
     /// Opens a WebSocket at `url`. Dropping the future cancels the attempt.
     pub(crate) async fn connect(_: NetworkOptions, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
@@ -128,11 +130,12 @@ impl WebSocket {
         }
     }
 
-    /// Sets or removes the listener for `open`, `message` and `close`. The event `error` needs no listener: it has no
-    /// details, and `close` always follows it.
+    /// Sets or removes the listener for all events. `error` matters only before `open`, where it ends the attempt:
+    /// not every browser lets `close` follow it.
     fn set_listener(&self, listener: Option<&Function>) {
         self.socket.set_onopen(listener);
         self.socket.set_onmessage(listener);
+        self.socket.set_onerror(listener);
         self.socket.set_onclose(listener);
     }
 }

@@ -7,7 +7,7 @@ impl Hints {
         Self
     }
 
-    pub(crate) async fn next(&self) {
-        std::future::pending::<()>().await;
+    pub(crate) async fn next(&self) -> bool {
+        std::future::pending().await
     }
 }

@@ -14,6 +14,8 @@ pub(crate) struct WebSocket(wingbeat_client::WebSocket);
 
 impl WebSocket {
     pub(crate) const CAN_PAUSE: bool = true;
+    /// [`ready`](Self::ready) also returns for a part of a message.
+    pub(crate) const SHOWS_PARTS: bool = true;
 
     /// Offers `subprotocols` after those that the application has set.
     pub(crate) async fn connect(
