@@ -22,7 +22,6 @@ use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;
 #[cfg(feature = "testing")]
 pub use crate::history::read_notes;
-pub use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
 #[cfg(feature = "testing")]

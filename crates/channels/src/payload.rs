@@ -27,7 +27,7 @@ pub(crate) fn object_or_panic(payload: impl IntoPayload) -> Payload {
 
 /// Splits an event into its name and its payload, or panics with the reason.
 #[track_caller]
-pub fn event_or_panic(event: impl Serialize) -> RawEvent {
+pub(crate) fn event_or_panic(event: impl Serialize) -> RawEvent {
     match RawEvent::new(event) {
         Ok(event) => event,
         Err(error) => panic!("the event cannot be serialized: {error}"),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use wingbeat_base::escaped::Escaped;
-use wingbeat_channels::{EndpointHandle, IntoPayload, Payload, RawEvent, Topic, hooks};
+use wingbeat_base::error_throttled;
+use wingbeat_channels::{BroadcastError, EndpointHandle, IntoPayload, RawEvent, Topic, hooks};
 
 use crate::audience::Audience;
 use crate::cluster::message::Dismissal;
@@ -72,49 +72,87 @@ impl<R: Room> RoomContext<R> {
     /// Sends `event` to all members, in order with the room's other broadcasts and pushes. Other subscribers of the
     /// topic get it as any broadcast. A [history](wingbeat_channels::Endpoint::with_history) does not keep it.
     ///
-    /// # Panics
-    /// If the payload is neither a JSON object nor bytes, or the event is
-    /// [reserved](wingbeat_channels::BroadcastError::Reserved).
-    #[track_caller]
+    /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved), the
+    /// room sends nothing and logs an error. It does not panic, because all members would lose their unsaved changes.
     pub fn broadcast(&mut self, event: &str, payload: impl IntoPayload) {
-        self.audience.broadcast(event, check(event, payload), None);
+        let sent = self.try_broadcast(event, payload);
+        log_unsent(self.topic(), sent);
     }
 
     /// As [`broadcast`](Self::broadcast), but not to `member`.
-    #[track_caller]
     pub fn broadcast_from(&mut self, member: &Member, event: &str, payload: impl IntoPayload) {
-        self.audience.broadcast(event, check(event, payload), Some(member.id));
+        let sent = self.try_broadcast_from(member, event, payload);
+        log_unsent(self.topic(), sent);
     }
 
     /// As [`broadcast`](Self::broadcast), but only to the member with this [id](Member::id), if it is still there. To
     /// push to several, collect their ids first: `let ids: Vec<_> = cx.members().map(Member::id).collect();`.
-    #[track_caller]
     pub fn push(&mut self, member: u64, event: &str, payload: impl IntoPayload) {
-        self.audience.push(member, event, check(event, payload));
+        let sent = self.try_push(member, event, payload);
+        log_unsent(self.topic(), sent);
+    }
+
+    /// As [`broadcast`](Self::broadcast), but returns an error instead of logging it. Use it for an event or a payload
+    /// that came from a client, and change the room's state only if it succeeds.
+    ///
+    /// ```
+    /// # use wingbeat_channels::Outcome;
+    /// # use wingbeat_rooms::*;
+    /// # fn example(cx: &mut RoomContext<impl Room>, cursor: serde_json::Value) -> Outcome {
+    /// match cx.try_broadcast("cursor", cursor) {
+    ///     Ok(()) => Outcome::NoReply,
+    ///     Err(error) => Outcome::reason(error),
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The payload is neither a JSON object nor bytes, or the event is reserved. Nobody gets the message then.
+    pub fn try_broadcast(&mut self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
+        self.audience.broadcast(event, hooks::check(event, payload)?, None);
+        Ok(())
+    }
+
+    /// As [`broadcast_from`](Self::broadcast_from), but returns an error instead of logging it.
+    ///
+    /// # Errors
+    /// As [`try_broadcast`](Self::try_broadcast).
+    pub fn try_broadcast_from(
+        &mut self,
+        member: &Member,
+        event: &str,
+        payload: impl IntoPayload,
+    ) -> Result<(), BroadcastError> {
+        self.audience.broadcast(event, hooks::check(event, payload)?, Some(member.id));
+        Ok(())
+    }
+
+    /// As [`push`](Self::push), but returns an error instead of logging it.
+    ///
+    /// # Errors
+    /// As [`try_broadcast`](Self::try_broadcast). A member that has left is no error.
+    pub fn try_push(&mut self, member: u64, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
+        self.audience.push(member, event, hooks::check(event, payload)?);
+        Ok(())
     }
 
     /// As [`broadcast`](Self::broadcast), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
-    ///
-    /// # Panics
-    /// As [`broadcast`](Self::broadcast), and if `event` is not such a variant.
-    #[track_caller]
+    /// For any other value, the room sends nothing and logs an error.
     pub fn broadcast_event(&mut self, event: impl Serialize) {
-        let RawEvent { event, payload } = hooks::event_or_panic(event);
-        self.broadcast(&event, payload);
+        let sent = split(event).and_then(|raw| self.try_broadcast(&raw.event, raw.payload));
+        log_unsent(self.topic(), sent);
     }
 
     /// As [`broadcast_from`](Self::broadcast_from), for an enum as in [`broadcast_event`](Self::broadcast_event).
-    #[track_caller]
     pub fn broadcast_event_from(&mut self, member: &Member, event: impl Serialize) {
-        let RawEvent { event, payload } = hooks::event_or_panic(event);
-        self.broadcast_from(member, &event, payload);
+        let sent = split(event).and_then(|raw| self.try_broadcast_from(member, &raw.event, raw.payload));
+        log_unsent(self.topic(), sent);
     }
 
     /// As [`push`](Self::push), for an enum as in [`broadcast_event`](Self::broadcast_event).
-    #[track_caller]
     pub fn push_event(&mut self, member: u64, event: impl Serialize) {
-        let RawEvent { event, payload } = hooks::event_or_panic(event);
-        self.push(member, &event, payload);
+        let sent = split(event).and_then(|raw| self.try_push(member, &raw.event, raw.payload));
+        log_unsent(self.topic(), sent);
     }
 
     /// Starts a task for work that waits, such as a request to another service. The room goes on serving meanwhile. The
@@ -219,11 +257,18 @@ impl<R: Room> RoomContext<R> {
     }
 }
 
-#[track_caller]
-fn check(event: &str, payload: impl IntoPayload) -> Payload {
-    match hooks::check(event, payload) {
-        Ok(payload) => payload,
-        Err(error) => panic!("{}", Escaped(error)),
+/// Splits an event into its name and its payload.
+fn split(event: impl Serialize) -> Result<RawEvent, BroadcastError> {
+    RawEvent::new(event).map_err(|error| BroadcastError::Payload(error.into()))
+}
+
+fn log_unsent(topic: &Topic, sent: Result<(), BroadcastError>) {
+    if let Err(error) = sent {
+        error_throttled!(
+            topic = topic.as_str(),
+            error = error.to_string(),
+            "a room cannot send a message; nobody gets it"
+        );
     }
 }
 

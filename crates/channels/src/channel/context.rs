@@ -58,11 +58,11 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 /// | the members on this node | through [`endpoint`] | through `endpoint` | [`local_broadcast`], [`local_broadcast_from`], [`local_broadcast_to`] |
 /// | the members on a named node | through [`endpoint`] | through `endpoint` | [`direct_broadcast`] |
 /// | another topic | through [`endpoint`] | through `endpoint` | each broadcast takes a topic |
-/// | **if the payload is invalid, or the event of a broadcast is [reserved](BroadcastError::Reserved)** | `try_*` and `broadcast_confirmed` return an error; the others panic | all panic, pushes also at a reserved event | all return an error |
+/// | **if the payload is invalid, or the event of a broadcast is [reserved](BroadcastError::Reserved)** | `try_*` and `broadcast_confirmed` return an error; the others panic | `try_*` return an error, and the others log it; pushes also at a reserved event | all return an error |
 /// | **if a worker's inbox is full, or the adapter refuses the message** | `try_*` and `broadcast_confirmed` return an error; other broadcasts log a warning, and other pushes end the channel with `phx_error` | members that miss it get `phx_error`, and join again | all return an error; a [`BroadcastError`] says who got the message |
 /// | **if the channel is still in `join`** | the message follows the `ok` reply, and is dropped without one; `broadcast_confirmed` returns an error | | |
 ///
-/// A panic ends only that channel or room, and its clients join again. Messages that a room sends through `endpoint`
+/// A panic ends only that channel, and its client joins again. Messages that a room sends through `endpoint`
 /// have no fixed order relative to its snapshots. `RoomContext` is in the crate `wingbeat-rooms`, which is
 /// `wingbeat::rooms`.
 ///
