@@ -1,4 +1,5 @@
-//! Tests what a drain waits for and what it cancels: callbacks, queued events, trackers and tasks. The clock is paused.
+//! Tests what a close or a drain lets finish and what it cancels: callbacks, queued events, trackers and tasks. The
+//! clock is paused.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -154,6 +155,37 @@ async fn a_drain_waits_for_the_work_of_clients_that_have_gone() {
     drop(pushing(&endpoint, "room", &[("a", 500), ("b", 500)]).await);
     leaving.socket().heartbeat().await;
     assert_eq!(drain(&endpoint, &database).await.0, ["left", "a", "b", "closed"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushes_before_a_close_have_a_grace_period_each_and_a_minute_in_all() {
+    for (count, ms, stored) in [(400, 20, 400), (20, 4_500, 14), (2, 6_000, 0)] {
+        let database = Database::default();
+        let endpoint = TestEndpoint::start(endpoint(&database));
+        let channel = pushing(&endpoint, "room", &vec![("reading", ms); count]).await;
+        channel.leave();
+        channel.socket().__memory_client().close(CloseCode::NORMAL, "");
+        endpoint.run(sleep(Duration::from_secs(100))).await;
+        assert_eq!(database.rows().iter().filter(|row| *row == "reading").count(), stored, "{count} of {ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_a_logout_or_a_kick_shortens_the_minute_after_a_close() {
+    for (ending, stored, reason) in [("drain", 15, "closed"), ("logout", 11, "closed"), ("kick", 11, "kicked")] {
+        let database = Database::default();
+        let endpoint = TestEndpoint::start(endpoint(&database));
+        let channel = pushing(&endpoint, "room", &[("reading", 1_010); 50]).await;
+        channel.socket().__memory_client().close(CloseCode::NORMAL, "");
+        endpoint.run(sleep(Duration::from_millis(10_500))).await;
+        match ending {
+            "drain" => endpoint.drain(Drain::default()).await,
+            "logout" => endpoint.handle().disconnect("user").expect("the worker runs"),
+            _ => endpoint.handle().kick("user", "room").expect("the worker runs"),
+        }
+        endpoint.run(sleep(Duration::from_secs(100))).await;
+        assert_eq!(database.rows(), [vec!["reading"; stored], vec![reason]].concat(), "{ending}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

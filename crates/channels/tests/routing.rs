@@ -230,9 +230,34 @@ fn a_join_replaces_a_channel_that_hangs_long_after_its_leave() {
     client.check(r#"["7","7","room:a","phx_join",{}]"#, &[]);
     server.open_gate(1);
     client.expect(&[
+        r#"["1","2","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
         r#"["7","7","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
         r#"["1","1","room:a","phx_close",{}]"#,
     ]);
+}
+
+#[test]
+fn a_running_push_before_a_leave_and_a_join_has_the_grace_period_for_its_reply() {
+    for is_in_time in [true, false] {
+        let server = serve();
+        let clock = Clock::pause(server.running.workers());
+        let mut client = server.connect();
+        client.join("1", "room:a");
+        client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);
+        client.check(r#"["1","3","room:a","phx_leave",{}]"#, &[]);
+        client.check(r#"["4","4","room:a","phx_join",{}]"#, &[]);
+        if is_in_time {
+            server.open_gate(1);
+            assert_eq!(client.recv(), r#"["1","2","room:a","phx_reply",{"response":{},"status":"ok"}]"#);
+            assert_eq!(server.logged(), "room:a duplicate join");
+        } else {
+            clock.advance(2 * MountOptions::default().shutdown_grace);
+        }
+        client.expect(&[
+            r#"["4","4","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+            r#"["1","1","room:a","phx_close",{}]"#,
+        ]);
+    }
 }
 
 #[test]

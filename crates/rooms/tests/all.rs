@@ -11,5 +11,6 @@ mod kicks;
 mod life;
 mod load;
 mod saves;
+mod sending;
 mod tasks;
 mod threads;

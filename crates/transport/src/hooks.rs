@@ -27,6 +27,12 @@ impl Context<'_> {
         Some(async { _ = space.await })
     }
 
+    /// For work that outlives this connection: counts as one connection of the same address until the result is
+    /// dropped.
+    pub fn count_as_connection(&self) -> impl Send + Sync + use<> {
+        self.connection_ref().permit.duplicate()
+    }
+
     /// For `wingbeat-channels`: holds back the queued output, because a task that the handler has just started may soon
     /// add more. The output is written with the next output that is not held, at the latest when the ready tasks have
     /// run.

@@ -1,28 +1,22 @@
 //! Runs the last callbacks of a channel that has to end. Each callback may take the grace period (`shutdown_grace`),
 //! and a shutdown of the server waits for them.
 
-use std::collections::VecDeque;
 use std::future::pending;
 use std::time::Duration;
 
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{MessageBuf, Topic};
+use wingbeat_phoenix::Topic;
 use wingbeat_transport::TaskGuard;
-use wingbeat_transport::hooks::Claim;
 
 use super::actor::{Activation, CallbackEnd};
-use super::info::Info;
+use super::last_work::{LastWork, QueuedWork};
 use super::outcome::Outcome;
 use super::right::AccessRight;
 use crate::callback::{discard, within};
 
-/// An event or info that was queued behind a waiting callback. The channel handles it even after its connection has
-/// ended.
-pub(crate) enum QueuedWork {
-    Event(MessageBuf),
-    Info(Info),
-}
+/// How long after the end of its connection a channel may begin queued callbacks, unless the grace period is longer.
+const MAX_QUEUE_TIME: Duration = Duration::from_secs(60);
 
 /// How long each of the last callbacks of one channel may run, with a guard that makes a shutdown wait for them.
 #[derive(Clone)]
@@ -33,14 +27,13 @@ pub(crate) struct ShutdownGrace {
 }
 
 impl ShutdownGrace {
-    /// Lets a callback run for the grace period, then drops it at its `await`. `claim` counts the client's messages
-    /// that the channel holds in the server's memory budget for input. The period ends early if that budget needs the
-    /// memory.
-    async fn run(&self, mut activation: Activation, claim: Option<&Claim>) -> Option<CallbackEnd> {
+    /// Lets a callback run for the grace period, then drops it at its `await`. The period ends early when `evicted`
+    /// reports that the budget for input needs the memory of the client's messages.
+    async fn run(&self, mut activation: Activation, evicted: impl Future<Output = ()>) -> Option<CallbackEnd> {
         let done = tokio::select! {
             biased;
             done = within(self.period, &mut activation) => done,
-            () = async { if let Some(claim) = claim { claim.ended().await } else { pending().await } } => {
+            () = evicted => {
                 warn_throttled!(topic = self.topic.as_str(), "ending a shutdown_grace early: the input budget is full");
                 None
             }
@@ -49,19 +42,29 @@ impl ShutdownGrace {
         done
     }
 
-    /// Lets a callback finish, and then handles the events and infos in `queued`. No further callback begins after the
-    /// grace period, or once `right` shows that the client was logged out, was kicked or has expired. Returns the
-    /// result of the last callback.
+    /// Lets a callback finish, and then handles the queued events and infos. No further callback begins after
+    /// [`MAX_QUEUE_TIME`], after one grace period of a shutdown, or once `right` shows that the client was logged out,
+    /// was kicked or has expired. Returns the result of the last callback.
     pub(super) async fn run_with(
         &self,
         activation: Activation,
-        mut queued: VecDeque<QueuedWork>,
+        mut work: LastWork,
         right: Option<&AccessRight>,
-        claim: Option<&Claim>,
     ) -> Option<CallbackEnd> {
-        let (begun, topic) = (Instant::now(), &self.topic);
-        let mut done = self.run(activation, claim).await;
-        while begun.elapsed() < self.period && !queued.is_empty() {
+        let begun = Instant::now();
+        let topic = &self.topic;
+        let mut limit = MAX_QUEUE_TIME.max(self.period);
+        let mut done = self.run(activation, work.evicted()).await;
+        // When the latest callback began, counted from `begun`.
+        let mut latest = Duration::ZERO;
+        while !work.queued.is_empty() {
+            if right.is_some_and(AccessRight::is_shutting_down) {
+                limit = limit.min(latest.saturating_add(self.period));
+            }
+            latest = begun.elapsed();
+            if latest >= limit {
+                break;
+            }
             let actor = match done {
                 Some(
                     CallbackEnd::Joined(actor, ..) | CallbackEnd::Handled(actor, Outcome::NoReply | Outcome::Reply(_)),
@@ -74,25 +77,28 @@ impl ShutdownGrace {
             if actor.has_expired() || right.and_then(AccessRight::loss).is_some() {
                 return Some(CallbackEnd::Handled(actor, Outcome::NoReply));
             }
-            let activation = match queued.pop_front()? {
+            let mut bytes = 0;
+            let activation = match work.queued.pop_front()? {
                 QueuedWork::Info(info) => Ok(actor.handle_info(info)),
                 QueuedWork::Event(event) => {
+                    bytes = event.len();
                     let event = event.to_message(topic);
                     actor.handle_in(&event.event, event.payload, event.message_ref.to_buf())
                 }
             };
             done = match activation {
-                Ok(activation) => self.run(activation, claim).await,
+                Ok(activation) => self.run(activation, work.evicted()).await,
                 Err(actor) => Some(CallbackEnd::Crashed(actor)),
             };
+            work.release(bytes);
         }
         if done.is_none() {
             tracing::warn!(topic = topic.as_str(), grace = ?self.period, "cancelling a callback after its shutdown_grace; terminate does not run");
         }
-        if !queued.is_empty() {
+        if !work.queued.is_empty() {
             tracing::warn!(
                 topic = topic.as_str(),
-                dropped = queued.len(),
+                dropped = work.queued.len(),
                 "a channel's shutdown_grace is over: dropping its queued messages"
             );
         }
@@ -101,7 +107,7 @@ impl ShutdownGrace {
 
     /// Lets `terminate` run for the grace period.
     pub(super) async fn terminate(&self, terminating: Activation) {
-        if self.run(terminating, None).await.is_none() {
+        if self.run(terminating, pending()).await.is_none() {
             self.log_cancelled_terminate();
         }
     }

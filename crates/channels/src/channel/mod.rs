@@ -14,6 +14,7 @@ mod grace;
 mod handle;
 mod info;
 pub(crate) mod joined;
+mod last_work;
 mod outcome;
 mod question;
 pub(crate) mod raw;
@@ -27,11 +28,12 @@ pub use ask::Ask;
 pub(crate) use command::{ChannelCommand, RenewalResult};
 pub use context::{Context, PushError};
 pub use fallible::TryChannel;
-pub(crate) use grace::{QueuedWork, ShutdownGrace};
+pub(crate) use grace::ShutdownGrace;
 pub use handle::{CallError, Caller, ChannelHandle, ReplyError, SocketRef};
 pub use info::Info;
 pub(crate) use joined::JoinRequest;
 pub use joined::Joined;
+pub(crate) use last_work::{LastWork, QueuedWork};
 pub use outcome::{Outcome, Reply};
 pub use question::AskError;
 pub(crate) use question::{Asker, MAX_OPEN_QUESTIONS, Question};
@@ -97,8 +99,8 @@ use crate::socket::Socket;
 /// When the connection ends, a waiting callback may continue for [`MountOptions::shutdown_grace`](crate::MountOptions)
 /// (5 s). A drain waits for the channel in both of these cases:
 ///
-/// - The callback finishes in time. The channel then handles its queued events and infos, but begins none after the
-///   grace period. Then `terminate` runs, with a grace period of its own.
+/// - The callback finishes in time. The channel then handles its queued events and infos, for up to 60 s, or in a
+///   drain for one grace period. Then `terminate` runs. Each of these callbacks has a grace period of its own.
 /// - The callback takes longer. The server drops it at its `await` and logs a warning. `terminate` does not run.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",

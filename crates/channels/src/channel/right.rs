@@ -55,6 +55,11 @@ impl AccessRight {
         self.mounted.removals.find_or_assume(self.id.as_deref()?, &self.topic, &self.checked)
     }
 
+    /// Whether a drain or a shutdown of the server has begun.
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.mounted.endpoint.workers().is_some_and(|workers| workers.time_left().is_some())
+    }
+
     /// Runs `work` to its end. If `right` meanwhile shows that the client was logged out, was kicked or has expired,
     /// the channel's presences end at once. Log lines of `work` include the client's address and socket id.
     pub(super) async fn watch_during(right: Option<&Self>, work: impl Future<Output = ()>) {

@@ -6,7 +6,6 @@
 //! If another message is queued for the channel, the same task then runs the callback for that message.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
 use std::future::{pending, poll_fn, ready};
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,12 +15,12 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::hooks::Claim;
 use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::actor::{Activation, CallbackEnd};
 use super::command::ChannelCommand;
-use super::grace::{QueuedWork, ShutdownGrace};
+use super::grace::ShutdownGrace;
+use super::last_work::LastWork;
 use super::right::AccessRight;
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
@@ -67,15 +66,15 @@ pub(crate) struct TaskReport {
 /// A request to end a channel: the reason, and the queued messages that the channel should handle first.
 struct CancelRequest {
     reason: Reason,
-    queued: VecDeque<QueuedWork>,
-    /// Makes the client's messages that the channel still holds count towards the server's memory budget for input.
-    claim: Option<Box<Claim>>,
+    work: Option<Box<LastWork>>,
+    /// Whether the task returns the callback's result with the channel, and leaves `terminate` to the multiplexer.
+    returns_result: bool,
     /// Lets the channel notice a logout, a kick or an expiry by itself. Set only if the connection has ended.
     right: Option<Box<AccessRight>>,
 }
 
 impl CancelRequest {
-    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), claim: None, right: None };
+    const CLOSED: Self = Self { reason: Reason::Closed, work: None, returns_result: false, right: None };
 }
 
 impl TaskReport {
@@ -170,23 +169,21 @@ impl CallbackTask {
 
     /// Gives the callback its grace period to finish, then terminates the channel with `reason`. The task then reports
     /// `Terminated`.
-    ///
-    /// While the callback runs, `claim` counts the client's messages that it holds in the server's memory budget for
-    /// input. The grace period ends early if that budget needs the memory.
-    pub(crate) fn cancel(&mut self, reason: Reason, claim: Option<Claim>) {
-        self.send(CancelRequest { reason, claim: claim.map(Box::new), ..CancelRequest::CLOSED });
+    pub(crate) fn cancel(&mut self, reason: Reason, work: LastWork) {
+        self.send(CancelRequest { reason, work: Some(Box::new(work)), ..CancelRequest::CLOSED });
     }
 
-    /// As [`cancel`](Self::cancel), for a connection that has ended. The channel also handles `queued` within its grace
-    /// period, unless `right` shows that the client was logged out, was kicked or has expired.
-    pub(crate) fn cancel_after(
-        &mut self,
-        queued: VecDeque<QueuedWork>,
-        claim: Option<Claim>,
-        right: AccessRight,
-        reason: Reason,
-    ) {
-        self.send(CancelRequest { reason, queued, claim: claim.map(Box::new), right: Some(Box::new(right)) });
+    /// Gives the callback its grace period to finish. The task then reports its result, or `Terminated` if the time
+    /// was not enough. The task must not run another callback.
+    pub(crate) fn limit_to_grace(&mut self, work: LastWork) {
+        self.send(CancelRequest { work: Some(Box::new(work)), returns_result: true, ..CancelRequest::CLOSED });
+    }
+
+    /// As [`cancel`](Self::cancel), for a connection that has ended. The channel first handles its queued `work`,
+    /// unless `right` shows that the client was logged out, was kicked or has expired.
+    pub(crate) fn cancel_after(&mut self, work: LastWork, right: AccessRight, reason: Reason) {
+        let right = Some(Box::new(right));
+        self.send(CancelRequest { reason, work: Some(Box::new(work)), returns_result: false, right });
     }
 
     fn send(&mut self, cancel: CancelRequest) {
@@ -269,22 +266,21 @@ async fn run(
         Box::pin(AccessRight::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
         return CallbackEnd::Terminated;
     }
+    if cancel.returns_result {
+        let done = Box::pin(grace.run_with(activation, *cancel.work.unwrap_or_default(), None)).await;
+        return done.unwrap_or(CallbackEnd::Terminated);
+    }
     // The future is boxed because few callbacks are cancelled. The tasks of all other callbacks then need no space for
     // it.
     Box::pin(end(activation, cancel, grace)).await;
     CallbackEnd::Terminated
 }
 
-/// Lets the running callback and the queued messages finish within the grace period, and then calls `terminate`.
-async fn end(
-    activation: Activation,
-    CancelRequest { reason, queued, claim, right }: CancelRequest,
-    grace: &ShutdownGrace,
-) {
+/// Lets the running callback and the queued messages finish within their time, and then calls `terminate`.
+async fn end(activation: Activation, CancelRequest { reason, work, right, .. }: CancelRequest, grace: &ShutdownGrace) {
     let right = right.as_deref();
     let work = async {
-        let done = grace.run_with(activation, queued, right, claim.as_deref()).await;
-        drop(claim);
+        let done = grace.run_with(activation, *work.unwrap_or_default(), right).await;
         if let Some(actor) = done.and_then(CallbackEnd::into_actor) {
             let reason = match right {
                 Some(_) if actor.has_expired() => Reason::Expired,

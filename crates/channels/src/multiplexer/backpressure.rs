@@ -15,7 +15,7 @@ use wingbeat_websocket::CloseCode;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{SlotStage, TaskActivity, TopicSlot, WaitingPushes};
-use crate::channel::{Alarm, AlarmKind, FiredAlarm};
+use crate::channel::{Alarm, AlarmKind, FiredAlarm, LastWork};
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::socket::{DEFAULT_TIMEOUT, Transport};
@@ -48,14 +48,14 @@ struct Pause {
 }
 
 /// Makes the `bytes` of the client's messages that an ending channel still holds count towards the server's memory
-/// budget for input, as long as the result exists. The channel's task keeps the result, because the task can outlive
-/// the connection.
-pub(super) fn claim_for_task(bytes: usize, cx: &mut transport::Context<'_>) -> Option<Claim> {
-    (bytes > SMALL_BYTES).then(|| {
+/// budget for input, as long as the result exists.
+pub(super) fn claim_for_task(bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
+    let claim = (bytes > SMALL_BYTES).then(|| {
         let mut claim = cx.claim_input();
         claim.set(bytes);
         claim
-    })
+    });
+    LastWork { bytes, claim, ..LastWork::default() }
 }
 
 impl OpenSocket<'_> {

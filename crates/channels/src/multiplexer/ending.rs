@@ -122,7 +122,7 @@ impl OpenSocket<'_> {
                 self.refuse_for_good(&topic, &join, replaces, &reason, cx);
                 None
             }
-            TaskActivity::Replacing { old, join } => {
+            TaskActivity::Replacing { old, join, .. } => {
                 self.refuse_for_good(&topic, &join, Some(old), &reason, cx);
                 None
             }
@@ -149,11 +149,16 @@ impl OpenSocket<'_> {
     }
 
     /// Call this for a channel that ends, but still runs a callback. If its client was kicked, has expired or was
-    /// logged out, the channel's presences end now, and not when the callback returns.
+    /// logged out, the channel's presences end or begin to linger now, and not when the callback returns.
     pub(super) fn hide_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
         if reason.is_dismissal() || self.client.is_logged_out() {
             let channel = MemberId { connection: self.client.connection.id(), instance };
-            self.client.mounted.endpoint.presence_service().untrack_channel(topic, channel);
+            let presences = self.client.mounted.endpoint.presence_service();
+            if self.client.may_come_back(topic, reason) {
+                presences.linger_channel(topic, channel);
+            } else {
+                presences.untrack_channel(topic, channel);
+            }
         }
     }
 
@@ -228,8 +233,9 @@ impl OpenSocket<'_> {
         done: CallbackEnd,
         cx: &mut transport::Context<'_>,
     ) {
-        // The task returns the channel if its callback had returned before it could be cancelled. `terminate` has then
-        // not run yet.
+        self.reply_before_rejoin(&self.slots[index].topic, &activity, &done, cx);
+        // The task returns the channel if its callback had returned before it could be cancelled, or if its reply is
+        // needed. `terminate` has then not run yet.
         if let Some(actor) = done.into_actor() {
             let reason = match &activity {
                 TaskActivity::Ending(ending) => ending.reason.clone(),
@@ -241,7 +247,7 @@ impl OpenSocket<'_> {
             TaskActivity::Ending(EndingChannel { reason, error_to: Some(join_ref) }) => {
                 self.fail(index, &join_ref, reason.error(), cx);
             }
-            TaskActivity::Replacing { old, join } => {
+            TaskActivity::Replacing { old, join, .. } => {
                 let topic = self.slots.remove(index).topic;
                 self.join(&join.to_message(self.socket.unscope(&topic)), Some(old), cx);
             }

@@ -20,6 +20,7 @@ use super::late_kicks::LateKicks;
 use super::mailbox::{Mailbox, MailboxItem};
 use super::open_questions::OpenQuestions;
 use super::slots::{SlotStage, TaskActivity, TopicSlots};
+use crate::channel::QueuedWork;
 use crate::delivery::{DeliveryLane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::online::OnlineSocket;
@@ -73,7 +74,7 @@ pub(super) struct RareSocketState {
     /// The token buckets for the rate limits of this client's messages and refusals.
     buckets: Option<Box<Buckets>>,
     /// Counts this connection towards `max_connections_per_id`, if that limit is set.
-    pub(super) _counted: Option<Box<CountedConnection>>,
+    pub(super) counted: Option<Box<CountedConnection>>,
     /// Counts the user as online while this socket exists, if the endpoint reports who is online.
     pub(super) _online: Option<OnlineSocket>,
     pub(super) expiry: Option<Box<Expiry>>,
@@ -123,9 +124,8 @@ impl SocketState {
         let client = Client { id, peer, serializer, transport, logged_out, checked, heartbeat_ms, connection, mounted };
         client.note_heartbeat();
         let counted = counted.map(Box::new);
-        let rare = (counted.is_some() || online.is_some() || expiry.is_some()).then(|| {
-            Box::new(RareSocketState { _counted: counted, _online: online, expiry, ..RareSocketState::default() })
-        });
+        let rare = (counted.is_some() || online.is_some() || expiry.is_some())
+            .then(|| Box::new(RareSocketState { counted, _online: online, expiry, ..RareSocketState::default() }));
         (client, Self { slots: TopicSlots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
     }
 
@@ -316,6 +316,7 @@ impl OpenSocket<'_> {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
         self.end_backpressure();
+        let mut permits = None;
         for slot in self.slots.drain() {
             match slot.stage {
                 SlotStage::Raw(join, raw) => {
@@ -335,14 +336,23 @@ impl OpenSocket<'_> {
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
-                    let claim = claim_for_task(busy.memory_bytes(), cx);
-                    let work = busy.take_work();
+                    let mut work = claim_for_task(busy.memory_bytes(), cx);
+                    work.queued = busy.take_work();
+                    if work.queued.iter().any(|queued| matches!(queued, QueuedWork::Event(_))) {
+                        work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
+                    }
                     let right = self.right(&slot.topic, busy.instance);
-                    busy.task.cancel_after(work, claim, right, reason.clone());
+                    busy.task.cancel_after(work, right, reason.clone());
                 }
                 SlotStage::Vacant => {}
             }
         }
+    }
+
+    /// Keeps this connection counted for the server, its address and its socket id, as long as the result exists.
+    fn keep_permits(&mut self, cx: &transport::Context<'_>) -> Arc<dyn Send + Sync> {
+        let of_id = self.rare.as_mut().and_then(|rare| rare.counted.take());
+        Arc::new((cx.count_as_connection(), of_id))
     }
 
     pub(super) fn reply(

@@ -160,8 +160,8 @@ pub(super) enum TaskActivity {
     /// The task finishes the channel's last callback, and then runs `terminate`. Afterwards the slot is removed.
     Ending(EndingChannel),
     /// The task finishes the old channel's last callback, and then runs its `terminate`. Afterwards the new join is
-    /// handled.
-    Replacing { old: JoinRef, join: MessageBuf },
+    /// handled. `reply_to` is the ref of the callback's push, if the client gets its reply.
+    Replacing { old: JoinRef, join: MessageBuf, reply_to: Option<RefBuf> },
 }
 
 impl TaskActivity {

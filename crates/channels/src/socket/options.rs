@@ -125,9 +125,10 @@ pub struct MountOptions {
     /// How long a waiting callback may continue when its channel has to end. Default: 5 s. Then it is dropped at its
     /// `await`, with a warning.
     ///
-    /// In a drain, this grace period begins when the connection ends. Events and infos that are queued behind the
-    /// callback run only if they can begin within the period. Each of them gets a full period of its own. `terminate`
-    /// also gets a full period, but does not run if a callback was cancelled.
+    /// When a connection ends, the channel still handles the events and infos that are queued behind the callback, and
+    /// each gets a full period of its own. They must begin within 60 s, or within one period if that is longer. In a
+    /// drain, they must begin within one period. Until its queued events are handled, the connection counts towards the
+    /// limits on connections. `terminate` also gets a full period, but does not run if a callback was cancelled.
     pub shutdown_grace: Duration,
     /// How messages are compressed if the client offers it. Default: `None`, no compression. A broadcast is compressed
     /// once for all clients that get it.

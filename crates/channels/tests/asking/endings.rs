@@ -205,3 +205,15 @@ async fn a_full_inbox_refuses_a_question_and_the_channel_continues() {
     doc.answer("q", Reply::ok(1)).await;
     assert_eq!(scene.notes().await, ["1"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_right_before_a_leave_or_a_close_reaches_its_question() {
+    for ending in ["leave", "close"] {
+        let (scene, doc) = Scene::start_for(ending, json!({})).await;
+        doc.push("ask", json!({}));
+        let id = next_id(&doc).await;
+        doc.push("phx_answer", json!({ "id": id, "status": "ok", "response": 7 }));
+        scene.end(ending, &doc).await;
+        assert_eq!(scene.notes().await, ["7"], "{ending}");
+    }
+}

@@ -6,6 +6,7 @@ mod support;
 
 mod endings;
 mod expiries;
+mod last_pushes;
 mod limits;
 mod log;
 mod logouts;
@@ -32,9 +33,16 @@ impl Case {
 fn limits_and_endings_are_the_same_over_both_transports() {
     log::install();
     let mut wrong = Vec::new();
-    for case in [refusals::cases(), limits::cases(), endings::cases(), logouts::cases(), expiries::cases()]
-        .into_iter()
-        .flatten()
+    for case in [
+        refusals::cases(),
+        limits::cases(),
+        endings::cases(),
+        logouts::cases(),
+        expiries::cases(),
+        last_pushes::cases(),
+    ]
+    .into_iter()
+    .flatten()
     {
         for transport in [Transport::WebSocket, Transport::LongPoll] {
             println!("{} over {transport:?}", case.name);

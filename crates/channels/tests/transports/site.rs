@@ -195,6 +195,7 @@ impl Channel for Room {
                     app.note("has replied");
                 });
             }
+            "store" => cx.state().wait().await,
             "end_slowly" => self.ends_slowly = true,
             "wait" | "expire_and_wait" => {
                 cx.state().wait().await;

@@ -59,6 +59,13 @@ pub(crate) enum Order {
     Steps,
     /// Stores the bytes as the room's binary snapshot, and replies with them.
     Put(Bytes),
+    /// Passes a message to each method that sends, and replies with the number of `try_` methods that have failed.
+    Relay {
+        event: String,
+        payload: Value,
+    },
+    /// Adds a step after a second.
+    SlowStep,
     Trust {
         #[serde(skip_deserializing)]
         is_admin: bool,
@@ -107,7 +114,7 @@ impl Room for Job {
         self.bytes.clone()
     }
 
-    async fn handle_call(&mut self, order: Order, _: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
+    async fn handle_call(&mut self, order: Order, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
         match order {
             Order::Start { steps, panics } => {
                 self.task = Some(cx.spawn(async move |room| {
@@ -155,6 +162,11 @@ impl Room for Job {
             }
             Order::Steps => cx.skip_save(),
             Order::Put(bytes) => return Outcome::ok(Payload::Binary(self.bytes.insert(bytes).clone())),
+            Order::Relay { event, payload } => return relay(&event, &payload, from.unwrap(), cx),
+            Order::SlowStep => {
+                sleep(Duration::from_secs(1)).await;
+                self.step(1, cx);
+            }
             Order::Trust { is_admin } => return Outcome::ok(json!({ "is_admin": is_admin })),
         }
         Outcome::ok(json!({ "steps": self.steps, "members": cx.members().len() }))
@@ -196,6 +208,21 @@ impl Job {
         cx.broadcast("step", json!({ "n": n }));
         self.steps.len()
     }
+}
+
+fn relay(event: &str, payload: &Value, from: &Member, cx: &mut RoomContext<Job>) -> Outcome {
+    cx.broadcast(event, payload);
+    cx.broadcast_from(from, event, payload);
+    cx.push(from.id(), event, payload);
+    cx.broadcast_event(payload);
+    cx.broadcast_event_from(from, payload);
+    cx.push_event(from.id(), payload);
+    let results = [
+        cx.try_broadcast(event, payload),
+        cx.try_broadcast_from(from, event, payload),
+        cx.try_push(from.id(), event, payload),
+    ];
+    Outcome::ok(json!({ "errors": results.iter().filter(|result| result.is_err()).count() }))
 }
 
 fn member_named(name: &str, cx: &RoomContext<Job>) -> u64 {

@@ -161,6 +161,17 @@ impl Addresses {
     }
 }
 
+impl ConnectionPermit {
+    /// Returns a second permit for the same address, even beyond the limits.
+    pub(crate) fn duplicate(&self) -> Self {
+        self.0.taken.fetch_add(1, Ordering::Relaxed);
+        if let Some((addresses, key)) = &self.0.address {
+            addresses.shard(*key).entry(*key).and_modify(|counted| counted.connections += 1);
+        }
+        Self(self.0.clone())
+    }
+}
+
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         self.0.taken.fetch_sub(1, Ordering::Relaxed);

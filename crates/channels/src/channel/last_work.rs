@@ -1,0 +1,46 @@
+//! What a channel that has to end still holds of its client, and how that counts towards the server's limits.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::Arc;
+
+use wingbeat_phoenix::MessageBuf;
+use wingbeat_transport::hooks::Claim;
+
+use super::info::Info;
+
+/// An event or info that was queued behind a waiting callback. The channel handles it even after its connection has
+/// ended.
+pub(crate) enum QueuedWork {
+    Event(MessageBuf),
+    Info(Info),
+}
+
+/// The channel's task owns this value, because the task can outlive the connection.
+#[derive(Default)]
+pub(crate) struct LastWork {
+    pub(crate) queued: VecDeque<QueuedWork>,
+    /// The memory of the client's messages, in `queued` and in the running callback.
+    pub(crate) bytes: usize,
+    /// Counts `bytes` in the server's budget for input, unless they are few.
+    pub(crate) claim: Option<Claim>,
+    /// Keeps an ended connection counted in the limits on connections. All its channels share this value. Without it,
+    /// a client could pile up work by connecting, pushing and closing in a loop.
+    pub(crate) permits: Option<Arc<dyn Send + Sync>>,
+}
+
+impl LastWork {
+    /// Stops counting a message of `bytes` that has been handled.
+    pub(super) fn release(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_sub(bytes);
+        if let Some(claim) = &mut self.claim {
+            claim.set(self.bytes);
+        }
+    }
+
+    /// Waits until the budget for input needs the memory.
+    pub(super) fn evicted(&self) -> impl Future<Output = ()> + Send {
+        let claim = self.claim.as_ref();
+        async move { if let Some(claim) = claim { claim.ended().await } else { pending().await } }
+    }
+}
