@@ -17,6 +17,7 @@ export const ROWS = {
   needlessLeave: "`leave()` of a channel that is errored, closed or not connected",
   closedJoin: "the server closes a channel before its reply to the join",
   closedPushes: "pushes when the channel closes",
+  lostReplies: "a sent push whose reply can no longer come",
   falsyPayload: 'a payload of `null`, `0`, `false` or `""`',
   replyEvents: "`channel.onMessage` for a reply or a timeout",
   badFrame: "a frame that is not a message",

@@ -121,6 +121,7 @@ function addRoom(run) {
     // npm phoenix delivers the current message to a channel that an earlier callback for it has left.
     channel.onClose(() => Object.assign(channel, { isMember: () => false }));
   }
+  if (!run.client.isReference && run.excepts(ROWS.lostReplies)) channel.unanswered = () => [];
   channel.onClose(listener("channelClose"));
   channel.onError((/** @type {unknown[]} */ ...items) => run.hear("channelError", name, items, run.socket.isConnected()));
   /** @type {(event: string | null, payload: unknown, ref: unknown, joinRef: unknown) => unknown} */

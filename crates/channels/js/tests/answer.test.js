@@ -70,15 +70,56 @@ for (const loss of ["join", "connection"]) {
   });
 }
 
-test("a channel that is leaving neither runs a handler nor answers", async () => {
+test("a channel that is leaving runs no handler, and does not wait for a slow one", async () => {
   const channel = joined(connected());
   const handler = mock.fn(async () => true);
   channel.answer("q", handler);
   ask("1", "q");
   channel.leave();
   ask("1", "q");
+  mock.timers.tick(0);
+  assert.equal(latest().events.at(-1), "phx_leave");
   await settled();
   assert.deepEqual([handler.mock.callCount(), answers()], [1, []]);
+});
+
+test("an answer goes before the leave, the next join and the disconnect of the same tick", async () => {
+  for (const events of [[], ["phx_leave"], ["phx_leave", "phx_join"]]) {
+    for (const disconnects of [false, true]) {
+      const socket = connected();
+      const channel = joined(socket);
+      let decide = (/** @type {boolean} */ _) => {};
+      const dialog = new Promise((resolve) => {
+        decide = resolve;
+      });
+      channel.answer("q", async () => await dialog);
+      ask("1", "q");
+      decide(true);
+      if (events.includes("phx_leave")) channel.leave();
+      if (events.includes("phx_join")) socket.channel("room:1").join();
+      if (disconnects) socket.disconnect();
+      await settled();
+      mock.timers.tick(0);
+      assert.deepEqual([latest().events, socket.isConnected()], [["phx_join", "phx_answer", ...events], !disconnects]);
+    }
+  }
+});
+
+test("a handler may leave before it returns its answer", () => {
+  const channel = joined(connected());
+  channel.answer("q", () => Boolean(channel.leave()));
+  ask("1", "q");
+  mock.timers.tick(0);
+  assert.deepEqual(latest().events, ["phx_join", "phx_answer", "phx_leave"]);
+});
+
+test("a drain during a question ends the push that has caused it", () => {
+  const channel = joined(connected());
+  channel.answer("q", () => new Promise(() => {}));
+  const push = channel.push("delete", {}, 70_000);
+  ask("1", "q");
+  latest().drop(1012);
+  assert.deepEqual(push.received, { status: "timeout", response: { source: "client", reason: "no_reply" } });
 });
 
 test("a page can still handle the event by itself", () => {

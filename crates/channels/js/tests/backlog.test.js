@@ -79,8 +79,8 @@ test("a heartbeat may wait behind pushes while the server sends or reads", () =>
     // The application pushes faster than this server reads.
     { backlog: 1e6, reads: 10, sends: false, seconds: 300 },
     { backlog: 1e6, reads: 0, sends: false, seconds: 60 },
-    // Output that never had to wait is no sign of life. The first push that times out starts a probe.
-    { backlog: 0, reads: 1e6, sends: false, seconds: 13 },
+    // Output that never had to wait is no sign of life. The first push that stays unconfirmed starts a probe.
+    { backlog: 0, reads: 1e6, sends: false, seconds: 35 },
   ]) {
     const socket = connected();
     const [channel, connection] = [joined(socket), buffering()];

@@ -111,12 +111,12 @@ test("cl_j6_join_timeout_leaves_and_joins_again", () => {
   channel.join(500).receive("timeout", heard.as("timeout"));
   const first = channel.joinRef();
   mock.timers.tick(500);
-  assert.deepEqual(latest().events, ["phx_join", "phx_leave"]);
-  assert.equal(latest().sent[1][0], first);
+  assert.deepEqual(latest().events, ["phx_join", "heartbeat", "phx_leave"]);
+  assert.equal(latest().sent[2][0], first);
   latest().say(first, first, "room:1", "phx_close", {});
   assert.equal(channel.state, "errored", "what was given up is closed, not the channel");
   mock.timers.tick(1000);
-  assert.deepEqual(latest().events, ["phx_join", "phx_leave", "phx_join"]);
+  assert.deepEqual(latest().events, ["phx_join", "heartbeat", "phx_leave", "phx_join"]);
   assert.notEqual(channel.joinRef(), first);
   latest().reply();
   assert.equal(channel.state, "joined");
@@ -155,7 +155,7 @@ test("cl_j7_bytes_the_browser_has_not_sent_are_bounded", () => {
 test("cl_j8_an_expired_push_is_not_sent", () => {
   const heard = listen();
   const channel = connected().channel("room:1");
-  channel.join(20_000);
+  channel.join(30_000);
   channel.push("late", {}, 10_000).receive("timeout", heard.as("timeout"));
   channel.push("patient", {}, 15_000);
   mock.timers.tick(11_000);
@@ -286,7 +286,7 @@ test("cl_a_push_may_be_sent_again", () => {
   mock.timers.tick(500);
   push.resend(500);
   latest().reply();
-  assert.deepEqual(latest().sent.slice(1).map(([, , , event, payload]) => [event, payload]), Array(2).fill(["slow", { n: 1 }]));
+  assert.deepEqual(latest().sent.flatMap(([, , , event, payload]) => (event === "slow" ? [payload] : [])), [{ n: 1 }, { n: 1 }]);
   assert.deepEqual(heard.all, [["timeout", {}], ["ok", {}]]);
 });
 
@@ -297,14 +297,14 @@ test("cl_leave", () => {
   channel.on("said", heard.as("said"));
   channel.onClose(heard.as("close"));
   const unanswered = channel.push("said");
-  unanswered.receive("error", heard.as("unanswered"));
+  unanswered.receive("timeout", heard.as("unanswered"));
   channel.leave().receive("ok", heard.as("left"));
   assert.deepEqual(latest().events, ["phx_join", "said", "phx_leave"]);
   latest().say(null, null, "room:1", "said", {});
   channel.push("late").receive("error", heard.as("late"));
   latest().reply();
   const closed = { source: "client", reason: "channel_closed" };
-  assert.deepEqual(heard.all, [["late", closed], ["unanswered", closed], ["close", "leave"], ["left", {}]]);
+  assert.deepEqual(heard.all, [["late", closed], ["unanswered", { ...closed, reason: "no_reply" }], ["close", "leave"], ["left", {}]]);
   assert.deepEqual(socket.channels, []);
 });
 

@@ -132,6 +132,7 @@ test("long poll that is answered but gets no session is given up and repeated", 
   await settle();
   await server.poll.answer({ status: 204 });
   mock.timers.tick(500);
+  await settle();
   assert.ok(server.poll.signal.aborted);
   mock.timers.tick(100);
   await settle();
@@ -146,4 +147,20 @@ test("a disconnect ends the time limit of an attempt", () => {
   socket.disconnect();
   mock.timers.tick(20_000);
   assert.deepEqual(causes, []);
+});
+
+test("an error before `open` ends the attempt once, also if no close follows", () => {
+  for (const fail of [() => latest().onerror?.({}), () => latest().refuse()]) {
+    const socket = fakeSocket();
+    const causes = causesOf(socket);
+    const closed = mock.fn();
+    socket.onClose(closed);
+    socket.connect();
+    const first = latest();
+    fail();
+    mock.timers.tick(0);
+    mock.timers.tick(100);
+    assert.notEqual(latest(), first);
+    assert.deepEqual([causes.length, closed.mock.callCount(), socket.connectionState()], [1, 1, "connecting"]);
+  }
 });

@@ -300,7 +300,6 @@ test("cl_a_lost_answer_ends_it_where_the_server_does_not_count", async (t) => {
 
 test("cl_closing_a_long_poll_sends_what_is_left", async (t) => {
   const { server, transport, heard } = await open(t);
-  const { poll } = server;
   transport.send("[1]");
   await settle();
   transport.send("[2]");
@@ -308,14 +307,36 @@ test("cl_closing_a_long_poll_sends_what_is_left", async (t) => {
   transport.send("[3]");
   await settle();
   assert.equal(transport.readyState, 2);
-  assert.ok(poll.signal.aborted);
+  await server.poll.answer({ status: 200, token: "S", messages: ["[0]"], cursor: 1 });
+  assert.deepEqual([server.poll.url.searchParams.get("_wingbeat_cursor"), server.poll.signal.aborted], ["1", false]);
   await server.post.answer({ status: 200 });
   assert.deepEqual([server.post.lines, server.post.keepalive], [["[2]"], true]);
   await server.post.answer({ status: 200 });
   assert.deepEqual([heard, transport.readyState], [[["close", 3000, "bye", true]], 3]);
+  assert.ok(server.poll.signal.aborted);
   transport.close();
   await settle();
   assert.equal(heard.length, 1);
+});
+
+test("a poll that fails while closing ends the polls, but not the POSTs", async (t) => {
+  const { server, transport, heard } = await open(t);
+  transport.send("[1]");
+  transport.close();
+  await server.poll.answer({ status: 500 });
+  assert.deepEqual([server.count("GET"), server.post.signal.aborted], [2, false]);
+  await server.post.answer({ status: 200 });
+  assert.deepEqual(heard, [["close", 1005, "", true]]);
+});
+
+test("each small POST outlives its page, and no poll does", async (t) => {
+  const { server, transport } = await open(t);
+  for (const letters of [15_000, 17_000]) {
+    transport.send(`["${"x".repeat(letters)}"]`);
+    await settle();
+    assert.deepEqual([server.post.keepalive, server.poll.keepalive], [letters < 16_000, false]);
+    await server.post.answer({ status: 200 });
+  }
 });
 
 test("cl_what_is_said_last_is_sent_before_the_page_is_gone", async (t) => {

@@ -90,3 +90,28 @@ test("a connect after a disconnect that waits makes a new connection, which send
   latest().reply();
   assert.deepEqual([FakeTransport.dialled.length, latest().events], [2, ["phx_join", "notice"]]);
 });
+
+test("after push, leave and join, the push gets its reply or `no_reply`, and never an error", () => {
+  const noReply = { status: "timeout", response: { source: "client", reason: "no_reply" } };
+  for (const reply of [{ status: "ok", response: {} }, undefined]) {
+    const socket = connected();
+    const channel = joined(socket);
+    const push = channel.push("save");
+    channel.leave();
+    socket.channel("room:1").join();
+    if (reply) latest().say("1", push.ref, "room:1", "phx_reply", reply);
+    latest().say("1", "1", "room:1", "phx_close", {});
+    assert.deepEqual(push.received, reply ?? noReply);
+  }
+});
+
+test("a rejoin ends the pushes that were sent, and sends those that were not", () => {
+  const channel = joined(connected());
+  const sent = channel.push("sent");
+  latest().say("1", "1", "room:1", "phx_error", {});
+  const buffered = channel.push("buffered");
+  mock.timers.tick(1000);
+  latest().reply();
+  assert.deepEqual([sent.received?.response.reason, buffered.received], ["no_reply", null]);
+  assert.deepEqual(latest().events, ["phx_join", "sent", "phx_join", "buffered"]);
+});

@@ -1,4 +1,4 @@
-// A hint that the connection may be dead starts a short test of it.
+// A hint that the connection may be dead starts a test of it, which must spare a connection that is only slow.
 
 import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";
@@ -13,21 +13,49 @@ beforeEach(() => {
 
 /** The seconds until the socket gives up its connection. @param {Socket} socket */
 function patience(socket) {
-  let seconds = 0;
-  for (; socket.isConnected(); seconds++) mock.timers.tick(1000);
-  return seconds;
+  let ms = 0;
+  for (; socket.isConnected(); ms += 50) mock.timers.tick(50);
+  return Math.round(ms / 1000);
 }
 
-test("a page that is online or visible again gives a silent server 3 s", (t) => {
+test("a silent server has 3 s after `online`, and the full time when the page is visible again", (t) => {
   const page = fakePage();
   t.after(page.remove);
-  for (const hint of [page.goOnline, page.show, page.comeBack]) {
+  for (const { hints, heartbeats, seconds } of [
+    { hints: [page.goOnline, page.goOnline, page.show], heartbeats: 1, seconds: 3 },
+    { hints: [page.show, page.goOnline], heartbeats: 2, seconds: 3 },
+    { hints: [page.show, page.show], heartbeats: 1, seconds: 30 },
+    { hints: [page.comeBack], heartbeats: 1, seconds: 30 },
+  ]) {
     const socket = connected();
-    hint();
-    hint();
-    assert.deepEqual([latest().events, patience(socket)], [["heartbeat"], 3]);
+    for (const hint of hints) hint();
+    assert.deepEqual([latest().events.length, patience(socket)], [heartbeats, seconds]);
     socket.disconnect();
   }
+});
+
+test("the time in which a device has slept counts as silence", (t) => {
+  const page = fakePage();
+  t.after(page.remove);
+  const { now } = Date;
+  for (const { sleptMs, seconds } of [{ sleptMs: 50_000, seconds: 10 }, { sleptMs: 3_600_000, seconds: 3 }]) {
+    const socket = connected();
+    Date.now = () => now() + sleptMs;
+    page.show();
+    assert.equal(patience(socket), seconds);
+    Date.now = now;
+    socket.disconnect();
+  }
+});
+
+test("a message of 29 s survives a visible page and the timeout of a push", (t) => {
+  const page = fakePage();
+  t.after(page.remove);
+  const channel = joined(connected());
+  const push = channel.push("typing", {}, 1000);
+  page.show();
+  for (let second = 0; second < 29; second++) mock.timers.tick(1000);
+  assert.deepEqual([push.received?.status, latest().closedWith, channel.state], ["timeout", null, "joined"]);
 });
 
 test("any message ends a probe, and the regular heartbeats keep their times", (t) => {
@@ -39,29 +67,49 @@ test("any message ends a probe, and the regular heartbeats keep their times", (t
   assert.equal(patience(socket), 60);
 });
 
-test("a probe waits longer on a link that may be slow", () => {
-  for (const { options, bytes, seconds } of [
-    { options: {}, bytes: 0, seconds: 13 },
-    { options: {}, bytes: 39_000, seconds: 24 },
-    { options: {}, bytes: 1e6, seconds: 60 },
-    { options: { heartbeatTimeoutMs: 100_000 }, bytes: 0, seconds: 20 },
+test("a probe waits for the output that no reply has confirmed", (t) => {
+  const page = fakePage();
+  t.after(page.remove);
+  for (const { options, answered, seconds } of [
+    { options: {}, answered: -1, seconds: 33 },
+    { options: {}, answered: 1, seconds: 13 },
+    { options: {}, answered: 2, seconds: 3 },
+    { options: { heartbeatTimeoutMs: 100_000 }, answered: 2, seconds: 10 },
   ]) {
     const socket = connected(options);
-    joined(socket).push("say", "x".repeat(bytes));
+    const channel = joined(socket);
+    const pushes = [0, 1, 2].map(() => channel.push("say", "x".repeat(19_900)));
+    latest().say("1", pushes[answered]?.ref ?? null, "room:1", "phx_reply", { status: "ok" });
+    page.goOnline();
     assert.equal(patience(socket), seconds);
+    socket.disconnect();
   }
 });
 
-test("after a probe has failed, the next connection gets the full time", () => {
+test("only a push that no later reply has confirmed is followed by a heartbeat", () => {
+  for (const { isConfirmed, seconds } of [{ isConfirmed: false, seconds: 35 }, { isConfirmed: true, seconds: 60 }]) {
+    const channel = joined(connected());
+    channel.push("typing");
+    channel.push("say");
+    if (isConfirmed) latest().reply();
+    assert.equal(patience(channel.socket), seconds);
+  }
+});
+
+test("after a probe has failed, there is none until a regular heartbeat has its reply", (t) => {
+  const page = fakePage();
+  t.after(page.remove);
   const socket = connected();
-  const channel = joined(socket);
-  channel.push("say");
-  assert.equal(patience(socket), 13);
-  mock.timers.tick(100);
-  latest().open();
-  latest().reply();
-  channel.push("say");
-  assert.equal(patience(socket), 60);
+  for (const { isAnswered, seconds } of [{ seconds: 3 }, { seconds: 60 }, { seconds: 60 }, { isAnswered: true, seconds: 3 }]) {
+    if (isAnswered) {
+      mock.timers.tick(30_000);
+      latest().reply();
+    }
+    page.goOnline();
+    assert.equal(patience(socket), seconds);
+    mock.timers.tick(100);
+    latest().open();
+  }
 });
 
 test("pushes that get no reply by design cause few probes", () => {
@@ -83,7 +131,7 @@ test("on long poll, a part of a response ends a probe, and the answer to a POST 
   await server.poll.answer({ status: 410, token: "S" });
   const parts = await server.poll.begin();
   for (const isAlive of [true, false]) {
-    page.goOnline();
+    page.show();
     await settle();
     await server.post.answer({ status: 200 });
     if (isAlive) parts.enqueue(Uint8Array.of(32));

@@ -114,6 +114,10 @@ export class Channel {
   /** @internal */ _callbacks = new Callbacks();
   /** @type {Map<string, ((payload: any) => unknown) | undefined>} the handlers of questions, by event @internal */
   _answers = new Map();
+  /** @type {Set<number>} the ids of this join's questions whose handler is running @internal */
+  _questions = new Set();
+  /** Whether a leave or a disconnect waits in `awaitAnswers`. @internal */
+  _awaitsAnswers = false;
   /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
   _pending = new Map();
   /** @type {Push[]} pushes that wait until the channel has joined, possibly followed by a leave @internal */
@@ -177,6 +181,7 @@ export class Channel {
   leave(timeout = this.timeout) {
     const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
     const waits = !this.isErrored() && this._buffer.length;
+    this.awaitAnswers();
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     if (!this._hasEnded()) this.state = "leaving";
@@ -185,7 +190,7 @@ export class Channel {
     if (known || waits) this._buffer.push(leave);
     else leave.settle("ok", {});
     // A server handles the messages of a topic in order, so buffered pushes need not wait for the reply to the join.
-    if (known) this._flush();
+    if (known && !this._awaitsAnswers) this._flush();
     return leave;
   }
 
@@ -382,6 +387,27 @@ export class Channel {
   }
 
   /**
+   * Holds back a leave or a disconnect until the next task of the event loop, if the handler of a question is running.
+   * The application may just have resolved the handler's promise, and that answer must be sent first.
+   * @internal
+   */
+  awaitAnswers() {
+    if (!this._questions.size || !this.canPush() || this._awaitsAnswers) return;
+    this._awaitsAnswers = true;
+    setTimeout(() => {
+      this._awaitsAnswers = false;
+      if (this.isLeaving() && this.socket.isConnected()) this._flush();
+      for (const next of this.socket.channels) if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
+      this.socket._disconnect();
+    }, 0);
+  }
+
+  /** The application's pushes that were sent and have no reply yet. @internal */
+  unanswered() {
+    return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
+  }
+
+  /**
    * @internal
    * @param {Message} message
    */
@@ -458,13 +484,19 @@ export class Channel {
     const handler = this._answers.get(event);
     const send = (/** @type {string} */ status, /** @type {unknown} */ response) => {
       // Drop the answer if the join to which the question belongs has ended.
-      if (!this.canPush() || join_ref !== this.joinRef()) return;
+      const isJoined = this.isJoined() || (this.isLeaving() && this._awaitsAnswers);
+      if (!isJoined || !socket.isConnected() || join_ref !== this.joinRef()) return;
+      this._questions.delete(id);
       socket.push({ join_ref, ref: socket.makeRef(), topic, event: "phx_answer", payload: { id, status, response } }, this);
     };
     const fail = (/** @type {any} */ error) => send("error", { reason: String(error?.message ?? error) });
-    if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
-    // Send no error if `phx_ask` has a listener: code that was written for npm `phoenix` pushes the answer itself.
-    else if (!this._callbacks.of("phx_ask").length) fail("no handler");
+    if (handler) {
+      this._questions.add(id);
+      whenGiven(() => handler(payload), (response) => send("ok", response), fail);
+    } else if (!this._callbacks.of("phx_ask").length) {
+      // With a listener of `phx_ask`, this is no error: code that was written for npm `phoenix` pushes the answer itself.
+      fail("no handler");
+    }
     return !!handler;
   }
 
@@ -476,8 +508,12 @@ export class Channel {
     this.socket.leaveOpenTopic(this);
     this.state = "joining";
     this._isFull = false;
+    this._questions.clear();
+    // From now on, the channel drops the replies that belong to its earlier join.
+    const unanswered = this.unanswered();
     this._joinPush.startTimeout(this.timeout);
     this._sendJoin();
+    for (const push of unanswered) push.giveUp();
   }
 
   /**
@@ -488,7 +524,9 @@ export class Channel {
   _sendJoin() {
     const join = ++this._joins;
     const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
-    if (!isCurrent()) return;
+    // The join must not overtake the leave of the topic's previous channel. That channel calls this method again.
+    const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
+    if (!isCurrent() || isBehind) return;
     whenGiven(
       this.params,
       (payload) => {
@@ -572,6 +610,7 @@ export class Channel {
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     this.socket.remove(this);
+    for (const push of this.unanswered()) push.giveUp();
     for (const push of this._pushes()) {
       if (push.event !== "phx_leave") push.fail("channel_closed");
     }

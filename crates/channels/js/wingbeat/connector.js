@@ -6,6 +6,7 @@ import { Deadline } from "./deadline.js";
 import { Fallback } from "./fallback.js";
 import { sendable } from "./json.js";
 import { publicAddress } from "./log.js";
+import { Outage } from "./outage.js";
 import { isHidden, watchPage } from "./page.js";
 import { whenGiven } from "./params.js";
 import { Timer } from "./timer.js";
@@ -41,6 +42,7 @@ export class Connector {
   /** The transport that the application has chosen. The socket's `transport` is the current one. @internal */
   _transport;
   /** @internal */ _fallback;
+  /** @internal */ _outage = new Outage();
   /** The timer for the next attempt to connect. @internal */
   _timer;
 
@@ -69,7 +71,11 @@ export class Connector {
     // Disconnect when the user leaves the page, and reconnect when it is visible again. If the server has asked the
     // client to wait before it reconnects, neither event ends that wait.
     this._unwatch?.();
-    this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible());
+    this._unwatch = watchPage(
+      () => this._timer.isWaiting() || this._hangUp(),
+      () => this._handleVisible(),
+      () => this._handleOnline(),
+    );
     this._connect();
   }
 
@@ -106,9 +112,15 @@ export class Connector {
     return this._socket.reconnectWhenHidden || !isHidden();
   }
 
-  /** Called when the page is visible or online again. The connection may have died meanwhile. @internal */
-  _handleVisible() {
+  /** Called when the network is back. A connection rarely survives a change of the network. @internal */
+  _handleOnline() {
     this._socket._heartbeat.probe();
+    this._handleVisible();
+  }
+
+  /** Called when the page is visible again. The connection may have died meanwhile. @internal */
+  _handleVisible() {
+    this._socket._heartbeat.handleVisible();
     if (this._isVisible() && !this._timer.isWaiting()) this._connect();
   }
 
@@ -129,7 +141,13 @@ export class Connector {
     this._isDown = false;
     this._timer.cancel();
     this._await("the params");
-    this.withCredentials((params, token) => this._dial(params, token), (cause) => this._fail(cause));
+    const fail = (/** @type {unknown} */ cause) => this._fail(cause);
+    const proceed = (/** @type {boolean} */ isDown) => {
+      if (attempt !== this._attempt) return;
+      if (isDown) fail(new Error("the server is still unavailable"));
+      else this.withCredentials((params, token) => this._dial(params, token), fail);
+    };
+    whenGiven(() => !this._fallback.isActive() && this._outage.lasts(), proceed, fail);
   }
 
   /**
@@ -153,14 +171,20 @@ export class Connector {
   _dial(params, token) {
     this.params = params;
     this._socket.transport = this._fallback.choose(this._transport);
-    const conn = new this._socket.transport(
-      this._socket.endPointURL(),
-      token ? ["phoenix", BEARER + encodeToken(token)] : undefined,
-    );
+    const url = this._socket.endPointURL();
+    const conn = new this._socket.transport(url, token ? ["phoenix", BEARER + encodeToken(token)] : undefined);
+    if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
+    const established = this._socket._established;
     conn.binaryType = this._socket.binaryType;
     conn.timeout = this._socket.longpollerTimeout;
     conn.onopen = () => this._handleOpen();
-    conn.onerror = (event) => this._handleError(event);
+    conn.onerror = (event) => {
+      // An error before `open` ends the attempt. Most transports report a close next, which has more details, but the
+      // WebSocket of Node does not.
+      const hasOpened = established !== this._socket._established || conn.readyState === OPEN;
+      if (!hasOpened) this._deadline.start(0, () => this.abandon());
+      this._handleError(event);
+    };
     conn.onmessage = (event) => {
       this._fallback.handleFrame();
       this._socket._handleFrame(event.data);
@@ -202,6 +226,7 @@ export class Connector {
     this._socket._established += 1;
     this._timer.handleSuccess();
     if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
+    this._outage.handleOpen();
     this._fallback.handleOpen();
     this._socket._handleOpen();
   }
@@ -233,7 +258,9 @@ export class Connector {
     // not blocked.
     const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
+    const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
     this._down(reason);
+    for (const push of unanswered) push.giveUp();
     this._socket._callbacks.call("close", closed);
     if (fallsBack && attempt === this._attempt) this._open();
   }

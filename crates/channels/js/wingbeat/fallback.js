@@ -57,6 +57,11 @@ export class Fallback {
     return first;
   }
 
+  /** Whether the next connection uses long polling. */
+  isActive() {
+    return this._active;
+  }
+
   /** Called when the connection opens. Tests a new WebSocket with a heartbeat, or records that long polling works. */
   handleOpen() {
     if (this._onTrial) {

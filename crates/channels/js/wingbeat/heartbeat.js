@@ -1,9 +1,9 @@
 // Checks that the server is still there. The client sends a heartbeat at an interval, and expects a sign of life before
 // a timeout. Any message counts as such a sign, and so does progress in sending output that was buffered.
 //
-// When a push times out, or the page is visible or online again, the client sends a probe: an extra heartbeat with a
-// short timeout. A probe must not end a connection that is only slow, so it waits longer after much output, and after
-// an earlier probe has failed.
+// A probe is an extra heartbeat that notices a dead connection sooner. A browser shows a WebSocket message only when it
+// is complete, so a large message on a slow link looks like silence. A probe therefore has a short timeout only if more
+// than silence speaks against the connection. Otherwise it waits as long as a regular heartbeat.
 
 import { Deadline } from "./deadline.js";
 
@@ -12,8 +12,8 @@ import { Deadline } from "./deadline.js";
 /** The shortest wait for a message after a probe, the extra heartbeat that tests the connection, in milliseconds. */
 const MIN_PROBE_MS = 3000;
 /**
- * The upload speed of the slowest supported link. The timeout of an extra heartbeat grows by the time that earlier
- * output needs at this speed, because a page cannot see how much of its output has reached the server.
+ * The upload speed of the slowest supported link. The timeout of an extra heartbeat grows by the time that
+ * unconfirmed output needs at this speed, because a page cannot see how much of it has reached the server.
  */
 const BYTES_PER_MS = 2;
 
@@ -30,10 +30,24 @@ export class Heartbeat {
   _queued = 0;
   /** When the latest message came, by `Date.now`. @internal */
   _heardAt = 0;
-  /** Until this time, a slow link may still carry earlier output, so probes wait that much longer. @internal */
+  /** How many bytes or characters were ever sent. @internal */
+  _output = 0;
+  /** @type {Map<string | null, number>} `_output` after each message that no reply has confirmed, by ref @internal */
+  _unconfirmed = new Map();
+  /** Until this time, a slow link may still carry unconfirmed output, so probes wait that much longer. @internal */
   _busyAt = 0;
-  /** @type {Deadline | undefined} the timeout of the running probe @internal */
-  _probe;
+  /** The timeout of the running probe. @internal */
+  _probe = new Deadline();
+  /** When that timeout ends, by `Date.now`. @internal */
+  _probeEndsAt = Infinity;
+  /** When the latest probe began, by `Date.now`. @internal */
+  _probedAt = -Infinity;
+  /**
+   * Whether a probe has ended a WebSocket, and no regular heartbeat has had a reply since. There are no probes then: the
+   * connection may only have been slow, and the next one may have to carry the same large message.
+   * @internal
+   */
+  _hasFailed = false;
   /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref @internal */
   _pings = new Map();
 
@@ -49,6 +63,7 @@ export class Heartbeat {
   /** Sends a heartbeat after one interval, and again one interval after each reply. */
   start() {
     this._ref = undefined;
+    this._heardAt = Date.now();
     this._deadline.start(this._socket.heartbeatIntervalMs, () => this._beat(), () => false);
   }
 
@@ -57,28 +72,45 @@ export class Heartbeat {
     this._ref = undefined;
     this._deadline.cancel();
     this._pings.clear();
+    this._unconfirmed.clear();
+    this._busyAt = 0;
     this.handleFrame();
   }
 
-  /** Sends an extra heartbeat with a short timeout to test the connection, unless such a probe is running. */
-  probe() {
-    if (this._probe || !this._socket.isConnected()) return;
-    const ms = this._probeMs() + Math.max(this._busyAt - Date.now(), this._waiting() / BYTES_PER_MS);
-    this._probe = new Deadline();
+  /**
+   * Tests the connection with an extra heartbeat, unless a running probe ends sooner.
+   * @param {number} [patienceMs] how long the server may be silent; default: a few seconds
+   */
+  probe(patienceMs = 0) {
+    if (!this._socket.isConnected() || (this._hasFailed && !this._polls())) return;
+    const now = Date.now();
+    const ms = Math.max(patienceMs, this._probeMs()) + Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+    if (now + ms >= this._probeEndsAt) return;
+    this._probedAt = now;
+    this._probeEndsAt = now + ms;
     this._probe.start(ms, () => {
-      // The connection may only have been slow. So let probes of the next connection wait as long as heartbeats do.
-      this._wait(Infinity);
+      this._hasFailed = !this._polls();
       this._handleTimeout();
     });
     this._send(this._socket.makeRef());
   }
 
+  /** Called when the page is visible again. */
+  handleVisible() {
+    const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
+    // Timers stand still while a device sleeps. Wait only as long as the regular heartbeats would without that pause.
+    const leftMs = this._heardAt + heartbeatIntervalMs + heartbeatTimeoutMs - Date.now();
+    this.probe(this._polls() ? 0 : Math.min(leftMs, heartbeatTimeoutMs));
+  }
+
   /**
-   * Called when a push has timed out. Probes the connection, unless a message has arrived recently: many pushes get no
-   * reply by design.
+   * Called when a push has waited for a while. That says nothing about the connection, because many pushes get no reply
+   * by design. So this sends a heartbeat, whose reply confirms the push, unless another reply has done so.
+   * @param {string} ref of the push
    */
-  handleTimeout() {
-    if (Date.now() - this._heardAt >= this._probeMs()) this.probe();
+  confirm(ref) {
+    const isDue = Date.now() - this._probedAt >= this._probeMs();
+    if (isDue && this._unconfirmed.has(ref)) this.probe(this._socket.heartbeatTimeoutMs);
   }
 
   /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
@@ -93,19 +125,27 @@ export class Heartbeat {
    * Sends a frame, and counts its bytes.
    * @param {import("./transport.js").Connection} conn
    * @param {import("./transport.js").Frame} frame
+   * @param {string | null} ref of its message
    */
-  send(conn, frame) {
+  send(conn, frame, ref) {
+    // Long polling needs no estimate: its `bufferedAmount` includes a message until the server has confirmed it.
+    if (!this._polls()) {
+      const size = /** @type {any} */ (frame).length ?? /** @type {any} */ (frame).byteLength ?? 0;
+      this._output += size;
+      this._busyAt = Math.max(this._busyAt, Date.now()) + size / BYTES_PER_MS;
+      if (ref) this._unconfirmed.set(ref, this._output);
+    }
     const before = this._waiting();
     conn.send(frame);
     this._queued += this._waiting() - before;
-    this._wait((/** @type {any} */ (frame).length ?? /** @type {any} */ (frame).byteLength ?? 0) / BYTES_PER_MS);
   }
 
   /** Called for each received message. Records it as a sign of life, and ends a running probe. */
   handleFrame() {
     this._hasHeard = true;
     this._heardAt = Date.now();
-    this._probe = void this._probe?.cancel();
+    this._probe.cancel();
+    this._probeEndsAt = Infinity;
   }
 
   /**
@@ -113,7 +153,11 @@ export class Heartbeat {
    * @returns the callback of the ping that the message answers, if any
    */
   handleReply(ref) {
-    if (ref && ref === this._ref) this.start();
+    if (ref && ref === this._ref) {
+      this._hasFailed = false;
+      this.start();
+    }
+    this._handleArrival(ref);
     const callback = this._pings.get(ref);
     this._pings.delete(ref);
     return callback;
@@ -146,14 +190,23 @@ export class Heartbeat {
   }
 
   /**
-   * Adds `ms` to the extra time that later probes wait for a message. The extra time is at most the interval plus the
-   * timeout of the regular heartbeats.
+   * Confirms a message that the server has answered, and all output before it.
    * @internal
-   * @param {number} ms
+   * @param {string | null} ref
    */
-  _wait(ms) {
-    const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
-    this._busyAt = Math.min(Math.max(this._busyAt, Date.now()) + ms, Date.now() + heartbeatIntervalMs + heartbeatTimeoutMs);
+  _handleArrival(ref) {
+    const confirmed = this._unconfirmed.get(ref);
+    if (confirmed === undefined) return;
+    this._busyAt = Math.min(this._busyAt, Date.now() + (this._output - confirmed) / BYTES_PER_MS);
+    for (const earlier of this._unconfirmed.keys()) {
+      this._unconfirmed.delete(earlier);
+      if (earlier === ref) break;
+    }
+  }
+
+  /** Whether the connection is a long poll, which shows each part of a message and has its own timeouts. @internal */
+  _polls() {
+    return this._socket.conn?.skipHeartbeat;
   }
 
   /** @internal */

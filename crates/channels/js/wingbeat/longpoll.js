@@ -25,6 +25,11 @@ const USUAL_BODY_LIMIT = 8_000_000;
  */
 const MAX_KEPT_ALIVE = 60_000;
 /**
+ * The same limit while the connection is open. It is lower because all such requests of a page share the 64 KiB, and a
+ * request that does not fit fails.
+ */
+const MAX_KEPT_ALIVE_WHILE_OPEN = 16_000;
+/**
  * The extra timeout of a POST for each character of its body. It assumes three bytes per character, and 2,000 bytes per
  * second. The client must estimate, because a page cannot see how much of a body has reached the server.
  */
@@ -135,26 +140,28 @@ export class LongPoll {
   }
 
   /**
-   * Sends the remaining messages, and closes. The server ends the session when there are no more polls.
+   * Sends the remaining messages, and closes. Polls go on until then, because a server takes no more messages while its
+   * replies pile up. The server ends the session when there are no more polls.
    * @param {number} [code] 1005 stands for a Close without a code
    * @param {string} [reason]
    */
   close(code = 1005, reason = "") {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
-    this._waiting?.abort();
     this._flush().then(() => this._end(code, reason, true));
   }
 
   /** @internal */
   async _poll() {
     let failures = 0;
-    while (this.readyState <= OPEN) {
+    while (this.readyState < CLOSED) {
       const answer = await this._request();
-      if (this.readyState > OPEN) return;
+      if (this.readyState === CLOSED) return;
       const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : undefined;
-      if (retryAfterMs === undefined) this._handleAnswer(answer);
-      else await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
+      if (retryAfterMs !== undefined) await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
+      // While closing, a poll that fails ends only the polls. The POSTs may still succeed.
+      else if (this.readyState === CLOSING && answer.status !== 200 && answer.status !== 204) return;
+      else this._handleAnswer(answer);
       if (answer.status !== 0) failures = 0;
     }
   }
@@ -250,8 +257,10 @@ export class LongPoll {
     const deadline = new Deadline();
     const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
     wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
-    // While closing, send with `keepalive`, so that the browser finishes the request even if the user closes the page.
-    const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
+    // With `keepalive`, the browser finishes the request even if the user leaves the page. Firefox and WebKit cancel other
+    // requests when a navigation begins, which is before the page learns of it.
+    const maxKeptAlive = this.readyState === OPEN ? MAX_KEPT_ALIVE_WHILE_OPEN : MAX_KEPT_ALIVE;
+    const keepalive = !waits && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
     try {
       const init = { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
       const handleProgress = (/** @type {any} */ retryAfter) => {
@@ -293,7 +302,6 @@ export class LongPoll {
   _fail(status, code = 1011, reason = "internal server error") {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
-    this._waiting?.abort();
     // Drop the unsent messages, because the application is about to get an error for its connection.
     this._lines = [];
     this._posting?.abort();
@@ -310,6 +318,7 @@ export class LongPoll {
    */
   _end(code, reason, wasClean) {
     this.readyState = CLOSED;
+    this._waiting?.abort();
     callSafely(() => this.onclose?.({ code, reason, wasClean }));
   }
 }

@@ -7,9 +7,10 @@ export const isHidden = () => globalThis.document?.visibilityState === "hidden";
 /**
  * Calls back when the user leaves the page or sees it, until the returned function is called.
  * @param {() => void} leave called when the user leaves the page; the browser may keep it in memory for the back button
- * @param {() => void} see called when the page becomes visible, for the first time or again, and when the network is back
+ * @param {() => void} see called when the page becomes visible, for the first time or again
+ * @param {() => void} goOnline called when the network is back
  */
-export function watchPage(leave, see) {
+export function watchPage(leave, see, goOnline) {
   if (!globalThis.document) return;
   const watch = new AbortController();
   const options = { signal: watch.signal };
@@ -19,6 +20,6 @@ export function watchPage(leave, see) {
   document.addEventListener("resume", look, options);
   window.addEventListener("pagehide", leave, options);
   window.addEventListener("pageshow", see, options);
-  window.addEventListener("online", see, options);
+  window.addEventListener("online", goOnline, options);
   return () => watch.abort();
 }

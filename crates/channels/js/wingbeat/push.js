@@ -6,7 +6,7 @@ import { Deadline } from "./deadline.js";
 /** @typedef {import("./channel.js").Channel} Channel */
 
 /**
- * The response of an "error" that comes from the client, not from the server.
+ * The response of an "error" that comes from the client, not from the server. The push was not sent.
  * @typedef {object} ClientError
  * @property {"client"} source
  * @property {"buffer_full" | "cannot_encode" | "channel_closed" | "params_error"} reason
@@ -26,6 +26,8 @@ export class Push {
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
   /** @internal */ _deadline = new Deadline();
+  /** @type {ReturnType<typeof setTimeout> | undefined} ends after half of the timeout @internal */
+  _halfTime;
 
   /**
    * Applications call `channel.push`, `join` or `leave` instead of this constructor.
@@ -45,7 +47,8 @@ export class Push {
 
   /**
    * Calls back with the response if the reply has this status: "ok", "error", any other status of the server, or
-   * "timeout". If the reply is there already, calls back at once.
+   * "timeout". If the reply is there already, calls back at once. After "timeout", the server may have handled the push.
+   * That status comes early, with the reason `no_reply`, if the push was sent and its channel or connection has ended.
    * @template {Exclude<keyof E, "payload"> | "ok" | "error" | "timeout"} S
    * @param {S} status
    * @param {(response: S extends keyof E ? E[S] : any) => void} callback
@@ -82,6 +85,7 @@ export class Push {
     const { socket, topic } = channel;
     const ref = (this.ref = socket.makeRef());
     channel.expect(ref, this);
+    this._halfTime = setTimeout(() => socket._heartbeat.confirm(ref), this.timeout / 2);
     try {
       // For a join, `join_ref` equals `ref`.
       const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
@@ -131,17 +135,19 @@ export class Push {
     // gets no such extra time, because it must not be sent after its timeout. A join gets the extra time even before it
     // is sent, because its connection may have opened during the pause.
     const expectsMessage = () => this.ref !== null || this.event === "phx_join";
-    const expire = () => {
-      if (this.ref) this.channel.socket._heartbeat.handleTimeout();
-      this.settle("timeout", {});
-    };
-    this._deadline.start(timeout, expire, expectsMessage);
+    this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
   }
 
   /** Cancels the timeout, and stops waiting for the reply. A reply that still arrives is ignored. @internal */
   cancel() {
     this._deadline.cancel();
+    clearTimeout(this._halfTime);
     this.channel.forget(this);
+  }
+
+  /** Ends a sent push whose reply can no longer come. It is no error, because the server may have handled it. @internal */
+  giveUp() {
+    this.settle("timeout", { source: "client", reason: "no_reply" });
   }
 
   /**

@@ -40,8 +40,8 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  *   connection to open; then it fails and is repeated; default 20,000
  * @property {number} [heartbeatIntervalMs] default 30,000
  * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat, unless it reads output
- *   that waited before the heartbeat; default: the interval. When a push times out, or the page is visible or online
- *   again, the client sends an extra heartbeat, and waits a tenth of this time, at least 3 s
+ *   that waited before the heartbeat; default: the interval. When the page is online again, the client sends an extra
+ *   heartbeat, and waits a tenth of this time, at least 3 s
  * @property {(tries: number) => number} [reconnectAfterMs] the delay before a reconnect; `tries` starts again at 1
  *   after a connection that lasted 5 s; default: random up to 500 ms, then doubling up to 8 s
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
@@ -150,6 +150,7 @@ export class Socket {
       this._connector.stop(code, reason);
       if (!conn) callSafely(done);
     });
+    for (const channel of this.channels) channel.awaitAnswers();
     this._disconnect();
   }
 
@@ -185,7 +186,7 @@ export class Socket {
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
       // Check the connection again, because `encode` may be asynchronous.
-      this.encode(message, (frame) => conn.readyState === OPEN && this._heartbeat.send(conn, frame));
+      this.encode(message, (frame) => conn.readyState === OPEN && this._heartbeat.send(conn, frame, message.ref));
     } else if (hasRoom) this._buffer.push(message);
     return hasRoom;
   }
@@ -300,13 +301,14 @@ export class Socket {
   }
 
   /**
-   * Carries out the calls of `disconnect`, unless pushes still wait for a running join.
+   * Carries out the calls of `disconnect`, unless pushes still wait for a running join, or a channel awaits answers.
    * @internal
    * @param {boolean} [now] whether to do so in any case; these pushes are then sent after the next join
    */
   _disconnect(now) {
     if (!this._disconnects.length) return;
-    if (!now && this._connector.isLive() && this.channels.some((channel) => channel.isWaiting())) return;
+    const waits = this.channels.some((channel) => channel.isWaiting() || channel._awaitsAnswers);
+    if (!now && waits && this._connector.isLive()) return;
     for (const disconnect of this._disconnects.splice(0)) disconnect();
   }
 

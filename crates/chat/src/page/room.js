@@ -147,7 +147,7 @@ export class Room {
       await this.#channel.push("broadcast", { message }).answer();
     } catch (answer) {
       const { status, response } = /** @type {{status: string, response: {reason: string}}} */ (answer);
-      throw new Error(`Not sent: ${status === "timeout" ? "the server did not answer" : wordsOf(response.reason)}.`);
+      throw new Error(status === "timeout" ? "Not confirmed: the server did not answer." : `Not sent: ${wordsOf(response.reason)}.`);
     }
   }
 
