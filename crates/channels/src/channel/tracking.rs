@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::pin::pin;
 
-use wingbeat_phoenix::{IntoPayload, Outgoing};
+use wingbeat_phoenix::{IntoPayload, Outgoing, Topic};
 
 use super::after_reply::{AfterReply, JoinStep};
 use super::task::is_dismissed;
@@ -15,6 +15,7 @@ use crate::presence::{
     PublishWhen, TrackError, Tracked,
 };
 use crate::reason::Reason;
+use crate::socket::Client;
 use crate::worker::post;
 
 /// Presence: which users are in this topic.
@@ -271,17 +272,29 @@ impl<C: Channel> Context<C> {
         found.next().ok_or(TrackError::NotTracked { topic: self.topic.clone(), key })
     }
 
-    /// Ends the presences of a channel that ends. If the client has only lost its connection, they linger first.
+    /// Ends the presences of a channel that ends. If the client may come back, they linger first.
     pub(super) fn end_tracked(&mut self, reason: &Reason) {
         let Some(rare) = &mut self.rare else { return };
-        let may_come_back = matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate | Reason::Draining)
-            && !self.client.is_logged_out()
-            && self.client.removal(Some(&self.topic)).is_none();
+        let may_come_back = self.client.may_come_back(&self.topic, reason);
         for tracked in std::mem::take(&mut rare.tracked) {
             if may_come_back {
                 tracked.linger();
             }
         }
+    }
+}
+
+impl Client {
+    /// Whether the presences of a channel linger that ends for this `reason`.
+    pub(crate) fn may_come_back(&self, topic: &Topic, reason: &Reason) -> bool {
+        let is_routine = match reason {
+            Reason::Closed | Reason::Inactive | Reason::Duplicate | Reason::Draining => !self.is_logged_out(),
+            // A stream of server-sent events can renew its token only by reconnecting. `is_logged_out` says nothing
+            // here, because it also holds after the expiry of a socket.
+            Reason::Expired => self.is_sse(),
+            _ => false,
+        };
+        is_routine && self.removal(Some(topic)).is_none()
     }
 }
 

@@ -29,6 +29,10 @@ impl Lingering {
         self.by_key.contains_key(key)
     }
 
+    pub(super) fn has_owner(&self, key: &str, owner: u64) -> bool {
+        self.by_key.get(key).is_some_and(|kept| kept.iter().any(|(_, other)| *other == owner))
+    }
+
     pub(super) fn count(&self, key: &str) -> usize {
         self.by_key.get(key).map_or(0, Vec::len)
     }

@@ -57,6 +57,8 @@ pub struct PresenceOptions {
     /// one with the same key. If the user reconnects to another node, clients get a join for the new presence and a
     /// leave for the old one, and the key stays in the list. When a node shuts down, the other nodes keep its presences
     /// for this time. Default: zero, so a presence ends with its connection.
+    ///
+    /// The presences of a stream of server-sent events also linger when its token expires.
     pub linger: Duration,
     /// The longest meta, in bytes of JSON. Default: 4 KiB. Other nodes do not see a meta larger than
     /// [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes); the server logs an error.

@@ -194,6 +194,10 @@ impl PresenceService {
         self.hasher.hash_one(channel) | 1 << 63
     }
 
+    fn new_owner(&self) -> u64 {
+        self.owners.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. If a `channel` tracks the key, the join is
     /// published after the channel's current callback.
     pub(crate) fn track(
@@ -208,7 +212,7 @@ impl PresenceService {
         let object = checked_meta(&key, meta, &rule)?;
         let (owner, when) = match channel {
             Some(channel) => (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker())),
-            None => (self.owners.fetch_add(1, Ordering::Relaxed) + 1, PublishWhen::Now),
+            None => (self.new_owner(), PublishWhen::Now),
         };
         let (key, phx_ref) = self.change(&topic, when, |shard, moment| {
             let tracking = NewPresence { topic: &topic, key, object, owner };
@@ -255,6 +259,13 @@ impl PresenceService {
     pub(crate) fn untrack_channel(self: &Arc<Self>, topic: &Topic, channel: MemberId) {
         let (owner, when) = (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker()));
         self.change(topic, when, |shard, moment| shard.untrack_all(topic, owner, moment));
+    }
+
+    /// As [`untrack_channel`](Self::untrack_channel), but the presences linger first.
+    pub(crate) fn linger_channel(self: &Arc<Self>, topic: &Topic, channel: MemberId) {
+        let owner = self.owner_of(channel);
+        let when = PublishWhen::AfterCallback(channel.connection.worker());
+        self.change(topic, when, |shard, moment| shard.linger_all(topic, owner, self.new_owner(), moment));
     }
 
     pub(super) fn meta(&self, topic: &Topic, key: &PresenceKey, owner: u64) -> Option<Meta> {

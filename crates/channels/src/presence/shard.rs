@@ -204,12 +204,29 @@ impl PresenceShard {
         }
     }
 
-    /// Untracks all presences of `owner` in `topic`, with a linear search of the topic's presences.
+    /// Untracks all presences of `owner` in `topic`.
     pub(super) fn untrack_all(&mut self, topic: &Topic, owner: u64, moment: ShardContext<'_>) {
-        let owned = self.state.list(topic).filter(|(_, members)| members.iter().any(|member| member.owner == owner));
-        for key in owned.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+        for key in self.keys_of(topic, owner) {
             self.untrack(topic, owner, &key, false, moment);
         }
+    }
+
+    /// Lets all presences of `owner` in `topic` linger. They pass to `new_owner`, so that `owner` can no longer change
+    /// or end them.
+    pub(super) fn linger_all(&mut self, topic: &Topic, owner: u64, new_owner: u64, moment: ShardContext<'_>) {
+        for key in self.keys_of(topic, owner) {
+            self.state.hand_over(topic, &key, owner, new_owner);
+            self.untrack(topic, new_owner, &key, true, moment);
+        }
+    }
+
+    /// The keys that `owner` tracks in `topic`, found by a linear search of the topic's presences. Leaves out those
+    /// that linger already, because only their time or a new presence may end them.
+    fn keys_of(&self, topic: &Topic, owner: u64) -> Vec<PresenceKey> {
+        let owned = self.state.list(topic).filter(|(_, members)| members.iter().any(|member| member.owner == owner));
+        let active = self.active_topics.get(topic);
+        let lingers = |key: &PresenceKey| active.is_some_and(|active| active.lingering.has_owner(key, owner));
+        owned.map(|(key, _)| key.clone()).filter(|key| !lingers(key)).collect()
     }
 
     /// Applies changes from other nodes. Returns the topics that may have something to publish.
