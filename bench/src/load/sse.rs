@@ -18,8 +18,8 @@ use super::phoenix::{join, own_topic, payload, push_frame};
 use super::report::Report;
 use super::target::{BATCH, Target};
 
-/// The last bytes of each event.
-const EVENT_END: [u8; 3] = *b"}\n\n";
+/// The end of the data and the start of the id, which only events without a name have. So keep-alives do not count.
+const EVENT_END: [u8; 3] = *b"}\ni";
 /// The line that ends a chunked response (RFC 9112 §7.1).
 const LAST_CHUNK: &str = "0\r\n";
 /// The first byte of a Close frame.
@@ -152,12 +152,12 @@ impl EventStream {
         if self.reader.read_line(&mut line)? == 0 { Err(ErrorKind::UnexpectedEof.into()) } else { Ok(line) }
     }
 
-    /// Reads the next event that is not `phx_history`. Blocks.
+    /// Reads the next event that is neither `phx_history` nor a keep-alive. Blocks.
     fn event(&mut self) -> io::Result<Value> {
         loop {
             let Some(event) = self.line()?.strip_prefix("data:").map(serde_json::from_str::<Value>) else { continue };
             let event = event?;
-            if event["event"] != "phx_history" {
+            if event["event"] != "phx_history" && event["event"] != "phx_stream" {
                 return Ok(event);
             }
         }

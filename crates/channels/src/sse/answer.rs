@@ -1,20 +1,17 @@
 //! The responses. After any status but 200, an `EventSource` never reconnects (HTML Standard §9.2.3). So a client that
-//! should try again gets 200 and an empty stream.
-
-use std::io::Write as _;
+//! should try again gets 200 and a stream that ends after one named event.
 
 use bytes::Bytes;
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Method, StatusCode};
 use serde::Deserialize;
-use serde_json::json;
 use serde_json::value::RawValue;
-use wingbeat_base::random_u64;
+use serde_json::{Value, json};
 use wingbeat_phoenix::from_json;
 use wingbeat_transport::ResponseBody;
 
+use super::block;
 use super::event_id::EventId;
-use super::serializer::remove_line_breaks;
 use crate::over_http::cors::{JSON, Response, bare};
 
 /// The reasons with which the server or a room refuses a join that may succeed later (protocol.md, "Joining"). The text
@@ -41,8 +38,7 @@ const TEMPORARY: &[&str] = &[
 pub(super) struct StreamRefusal {
     /// The status with which a WebSocket would be refused.
     status: StatusCode,
-    /// The body of the response, in JSON. For a temporary refusal it may be any text, and becomes a comment in the
-    /// empty stream.
+    /// The body of the response, in JSON. For a temporary refusal it may be any text.
     body: Bytes,
     retry_after_ms: u64,
 }
@@ -87,20 +83,19 @@ impl StreamRefusal {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, body: "the connection has ended".into(), retry_after_ms: 0 }
     }
 
-    /// Builds the response: an error status for a permanent refusal, or an empty stream for a temporary one. `id` is
+    /// Builds the response: an error status for a permanent refusal, or a short stream for a temporary one. `id` is
     /// the last event id that the client has sent.
     pub(super) fn respond(self, id: &EventId) -> Response {
         if self.status != StatusCode::TOO_MANY_REQUESTS && !self.status.is_server_error() {
             return with_json(self.status, self.body);
         }
-        let mut body = [b": ", self.body.trim_ascii()].concat();
-        remove_line_breaks(&mut body);
-        body.push(b'\n');
-        write_retry(self.retry_after_ms.saturating_add(1000), 4000, &mut body);
+        let refusal: Value = serde_json::from_slice(&self.body)
+            .unwrap_or_else(|_| json!({ "reason": String::from_utf8_lossy(self.body.trim_ascii()) }));
+        let mut body = Vec::new();
+        let retry_ms = block::write_retry(self.retry_after_ms.saturating_add(1000), 4000, &mut body);
         // Repeat the last event id that the client has sent, or the client would lose it. By the HTML Standard, each
         // response begins with an empty event id, which the client adopts at the first empty line (§9.2.6).
-        id.write(&mut body);
-        body.push(b'\n');
+        block::write_stream_event(&json!({ "refusal": refusal, "retry_after_ms": retry_ms }), id, &mut body);
         events(ResponseBody::new(body).with_refusal(self.status))
     }
 }
@@ -110,12 +105,6 @@ impl From<http::Response<Bytes>> for StreamRefusal {
         let RetryDetails { retry_after_ms, .. } = serde_json::from_slice(refusal.body()).unwrap_or_default();
         Self { status: refusal.status(), body: refusal.into_body(), retry_after_ms: retry_after_ms.unwrap_or_default() }
     }
-}
-
-/// Writes the field `retry`: how long the client waits before it reconnects. The time is random, so that clients do not
-/// all reconnect at once.
-pub(super) fn write_retry(min_ms: u64, spread_ms: u64, output: &mut Vec<u8>) {
-    writeln!(output, "retry: {}", min_ms.saturating_add(random_u64() % spread_ms)).expect("a vector takes any bytes");
 }
 
 /// The response for a stream of events. Its header fields keep proxies from buffering or compressing the stream.

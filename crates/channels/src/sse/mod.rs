@@ -7,6 +7,7 @@
 //! `worker → OneLineJson → MemoryClient → Translator → SseStream → ResponseBody`
 
 mod answer;
+mod block;
 mod event_id;
 mod head;
 mod query;

@@ -47,9 +47,10 @@ impl SseQuery {
         let last = params.get("last").unwrap_or("0");
         let last = last.parse().map_err(|_| SseQueryError::Last(shorten(last).into()))?;
         // The header field `Last-Event-ID` has priority. A browser reconnects with the same URL, so the parameter
-        // `last_event_id` is then outdated.
+        // `last_event_id` is then outdated. npm `event-source-polyfill` adds `lastEventId` in place of the header.
         let header = request.head.headers.get("last-event-id").map(HeaderValue::as_bytes).filter(|id| !id.is_empty());
-        let id = EventId::read(header.or(params.get("last_event_id").map(str::as_bytes)).unwrap_or_default(), &topics);
+        let param = params.get("lastEventId").filter(|id| !id.is_empty()).or(params.get("last_event_id"));
+        let id = EventId::read(header.or(param.map(str::as_bytes)).unwrap_or_default(), &topics);
         Ok((params, Self { topics, id, last }))
     }
 

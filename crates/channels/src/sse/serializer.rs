@@ -125,7 +125,7 @@ fn write_payload(payload: &Payload, output: &mut Vec<u8>) {
 
 /// Turns CR and LF into spaces. Valid JSON has them only between its tokens (RFC 8259 §2, §7), so its value stays the
 /// same.
-pub(super) fn remove_line_breaks(json: &mut [u8]) {
+fn remove_line_breaks(json: &mut [u8]) {
     for byte in json {
         *byte = if matches!(*byte, b'\r' | b'\n') { b' ' } else { *byte };
     }

@@ -20,7 +20,7 @@ use super::answer::StreamRefusal;
 use super::translator::{AwaitedMessages, PIECE_BYTES, Translator};
 use crate::over_http::AcceptedHandler;
 
-/// How often a stream sends a heartbeat to its connection, and a comment to its client.
+/// How often a stream sends a heartbeat to its connection, and a keep-alive to its client.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
 const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
@@ -108,7 +108,7 @@ impl SseStream {
         if !self.translator.has_ended && self.heartbeat.as_mut().poll(cx).is_ready() {
             self.heartbeat.as_mut().reset(Instant::now() + HEARTBEAT_INTERVAL);
             self.send(HEARTBEAT);
-            self.translator.write_comment();
+            self.translator.write_keep_alive();
         }
         while self.translator.has_space() && self.poll_translate(cx).is_ready() {}
         match std::mem::take(&mut self.translator.output) {

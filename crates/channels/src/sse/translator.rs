@@ -5,13 +5,14 @@
 //! so keeps the id of the last message that it has received completely.
 
 use std::borrow::Cow;
-use std::io::{BufRead as _, Read as _, Write as _};
+use std::io::{BufRead as _, Read as _};
 
 use serde_json::json;
 use wingbeat_phoenix::{events, from_json};
 use wingbeat_websocket::{CloseCode, CloseFrame};
 
-use super::answer::{StreamRefusal, write_retry};
+use super::answer::StreamRefusal;
+use super::block;
 use super::event_id::{EventId, UNKNOWN};
 use super::head::{END_OF_HEAD, LineHead, LineKind};
 
@@ -24,8 +25,6 @@ pub(super) type Unscope = fn(&str) -> &str;
 pub(super) struct Translator {
     topics: Box<[StreamTopic]>,
     id: EventId,
-    /// Whether the current id still has to be written to the output.
-    has_new_id: bool,
     unscope: Unscope,
     /// The first bytes of a message's head, if the input has ended in the middle of the head.
     head: Vec<u8>,
@@ -70,9 +69,9 @@ pub(super) enum AwaitedMessages {
 impl Translator {
     pub(super) fn new(topics: Vec<Box<str>>, id: EventId, unscope: Unscope) -> Self {
         let topics = topics.into_iter().map(|name| StreamTopic { name, stage: StreamJoinStage::Sent }).collect();
-        let (head, mut output, answers) = (Vec::new(), Vec::new(), Vec::new());
-        write_retry(500, 2000, &mut output);
-        Self { topics, id, has_new_id: true, unscope, head, current: None, output, answers, has_ended: false }
+        let mut output = Vec::new();
+        block::write_retry(500, 2000, &mut output);
+        Self { topics, id, unscope, head: Vec::new(), current: None, output, answers: Vec::new(), has_ended: false }
     }
 
     /// Inspects a complete message before the HTTP response begins, and returns what the stream still has to wait for.
@@ -118,8 +117,8 @@ impl Translator {
     /// Translates the next bytes of the messages, which may end anywhere. Returns how many of them it has used.
     pub(super) fn handle_input(&mut self, input: &[u8]) -> usize {
         // Reserve enough output for most events, so that they need only one allocation.
-        let expected = self.output.len() + input.len() * 3 / 2 + 32 * self.topics.len();
-        self.output.reserve_exact(expected.min(PIECE_BYTES + 1).saturating_sub(self.output.len()));
+        let expected = (self.output.len() + input.len() * 3 / 2).min(PIECE_BYTES) + 48 * self.topics.len();
+        self.output.reserve_exact(expected.saturating_sub(self.output.len()));
         let mut rest = input;
         while !rest.is_empty() && self.has_space() {
             match self.current {
@@ -139,19 +138,17 @@ impl Translator {
         if !routine.contains(&close.code()) && !self.has_ended && self.current.is_none() {
             let reason = if close.reason().is_empty() { "disconnected" } else { close.reason() };
             let payload = json!({ "code": u16::from(close.code()), "reason": reason });
-            self.begin_event(r#""phoenix""#);
-            write!(self.output, ",\"event\":\"phx_close\",\"payload\":{payload}}}\n\n")
-                .expect("a vector takes any bytes");
+            block::write_socket_data(events::CLOSE, &payload, &mut self.output);
+            block::end(&self.id, &mut self.output);
         }
         self.has_ended = true;
     }
 
-    /// Writes a comment, so that proxies keep a quiet stream open. Does nothing in the middle of an event, where the
-    /// stream is not quiet.
-    pub(super) fn write_comment(&mut self) {
+    /// Writes an event that only has the current id, so that proxies and the client keep a quiet stream open. Does
+    /// nothing in the middle of an event, where the stream is not quiet.
+    pub(super) fn write_keep_alive(&mut self) {
         if self.current.is_none() {
-            self.write_id();
-            self.output.extend_from_slice(b":\n\n");
+            block::write_stream_event(&"{}", &self.id, &mut self.output);
         }
     }
 
@@ -173,21 +170,21 @@ impl Translator {
     fn handle_head(&mut self, LineHead { kind, detail, topic }: LineHead<'_>) {
         let (name, topic) = self.find(topic);
         match (kind, topic) {
-            (LineKind::Event, Some(topic)) if !detail.is_empty() => self.move_to(topic, detail),
+            (LineKind::Event, Some(topic)) if !detail.is_empty() => _ = self.id.set(topic, detail),
             (LineKind::Start | LineKind::History, Some(topic)) if !detail.is_empty() => {
                 self.topics[topic].stage = StreamJoinStage::Placed;
-                self.move_to(topic, detail);
+                self.id.set(topic, detail);
             }
             // The HTTP response began before this join was accepted, so the event id has no position for the topic. Set
             // the position to `UNKNOWN`: if the stream breaks before `phx_history`, the client then gets a gap when it
             // reconnects.
-            (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => self.move_to(topic, UNKNOWN),
+            (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => _ = self.id.set(topic, UNKNOWN),
             (LineKind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
             (LineKind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
             _ => {}
         }
         if kind.is_shown() {
-            self.begin_event(&name);
+            block::begin(&name, &mut self.output);
         }
     }
 
@@ -201,7 +198,7 @@ impl Translator {
         let space = PIECE_BYTES - self.output.len();
         input.take(space as u64).read_until(b'\n', &mut self.output).expect("memory does not fail");
         if self.output.ends_with(b"\n") {
-            self.output.push(b'\n');
+            block::end(&self.id, &mut self.output);
             (self.current, self.has_ended) = (None, matches!(kind, LineKind::Last | LineKind::Refused));
         }
     }
@@ -209,14 +206,14 @@ impl Translator {
     /// Sets the position of all topics with history in the event id to `at`, which comes from the reply to a heartbeat.
     /// Without this update, a client of a quiet topic would keep an old position, and get a gap when it reconnects.
     fn handle_position(&mut self, at: &str) {
+        let mut has_moved = false;
         for topic in 0..self.topics.len() {
             if self.topics[topic].stage == StreamJoinStage::Placed && self.id.position(topic) != Some(UNKNOWN) {
-                self.move_to(topic, at);
+                has_moved |= self.id.set(topic, at);
             }
         }
-        if self.has_new_id {
-            self.write_id();
-            self.output.push(b'\n');
+        if has_moved {
+            self.write_keep_alive();
         }
     }
 
@@ -230,24 +227,6 @@ impl Translator {
         let name = (self.unscope)(&scoped);
         let json = if name.len() == scoped.len() { topic.into() } else { json!(name).to_string().into() };
         (json, self.topics.iter().position(|topic| *topic.name == *name))
-    }
-
-    fn move_to(&mut self, topic: usize, position: &str) {
-        self.has_new_id |= self.id.set(topic, position);
-    }
-
-    /// Writes the start of an event: the id if it has changed, and the `data` line up to the topic. `topic` is a JSON
-    /// string.
-    fn begin_event(&mut self, topic: &str) {
-        self.write_id();
-        self.output.extend_from_slice(br#"data: {"topic":"#);
-        self.output.extend_from_slice(topic.as_bytes());
-    }
-
-    fn write_id(&mut self) {
-        if std::mem::take(&mut self.has_new_id) {
-            self.id.write(&mut self.output);
-        }
     }
 }
 
@@ -277,8 +256,8 @@ mod tests {
         line(&Outgoing::Broadcast { topic, event, payload: &Payload::json(payload).unwrap() }, position)
     }
 
-    /// Translates `lines` in pieces of `size` bytes, and calls `write_comment` after each piece. Returns the events,
-    /// without the first line `retry` and the comments, and the answers to the server.
+    /// Translates `lines` in pieces of `size` bytes, and calls `write_keep_alive` after each piece. Returns the events,
+    /// without the first line `retry` and the keep-alives, and the answers to the server.
     fn translate(lines: &[Vec<u8>], size: usize) -> (String, Vec<String>) {
         let topics = vec![Box::from("a")];
         let id = EventId::read(b"", &topics);
@@ -289,12 +268,12 @@ mod tests {
             while !piece.is_empty() {
                 piece = &piece[translator.handle_input(piece)..];
                 assert!(translator.output.len() < PIECE_BYTES + 100);
-                translator.write_comment();
+                translator.write_keep_alive();
                 output.append(&mut translator.output);
             }
         }
         let output = String::from_utf8(output).unwrap();
-        (output.split_inclusive("\n\n").filter(|block| *block != ":\n\n").collect(), translator.answers)
+        (output.split_inclusive("\n\n").filter(|block| !block.contains("\nevent: ")).collect(), translator.answers)
     }
 
     #[test]
@@ -329,9 +308,9 @@ mod tests {
             event("a", events::EXPIRING, &json!({}), &Value::Null),
             event("tenant/\"\tb", "e", &json!({}), &Value::Null),
         ];
-        let data =
-            |topic, payload| format!("data: {{\"topic\":\"{topic}\",\"event\":\"e\",\"payload\":{payload}}}\n\n");
-        let expected = format!("id: 296230c0@1.2.3\n{}{}", data("a", large), data("\\\"\\tb", json!({})));
+        let data = |topic, payload| format!("data: {{\"topic\":\"{topic}\",\"event\":\"e\",\"payload\":{payload}}}\n");
+        let id = "id: 296230c0@1.2.3\n\n";
+        let expected = format!("{}{id}{}{id}", data("a", large), data("\\\"\\tb", json!({})));
         for size in (1..40).chain([1000, PIECE_BYTES, 100_000]) {
             assert!(translate(&lines, size).0 == expected, "in pieces of {size}");
         }

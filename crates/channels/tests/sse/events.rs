@@ -88,7 +88,7 @@ fn no_topic_event_or_payload_can_forge_a_field() {
 }
 
 #[test]
-fn a_quiet_stream_gets_a_comment_and_the_newest_position_and_outlasts_the_timeout_of_its_mount() {
+fn a_quiet_stream_gets_keep_alives_and_the_newest_position_and_outlasts_the_timeout_of_its_mount() {
     let site = Site::start();
     let clock = Clock::pause(site.running.workers());
     let mut reader = site.follow("topic=log:quiet&topic=news");
@@ -97,7 +97,9 @@ fn a_quiet_stream_gets_a_comment_and_the_newest_position_and_outlasts_the_timeou
     clock.advance(Duration::from_secs(91));
     site.say("news", 2);
     let got = reader.next();
-    assert_eq!((got.payload, reader.parser.comments.len()), (json!({ "n": 2 }), 6));
+    // There are six keep-alives, and the new position follows the first one.
+    assert_eq!((got.payload, reader.parser.named.len()), (json!({ "n": 2 }), 7));
+    assert_eq!(reader.parser.named[1].id, got.id);
     assert!(got.id != before && got.id.ends_with("@none"), "{}", got.id);
 }
 
@@ -114,5 +116,30 @@ fn a_client_that_goes_away_ends_its_channels_and_its_presence_at_once() {
         drop(bob);
         assert_eq!(site.noted(), "hall closed", "{way:?}");
         while !ann.until("presence_diff").payload["leaves"]["bob"].is_object() {}
+    }
+}
+
+#[test]
+fn a_user_whose_token_expires_stays_listed_for_the_linger_time() {
+    // In the second topic, `terminate` waits, so the channel outlives its token.
+    for topic in ["lounge:1", "lounge:tidy"] {
+        let site = Site::start();
+        let clock = Clock::pause(site.running.workers());
+        let mut ann = site.open(&format!("topic={topic}&name=ann"));
+        ann.until("presence_state");
+        let expiring = ["bob", "cy"].map(|name| site.follow(&format!("topic={topic}&name={name}&expires")));
+        clock.advance(Duration::from_secs(41));
+        for mut reader in expiring {
+            assert_eq!(reader.until("phx_close").payload["reason"], "token_expired");
+        }
+        clock.advance(Duration::from_secs(2));
+        assert_eq!(site.handle.presence_count(topic).metas, 3, "{topic}");
+        let mut bob = site.open(&format!("topic={topic}&name=bob"));
+        bob.until("presence_state");
+        clock.advance(Duration::from_secs(3));
+        assert_eq!(site.handle.presence_count(topic).metas, 2, "{topic}");
+        let mut leaves = std::iter::repeat_with(|| ann.until("presence_diff").payload["leaves"].take());
+        let first = leaves.find(|leaves| *leaves != json!({})).unwrap();
+        assert!(first["cy"].is_object() && first["bob"].is_null(), "{topic}: {first}");
     }
 }

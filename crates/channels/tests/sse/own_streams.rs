@@ -28,7 +28,7 @@ impl<F: FnMut(&mut Context<'_>) -> Poll<Option<String>> + Unpin> http_body::Body
     type Error = Infallible;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let event = |name| format!("data: {}\n\n", json!({ "topic": "t", "event": name, "payload": {} }));
+        let event = |name| format!("data: {}\nid:\n\n", json!({ "topic": "t", "event": name, "payload": {} }));
         (self.0)(cx).map(|name| name.map(|name| Ok(Frame::data(event(name).into()))))
     }
 }

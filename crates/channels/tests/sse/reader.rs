@@ -19,17 +19,20 @@ pub(crate) struct Event {
     pub(crate) id: String,
 }
 
-/// Interprets a stream as in the HTML Standard §9.2.6.
+/// Interprets a stream as in the HTML Standard §9.2.6, and checks the shape of each block.
 #[derive(Default)]
 pub(crate) struct Parser {
     line: Vec<u8>,
     is_after_cr: bool,
+    /// The names of the fields of the current block, without `retry`.
+    fields: Vec<String>,
     data: String,
     id_buffer: String,
     /// What a browser would send as `Last-Event-ID`.
     pub(crate) last_id: String,
     pub(crate) retry_ms: Option<u64>,
-    pub(crate) comments: Vec<String>,
+    /// The events with the name `phx_stream`, which `onmessage` does not get.
+    pub(crate) named: Vec<Event>,
     pub(crate) events: VecDeque<Event>,
 }
 
@@ -54,8 +57,11 @@ impl Parser {
         }
         let (field, value) = line.split_once(':').unwrap_or((line, ""));
         let value = value.strip_prefix(' ').unwrap_or(value);
+        if field != "retry" {
+            self.fields.push(field.into());
+        }
         match field {
-            "" => self.comments.push(value.into()),
+            "event" => assert_eq!(value, "phx_stream"),
             "data" => self.data.extend([value, "\n"]),
             "id" if !value.contains('\0') => self.id_buffer = value.into(),
             "retry" => self.retry_ms = Some(value.parse().expect("a number")),
@@ -65,11 +71,14 @@ impl Parser {
 
     fn dispatch(&mut self) {
         self.last_id.clone_from(&self.id_buffer);
-        if !self.data.is_empty() {
-            let mut data: Value = serde_json::from_str(&std::mem::take(&mut self.data)).expect("JSON");
-            assert_eq!(data.as_object().expect("an object").len(), 3, "{data}");
-            let [topic, event] = ["topic", "event"].map(|name| data[name].as_str().expect(name).to_owned());
-            self.events.push_back(Event { topic, event, payload: data["payload"].take(), id: self.last_id.clone() });
+        let mut data: Value = serde_json::from_str(&std::mem::take(&mut self.data)).expect("JSON");
+        assert_eq!(data.as_object().expect("an object").len(), 3, "{data}");
+        let [topic, event] = ["topic", "event"].map(|name| data[name].as_str().expect(name).to_owned());
+        let event = Event { topic, event, payload: data["payload"].take(), id: self.last_id.clone() };
+        match (&*std::mem::take(&mut self.fields).join(" "), &*event.topic, &*event.event) {
+            ("data id", ..) => self.events.push_back(event),
+            ("data event id", "phoenix", "phx_stream") => self.named.push(event),
+            other => panic!("expected the data first and the id last, got {other:?}"),
         }
     }
 }
@@ -167,7 +176,10 @@ impl Reader {
         assert_eq!((self.status, self.headers["content-type"].as_bytes()), (200, &b"text/event-stream"[..]));
         assert_eq!(self.rest(), [""; 0]);
         assert!(self.parser.retry_ms >= Some(1000));
-        self.parser.comments.concat()
+        let [Event { payload, .. }] = &self.parser.named[..] else { panic!("expected one named event") };
+        assert_eq!(payload["retry_after_ms"].as_u64(), self.parser.retry_ms);
+        assert!(payload["refusal"].is_object(), "{payload}");
+        payload["refusal"].to_string()
     }
 }
 

@@ -96,6 +96,15 @@ fn the_header_field_wins_over_the_parameter() {
 }
 
 #[test]
+fn the_parameter_of_the_polyfill_wins_over_the_one_in_its_first_url() {
+    let site = Site::start();
+    let id = site.follow("topic=log:a").parser.last_id;
+    assert_eq!(states(site.open(&format!("topic=log:a&last_event_id=17&lastEventId={id}"))), ["recovered"]);
+    assert_eq!(states(site.open(&format!("topic=log:a&last_event_id={id}&lastEventId="))), ["recovered"]);
+    assert_eq!(states(resume(&site, "topic=log:a&lastEventId=17", &id)), ["recovered"]);
+}
+
+#[test]
 fn a_long_replay_does_not_keep_the_next_topic_from_joining() {
     let site = Site::start();
     let id = site.follow("topic=log:a&topic=log:b").parser.last_id;

@@ -16,6 +16,7 @@ use wingbeat_transport::{Listener, TlsConfig};
 use crate::reader::{Reader, get};
 
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+const LINGER: Duration = Duration::from_secs(5);
 
 /// How a client reaches the server.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -67,6 +68,7 @@ impl Site {
             .socket_with::<User>("/socket", setup.options)
             .with_history("log:*", History::new().with_max_messages(1000))
             .with_presence("hall", PresenceOptions::new().with_window(Duration::ZERO))
+            .with_presence("lounge:*", PresenceOptions::new().with_window(Duration::ZERO).with_linger(LINGER))
             .with_api(ApiOptions::new().with_key("k".repeat(32)));
         if let Some(broker) = setup.broker {
             endpoint = endpoint.with_adapter(broker);
@@ -182,7 +184,7 @@ impl Channel for Member {
         }
         refuse(topic.subtopic())?;
         match topic.as_str() {
-            "hall" => drop(cx.join_presence(cx.socket().name.clone(), json!({})).await?),
+            "hall" | "lounge:1" | "lounge:tidy" => drop(cx.join_presence(cx.socket().name.clone(), json!({})).await?),
             "me" => cx.push("you", json!({ "name": cx.socket().name })),
             "brief" => cx.expire_in(Duration::from_secs(1)),
             "crashing" | "stopping" => cx.set_timeout(Duration::from_secs(1)),
@@ -200,6 +202,9 @@ impl Channel for Member {
     }
 
     async fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) {
+        if cx.topic().as_str() == "lounge:tidy" && reason == Reason::Expired {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+        }
         let _ = cx.state().note.send(format!("{} {reason}", cx.topic().as_str()));
     }
 }
