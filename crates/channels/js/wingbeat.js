@@ -16,7 +16,9 @@ export { Serializer, SerializerV1 } from "./wingbeat/serializer.js";
 export { LongPoll } from "./wingbeat/longpoll.js";
 export { Channel } from "./wingbeat/channel.js";
 export { Socket } from "./wingbeat/socket.js";
+export { follow } from "./wingbeat/follow.js";
 
 /** @typedef {import("./wingbeat/channel.js").Topic} Topic */
 /** @typedef {import("./wingbeat/push.js").ClientError} ClientError */
 /** @typedef {import("./wingbeat/socket.js").SocketOptions} SocketOptions */
+/** @typedef {import("./wingbeat/follow.js").StreamEvent} StreamEvent */

@@ -1,0 +1,137 @@
+// `follow`, with a mock server and clock.
+
+import assert from "node:assert/strict";
+import { beforeEach, mock, test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
+import { follow } from "../wingbeat.js";
+
+beforeEach(() => {
+  mock.timers.reset();
+  mock.timers.enable({ apis: ["setTimeout", "Date"] });
+});
+
+/** @param {string} text */
+const said = (text) => `data: {"topic":"a","event":"said","payload":{"text":"${text}"}}\n`;
+const KEEP_ALIVE = 'data: {"topic":"phoenix","event":"phx_stream","payload":{}}\nevent: phx_stream\n';
+
+/** @param {number} ms */
+async function pass(ms) {
+  mock.timers.tick(ms);
+  await settle();
+}
+
+/** A client and its server. The streams ignore an abort, like those that a browser has dropped without an error. */
+class Run {
+  /** @type {string[]} */ urls = [];
+  /** @type {string[]} */ texts = [];
+  /** @type {(string | number)[]} */ errors = [];
+  /** @type {ReadableStreamDefaultController | undefined} */ stream;
+  /** @type {AbortSignal | null | undefined} */ signal;
+  status = 200;
+  token = async () => `t${this.urls.length}`;
+  stop = () => {};
+
+  async start() {
+    globalThis.fetch = async (url, { signal } = {}) => {
+      signal?.throwIfAborted();
+      this.signal = signal;
+      this.urls.push(`${url}`);
+      const body = new ReadableStream({ start: (stream) => Object.assign(this, { stream }) });
+      return new Response(body, { status: this.status });
+    };
+    this.stop = follow(
+      "/sse?topic=a",
+      () => this.token(),
+      ({ payload }) => (payload.text === "stop" ? this.stop() : this.texts.push(payload.text)),
+      { onError: ({ status, message }) => this.errors.push(status ?? message) },
+    );
+    await settle();
+    return this;
+  }
+
+  /** @param {(string | Buffer)[]} pieces */
+  send(...pieces) {
+    for (const piece of pieces) this.stream?.enqueue(Buffer.from(piece));
+    return settle();
+  }
+
+  end() {
+    this.stream?.close();
+    return settle();
+  }
+}
+
+test("after a cut at any byte, the next request has the id of the last whole event and a fresh token", async () => {
+  const bytes = Buffer.from(`${said("é\u2028")}id: 2\n\n`);
+  for (let length = 0; length <= bytes.length; length += 1) {
+    const run = await new Run().start();
+    await run.send(`${KEEP_ALIVE}id: 1\n\n`, ...Array.from(bytes.subarray(0, length), (byte) => Buffer.of(byte)));
+    await run.end();
+    await pass(5000);
+    await run.send(`${said("next")}id: 3\n\n`);
+    const isWhole = length === bytes.length;
+    assert.deepEqual(run.texts, isWhole ? ["é\u2028", "next"] : ["next"]);
+    assert.deepEqual(run.urls, ["/sse?topic=a&token=t0", `/sse?topic=a&last_event_id=${isWhole ? 2 : 1}&token=t1`]);
+    run.stop();
+  }
+});
+
+test("a silent stream is replaced, and its late events are dropped", async () => {
+  const run = await new Run().start();
+  await pass(35_000);
+  assert.ok(run.signal?.aborted);
+  await run.send(`${said("late")}id: 1\n\n`);
+  await pass(5000);
+  assert.deepEqual(run.errors, ["expected input within 35000 ms, got none"]);
+  assert.deepEqual([run.texts, run.urls[1]], [[], "/sse?topic=a&token=t1"]);
+});
+
+test("a slow event and the comments of an older server are no silence", async () => {
+  const run = await new Run().start();
+  for (const piece of [":\n\n", "id: 1\n\n", ...said("slow"), "\n"]) {
+    await pass(34_000);
+    await run.send(piece);
+  }
+  assert.deepEqual([run.texts, run.errors], [["slow"], []]);
+  await run.end();
+  await pass(5000);
+  assert.match(`${run.urls[1]}`, /last_event_id=1&/);
+});
+
+test("it waits as long as the server asks, but at most an hour", async () => {
+  for (const asked of [700, 60_000, 2 ** 40]) {
+    const run = await new Run().start();
+    await run.send(`retry: ${asked}\n${KEEP_ALIVE}id:\n\n`);
+    await run.end();
+    await pass(Math.min(asked, 3_600_000) - 1);
+    assert.equal(run.urls.length, 1);
+    await pass(1);
+    assert.equal(run.urls.length, 2);
+    run.stop();
+  }
+});
+
+test("it tries again after a refusal, and after a token that fails or never comes", async () => {
+  const run = await Object.assign(new Run(), { status: 403 }).start();
+  run.token = () => Promise.reject(new Error("offline"));
+  await pass(5000);
+  run.token = () => new Promise(() => {});
+  await pass(5000);
+  await pass(40_000);
+  await pass(1000);
+  Object.assign(run, { status: 200, token: () => undefined });
+  await pass(5000);
+  assert.deepEqual(run.errors, [403, "offline", "expected input within 35000 ms, got none"]);
+  assert.equal(run.urls[1], "/sse?topic=a&");
+});
+
+test("nothing happens after a stop, within an event or between two requests", async () => {
+  for (const isOpen of [true, false]) {
+    const run = await new Run().start();
+    if (isOpen) await run.send(`${said("stop")}id: 1\n\n${said("late")}id: 2\n\n`);
+    else await run.end().then(run.stop);
+    for (const ms of [35_000, 5000]) await pass(ms);
+    assert.deepEqual([run.texts, run.urls.length, run.errors.length], [[], 1, isOpen ? 0 : 1]);
+    assert.ok(run.signal?.aborted);
+  }
+});
