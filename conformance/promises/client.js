@@ -23,14 +23,15 @@ export class Client {
     this.name = `${nameOf(path)} #${number}`;
   }
 
-  /** @param {{ separatesTopics?: boolean }} scenario */
-  async start({ separatesTopics }) {
+  /** @param {{ separatesTopics?: boolean, isForStreams?: boolean }} scenario */
+  async start({ separatesTopics, isForStreams }) {
     const { type, transport } = this.path;
     this.link = await FaultyProxy.start(() => this.node.address);
     this.driver = await type.start({
       address: this.link.address,
       transport: transport.name,
       separatesTopics,
+      checksTokens: isForStreams,
       report: (report) => this.#handle(report),
     });
     return this;

@@ -2,10 +2,11 @@
 
 import { ALL_BROKERS } from "../kit/brokers.js";
 import { client } from "../kit/clients.js";
-import { withEventSource } from "./drivers/event-source.js";
 import { inNode } from "./drivers/node.js";
 import { inPage } from "./drivers/page.js";
 import { inRust } from "./drivers/rust.js";
+import { withStreams } from "./drivers/streams/driver.js";
+import { nodeHost, pageHost, pythonHost } from "./drivers/streams/hosts.js";
 
 /** @typedef {import("./drivers/script.js").Driver} Driver */
 /** @typedef {import("./drivers/script.js").Options} Options */
@@ -25,6 +26,7 @@ import { inRust } from "./drivers/rust.js";
  * @property {string[]} [transports] their names; by default, those that can push
  * @property {Record<string, string>} [misses] the known defects of a foreign client, each with its reason
  * @property {boolean} [isInBrowser] a page is costly, so it takes part only if the scenario asks for it
+ * @property {boolean} [isOnlyInFullPlan] leaves it out of the selection
  */
 
 /** @typedef {{ transport: Transport, type: ClientType }} Path */
@@ -41,6 +43,9 @@ export const TRANSPORTS = [
 const slowRequests = "it aborts each request after 20 s, even if bytes still flow";
 const repeatedPolls = "it does not confirm what it has received, so a poll that the browser repeats loses broadcasts";
 
+/** @param {string} name @param {import("./drivers/streams/hosts.js").Host} host @returns {ClientType} */
+const streamClient = (name, host) => ({ name, start: withStreams(name, host), transports: [STREAM] });
+
 /** @type {ClientType[]} */
 export const CLIENTS = [
   { name: "wingbeat", start: inNode("wingbeat") },
@@ -53,8 +58,15 @@ export const CLIENTS = [
   { name: "Rust", start: inRust },
   { name: "wingbeat in Chromium", start: inPage(), isInBrowser: true },
   { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { repeatedPolls, slowRequests } },
-  // Its clients share one page, so it takes part in each scenario.
-  { name: "EventSource", start: withEventSource, transports: [STREAM] },
+  // The clients of one host share a page or a process, so they take part in each scenario.
+  streamClient("follow", pageHost),
+  streamClient("EventSource", pageHost),
+  streamClient("@microsoft/fetch-event-source", pageHost),
+  streamClient("eventsource 4", nodeHost),
+  { ...streamClient("eventsource 5", nodeHost), isOnlyInFullPlan: true },
+  { ...streamClient("event-source-polyfill", pageHost), isOnlyInFullPlan: true },
+  { ...streamClient("httpx-sse", pythonHost), isOnlyInFullPlan: true },
+  { ...streamClient("requests", pythonHost), isOnlyInFullPlan: true },
 ];
 
 /** The brokers of the kit. With `none`, there is a single node. */

@@ -6,6 +6,7 @@ import { LINK_FAULTS } from "./scenarios/links.js";
 import { NODE_FAULTS } from "./scenarios/nodes.js";
 import { ORDER } from "./scenarios/order.js";
 import { PUSHES } from "./scenarios/pushes.js";
+import { STREAM_FAULTS } from "./scenarios/streams.js";
 
 /** @typedef {{ history?: number, room?: number }} Crowd the number of busy topics, with more clients in each */
 
@@ -22,6 +23,7 @@ import { PUSHES } from "./scenarios/pushes.js";
  * @property {boolean} [hasBrowser] adds the clients in Chromium
  * @property {boolean} [separatesTopics] gives each topic its own stream of server-sent events, because the plain topic must
  *   go on while a room has stopped
+ * @property {boolean} [isForStreams] leaves out the other transports, and makes the server check the tokens of the streams
  * @property {string[]} [exposes] the known defects of foreign clients that would fail it
  * @property {Crowd} [crowd]
  * @property {Crowd[]} [largeCrowds] each has a run of its own in the full plan
@@ -39,7 +41,7 @@ import { PUSHES } from "./scenarios/pushes.js";
  */
 
 /** @type {Scenario[]} */
-export const SCENARIOS = [...LINK_FAULTS, ...ORDER, ...NODE_FAULTS, ...BROKER_FAULTS, ...PUSHES];
+export const SCENARIOS = [...LINK_FAULTS, ...STREAM_FAULTS, ...ORDER, ...NODE_FAULTS, ...BROKER_FAULTS, ...PUSHES];
 
 /**
  * Returns the runs, the longest first.
@@ -58,7 +60,7 @@ export function plan({ isFull = false, brokers } = {}) {
         ...large.map((crowd) => ({ crowd, isLarge: true })),
       ];
       return chosen.flatMap((broker) =>
-        sizes.map((size) => ({ scenario, broker, isFull, ...pathsOf(scenario), ...size })),
+        sizes.map((size) => ({ scenario, broker, isFull, ...pathsOf(scenario, isFull), ...size })),
       );
     });
 }
@@ -70,9 +72,11 @@ function canRun({ needs }, broker) {
   return needs !== "no broker" && !(needs === "a broker with files" && broker === "redis");
 }
 
-/** @param {Scenario} scenario */
-function pathsOf({ hasBrowser, exposes = [] }) {
-  const all = PATHS.filter((path) => hasBrowser || !path.type.isInBrowser).map((path) => {
+/** @param {Scenario} scenario @param {boolean} isFull */
+function pathsOf({ hasBrowser, isForStreams, exposes = [] }, isFull) {
+  const takesPart = (/** @type {import("./paths.js").Path} */ { type, transport }) =>
+    (hasBrowser || !type.isInBrowser) && (isFull || !type.isOnlyInFullPlan) && !(isForStreams && transport.canPush);
+  const all = PATHS.filter(takesPart).map((path) => {
     const defect = exposes.find((name) => path.transport.misses.includes(name) && path.type.misses?.[name]);
     return { path, reason: defect && path.type.misses?.[defect] };
   });

@@ -25,16 +25,19 @@ test("the selection has a scenario for each row of the guide's first table, and 
   assert.deepEqual(new Set(plan().map(({ scenario }) => scenario.row)), new Set([...rows, PUSHES]));
 });
 
-test("the selection has each pair of a transport, a client and a broker", () => {
-  const runs = plan().flatMap(({ broker, paths }) => paths.map(({ transport, type }) => [transport, type, broker]));
-  const withBrokers = [...TRANSPORTS, ...CLIENTS].flatMap((first) => BROKERS.map((broker) => [first, broker]));
-  for (const pair of [...PATHS.map(({ transport, type }) => [transport, type]), ...withBrokers]) {
-    assert.ok(
-      runs.some((run) => pair.every((value) => run.includes(value))),
-      `no run has ${pair[0].name} with ${pair[1].name}`,
-    );
-  }
-});
+for (const isFull of [false, true]) {
+  test(`the ${isFull ? "full plan" : "selection"} has each pair of a transport, one of its clients and a broker`, () => {
+    const runs = plan({ isFull }).flatMap(({ broker, paths }) => paths.map(({ transport, type }) => [transport, type, broker]));
+    const withBrokers = [...TRANSPORTS, ...CLIENTS].flatMap((first) => BROKERS.map((broker) => [first, broker]));
+    for (const pair of [...PATHS.map(({ transport, type }) => [transport, type]), ...withBrokers]) {
+      assert.equal(
+        runs.some((run) => pair.every((value) => run.includes(value))),
+        isFull || !pair.some(({ isOnlyInFullPlan }) => isOnlyInFullPlan),
+        `whether a run has ${pair[0].name} with ${pair[1].name}`,
+      );
+    }
+  });
+}
 
 test("the selection has each scenario, and the full plan has it on each broker that it can use", () => {
   const [selection, full] = [plan(), plan({ isFull: true })];

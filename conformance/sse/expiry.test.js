@@ -1,8 +1,9 @@
-// An `EventSource` repeats its URL, and so the token in it. The function of the guide must get past an expired one.
+// A stream ends when its token expires. `follow` opens the next one.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { follow } from "../../crates/channels/js/wingbeat.js";
 import { eventually, limit } from "../kit/wait.js";
 import { api, now, serve, sign } from "../standalone/server.js";
 import { inChromium } from "./readers.js";
@@ -29,4 +30,16 @@ test("after its token has expired, a page continues with a new one, and misses n
   await eventually("the page gets the message", () => events.some(({ event }) => event === "said"));
   const { state, missed } = events.findLast(({ event }) => event === "phx_history").payload;
   assert.deepEqual({ state, missed }, { state: "recovered", missed: 1 });
+});
+
+test("a user is still in the presence list when the stream has ended with its token", limit, async (t) => {
+  const server = await serve(t, "--allow inbox:{sub}=presence");
+  const token = () => sign({ sub: "7", exp: now() + 2 });
+  await new Promise((resolve) => {
+    const stop = follow(`${server.url}/socket/sse?topic=${topic}`, token, ({ payload }) => {
+      if (payload.reason === "token_expired") resolve(stop());
+    });
+    t.after(stop);
+  });
+  assert.deepEqual(Object.keys((await api(server, `presence?topic=${topic}`)).presences), ["7"]);
 });

@@ -14,7 +14,8 @@ def main(url: str) -> None:
         retry_delay_strategy=RetryDelayStrategy.default(max_delay=1),
     )
     for event in client.events:
-        print(event.data, flush=True)
+        if event.event == "message":
+            print(event.data, flush=True)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,10 @@
-// Three clients that follow a stream, each as its users would: an `EventSource` in Chromium, curl, and a Python library.
+// Three clients that follow a stream, each as its users would: `follow` in Chromium, curl, and a Python library.
 
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
 import { launchChromium } from "../kit/chromium.js";
-import { FOLLOW_MODULE } from "../kit/follow.js";
 import { pathOf } from "../kit/installed.js";
 import { Program } from "../kit/program.js";
 
@@ -22,7 +21,7 @@ import { Program } from "../kit/program.js";
 /** How long the loop around curl waits before the next request, in milliseconds. */
 const CURL_DELAY = 200;
 
-/** Runs the function of the guide in a page. @param {TestContext} t @param {Options} options */
+/** Runs `follow` in a page. @param {TestContext} t @param {Options} options */
 export async function inChromium(t, { url, token, onEvent }) {
   const browser = await launchChromium();
   t.after(() => browser.close());
@@ -40,7 +39,7 @@ export async function inChromium(t, { url, token, onEvent }) {
         if (unreported.push(envelope) === 1) setTimeout(flush, 20);
       });
     },
-    { module: FOLLOW_MODULE, url },
+    { module: "/wingbeat.js", url },
   );
 }
 
@@ -58,7 +57,7 @@ export function withCurl(t, { url, token, onEvent }) {
       // Only the empty line completes an event. The id of an event that was cut off must not count.
       if (line !== "") return;
       lastId = fields.id ?? lastId;
-      if (fields.data) onEvent(JSON.parse(fields.data));
+      if (fields.data && !fields.event) onEvent(JSON.parse(fields.data));
       fields = {};
     });
     await once(curl.child, "close");

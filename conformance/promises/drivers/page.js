@@ -13,7 +13,7 @@ let context;
 export const closeBrowser = async () => (await context)?.browser()?.close();
 
 /** @param {string} code */
-const moduleOf = (code) => `data:text/javascript,${encodeURIComponent(code)}`;
+export const moduleOf = (code) => `data:text/javascript,${encodeURIComponent(code)}`;
 
 /** @param {string} path */
 export const moduleFrom = async (path) => moduleOf(await readFile(new URL(path, import.meta.url), "utf8"));

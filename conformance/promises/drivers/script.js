@@ -20,7 +20,12 @@
  *   | { type: "mark", topic: string, name: string }} Report `mark` is an event `mark-NAME`, even if no channel takes it
  */
 
-/** @typedef {{ run: (command: Command) => void, stop: () => unknown }} Driver */
+/**
+ * @typedef {object} Driver
+ * @property {(command: Command) => void} run
+ * @property {() => unknown} stop
+ * @property {(ms: number) => Promise<unknown>} [setTokenLifetime] only for streams; applies to their next tokens
+ */
 
 /**
  * @typedef {object} Options
@@ -28,11 +33,12 @@
  * @property {string} transport
  * @property {number} [maxBufferedBytes]
  * @property {boolean} [separatesTopics] otherwise, the topics that are joined together share a stream of server-sent events
+ * @property {boolean} [checksTokens] lets a stream use a socket that ends with its token
  * @property {(report: Report) => void} report
  */
 
 /** The broadcasts of the reference app in a plain topic, a history and a room. */
-const EVENTS = ["shout", "said", "added"];
+export const EVENTS = ["shout", "said", "added"];
 
 /**
  * Connects with the default options of the client, unless `maxBufferedBytes` is set.

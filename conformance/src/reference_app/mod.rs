@@ -83,7 +83,7 @@ pub fn start_at(
         )
         .socket_with::<AuthSocket>("/auth_socket", polled())
         .socket_with::<BearerSocket>("/bearer_socket", polled().with_auth_token(true))
-        .socket_with::<ExpiringSocket>("/expiring_socket", polled().with_auth_token(true))
+        .socket_with::<ExpiringSocket>("/expiring_socket", any().with_auth_token(true))
         .socket_with::<RejectSocket>("/reject_socket", polled().with_error_handler(explain))
         // In `presence:lobby`, changes of presence are sent in batches, as by default. In other topics, each change is
         // sent separately, as in the recorded app.

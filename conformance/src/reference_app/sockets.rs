@@ -148,6 +148,8 @@ impl Socket for ExpiringSocket {
 
     fn channels(routes: &mut Routes<Self>) {
         routes.channel::<Room<Self>>("room:*");
+        routes.channel::<Log<Self>>("log:*");
+        routes.channel::<RoomChannel<Self, Board>>("board:*");
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
