@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { connect } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
@@ -62,9 +63,10 @@ class Unit {
 /** The configuration of each proxy from the guide, and how to run it in the foreground. */
 const PROXIES = {
   nginx: {
-    text: (port) => {
+    text: (port, http2Port) => {
+      // Without TLS, one port cannot serve both versions of HTTP.
       const server = block("listen 443 ssl")
-        .replace("listen 443 ssl", `listen 127.0.0.1:${port}`)
+        .replace("listen 443 ssl", `listen 127.0.0.1:${port}; listen 127.0.0.1:${http2Port}`)
         .replace("http://unix:/run/wingbeat/http.sock", "http://nodes");
       const http = `access_log off;\n${block("upstream nodes")}${server}`;
       return `daemon off; master_process off; pid nginx.pid; error_log /dev/null; events {}\nhttp {\n${http}}\n`;
@@ -77,11 +79,11 @@ const PROXIES = {
   },
 };
 
-async function startProxy(t, name, ports) {
+async function startProxy(t, name, ports, http2Port) {
   const folder = await mkdtemp(join(tmpdir(), `wingbeat-${name}-`));
   const port = await holdPort();
   const file = join(folder, "proxy.conf");
-  const text = PROXIES[name].text(port);
+  const text = PROXIES[name].text(port, http2Port);
   await writeFile(file, text.replaceAll(/\b400([12])\b/g, (_, node) => `${ports[node - 1]}`));
   const child = spawn(pathOf(name), PROXIES[name].options(folder, file), { stdio: ["ignore", "ignore", "inherit"] });
   t.after(async () => {
@@ -92,6 +94,13 @@ async function startProxy(t, name, ports) {
   });
   await eventually("the proxy listens", () => isListening(port));
   return `127.0.0.1:${port}`;
+}
+
+async function expectEventsOverHttp2(port, token) {
+  const session = connect(`http://127.0.0.1:${port}`);
+  const [chunk] = await once(session.request({ ":path": `/socket/sse?topic=inbox:7&token=${token}` }), "data");
+  session.destroy();
+  assert.match(`${chunk}`, /"phx_reply"/);
 }
 
 const skip = skipIfChosen || BROKERS.find(({ name }) => name === "nats").skip;
@@ -107,9 +116,11 @@ describe("the guide to deploying", { concurrency: true }, () => {
         for (const { child } of units) child?.kill("SIGKILL");
       });
       await Promise.all(units.map((unit) => unit.start()));
-      const address = await startProxy(t, name, ports);
+      const http2Port = await holdPort();
+      const address = await startProxy(t, name, ports, http2Port);
 
       const token = execFileSync(WINGBEAT, ["token", "jwt", '{"sub": "7"}'], { env, encoding: "utf8" }).trim();
+      if (name === "nginx") await expectEventsOverHttp2(http2Port, token);
       const listeners = Array.from({ length: 30 }, (_, index) => new Listener(index, address, "inbox:7", token));
       t.after(() => {
         for (const listener of listeners) listener.leave();
