@@ -231,6 +231,7 @@ var Push = class {
 	_id = Symbol();
 	_hooks = [];
 	_deadline = new Deadline();
+	_halfTime;
 	constructor(channel, event, payload, timeout) {
 		this.channel = channel;
 		this.event = event;
@@ -257,6 +258,7 @@ var Push = class {
 		const { socket, topic } = channel;
 		const ref = this.ref = socket.makeRef();
 		channel.expect(ref, this);
+		this._halfTime = setTimeout(() => socket._heartbeat.confirm(ref), this.timeout / 2);
 		try {
 			const message = {
 				join_ref: channel.joinRef(),
@@ -286,15 +288,18 @@ var Push = class {
 		this.received = null;
 		this.ref = null;
 		const expectsMessage = () => this.ref !== null || this.event === "phx_join";
-		const expire = () => {
-			if (this.ref) this.channel.socket._heartbeat.handleTimeout();
-			this.settle("timeout", {});
-		};
-		this._deadline.start(timeout, expire, expectsMessage);
+		this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
 	}
 	cancel() {
 		this._deadline.cancel();
+		clearTimeout(this._halfTime);
 		this.channel.forget(this);
+	}
+	giveUp() {
+		this.settle("timeout", {
+			source: "client",
+			reason: "no_reply"
+		});
 	}
 	fail(reason, more) {
 		this.settle("error", {
@@ -490,6 +495,7 @@ const SAFE_BATCH_LENGTH = 131072;
 const BATCH_MS = 5e3;
 const USUAL_BODY_LIMIT = 8e6;
 const MAX_KEPT_ALIVE = 6e4;
+const MAX_KEPT_ALIVE_WHILE_OPEN = 16e3;
 const MS_PER_CHARACTER = 1.5;
 const MAX_UPLOAD_MS = 3e5;
 const RETRY_DELAYS = [
@@ -546,17 +552,17 @@ var LongPoll = class {
 	close(code = 1005, reason = "") {
 		if (this.readyState > 1) return;
 		this.readyState = 2;
-		this._waiting?.abort();
 		this._flush().then(() => this._end(code, reason, true));
 	}
 	async _poll() {
 		let failures = 0;
-		while (this.readyState <= 1) {
+		while (this.readyState < 3) {
 			const answer = await this._request();
-			if (this.readyState > 1) return;
+			if (this.readyState === 3) return;
 			const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : void 0;
-			if (retryAfterMs === void 0) this._handleAnswer(answer);
-			else await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
+			if (retryAfterMs !== void 0) await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
+			else if (this.readyState === 2 && answer.status !== 200 && answer.status !== 204) return;
+			else this._handleAnswer(answer);
 			if (answer.status !== 0) failures = 0;
 		}
 	}
@@ -620,7 +626,8 @@ var LongPoll = class {
 		const deadline = new Deadline();
 		const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
 		wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
-		const keepalive = this.readyState === 2 && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
+		const maxKeptAlive = this.readyState === 1 ? MAX_KEPT_ALIVE_WHILE_OPEN : MAX_KEPT_ALIVE;
+		const keepalive = !waits && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
 		try {
 			const init = {
 				method: waits ? "GET" : "POST",
@@ -650,7 +657,6 @@ var LongPoll = class {
 	_fail(status, code = 1011, reason = "internal server error") {
 		if (this.readyState > 1) return;
 		this.readyState = 2;
-		this._waiting?.abort();
 		this._lines = [];
 		this._posting?.abort();
 		callSafely(() => this.onerror?.(status));
@@ -658,6 +664,7 @@ var LongPoll = class {
 	}
 	_end(code, reason, wasClean) {
 		this.readyState = 3;
+		this._waiting?.abort();
 		callSafely(() => this.onclose?.({
 			code,
 			reason,
@@ -726,6 +733,8 @@ var Channel = class {
 	_id = Symbol();
 	_callbacks = new Callbacks();
 	_answers = new Map();
+	_questions = new Set();
+	_awaitsAnswers = false;
 	_pending = new Map();
 	_buffer = [];
 	_isFull = false;
@@ -755,6 +764,7 @@ var Channel = class {
 	leave(timeout = this.timeout) {
 		const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
 		const waits = !this.isErrored() && this._buffer.length;
+		this.awaitAnswers();
 		this._rejoinTimer.reset();
 		this._joinPush.cancel();
 		if (!this._hasEnded()) this.state = "leaving";
@@ -762,7 +772,7 @@ var Channel = class {
 		const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
 		if (known || waits) this._buffer.push(leave);
 		else leave.settle("ok", {});
-		if (known) this._flush();
+		if (known && !this._awaitsAnswers) this._flush();
 		return leave;
 	}
 	push(event, ...[payload = {}, timeout = this.timeout]) {
@@ -857,6 +867,19 @@ var Channel = class {
 	isWaiting() {
 		return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
 	}
+	awaitAnswers() {
+		if (!this._questions.size || !this.canPush() || this._awaitsAnswers) return;
+		this._awaitsAnswers = true;
+		setTimeout(() => {
+			this._awaitsAnswers = false;
+			if (this.isLeaving() && this.socket.isConnected()) this._flush();
+			for (const next of this.socket.channels) if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
+			this.socket._disconnect();
+		}, 0);
+	}
+	unanswered() {
+		return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
+	}
 	handleMessage({ join_ref, ref, topic, event, payload }) {
 		if (!this.isMember(topic, event, payload, join_ref)) return;
 		const isControl = event.startsWith("phx_");
@@ -895,7 +918,8 @@ var Channel = class {
 		const join_ref = this.joinRef();
 		const handler = this._answers.get(event);
 		const send = (status, response) => {
-			if (!this.canPush() || join_ref !== this.joinRef()) return;
+			if (!(this.isJoined() || this.isLeaving() && this._awaitsAnswers) || !socket.isConnected() || join_ref !== this.joinRef()) return;
+			this._questions.delete(id);
 			socket.push({
 				join_ref,
 				ref: socket.makeRef(),
@@ -909,8 +933,10 @@ var Channel = class {
 			}, this);
 		};
 		const fail = (error) => send("error", { reason: String(error?.message ?? error) });
-		if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
-		else if (!this._callbacks.of("phx_ask").length) fail("no handler");
+		if (handler) {
+			this._questions.add(id);
+			whenGiven(() => handler(payload), (response) => send("ok", response), fail);
+		} else if (!this._callbacks.of("phx_ask").length) fail("no handler");
 		return !!handler;
 	}
 	_rejoin() {
@@ -918,13 +944,17 @@ var Channel = class {
 		this.socket.leaveOpenTopic(this);
 		this.state = "joining";
 		this._isFull = false;
+		this._questions.clear();
+		const unanswered = this.unanswered();
 		this._joinPush.startTimeout(this.timeout);
 		this._sendJoin();
+		for (const push of unanswered) push.giveUp();
 	}
 	_sendJoin() {
 		const join = ++this._joins;
 		const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
-		if (!isCurrent()) return;
+		const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
+		if (!isCurrent() || isBehind) return;
 		whenGiven(this.params, (payload) => {
 			if (!isCurrent()) return;
 			const isRival = (other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
@@ -980,6 +1010,7 @@ var Channel = class {
 		this._rejoinTimer.reset();
 		this._joinPush.cancel();
 		this.socket.remove(this);
+		for (const push of this.unanswered()) push.giveUp();
 		for (const push of this._pushes()) if (push.event !== "phx_leave") push.fail("channel_closed");
 	}
 };
@@ -1006,6 +1037,9 @@ var Fallback = class {
 		this._onTrial = true;
 		this._startDeadline();
 		return first;
+	}
+	isActive() {
+		return this._active;
 	}
 	handleOpen() {
 		if (this._onTrial) {
@@ -1063,9 +1097,43 @@ function publicAddress(address) {
 function kindOf(cause) {
 	return typeof cause === "number" ? cause : cause?.name ?? cause?.type;
 }
+// crates/channels/js/wingbeat/outage.js
+const REQUEST_TIMEOUT_MS = 2e3;
+const MAX_PAUSE_MS = 18e4;
+var Outage = class {
+	_address;
+	_isReadable = false;
+	_triedAt = -1e400;
+	handleDial(url) {
+		this._triedAt = Date.now();
+		if (!globalThis.navigator?.userAgent?.includes("Firefox/")) return;
+		const folder = new URL(".", url.replace(/^ws/, "http"));
+		this._address = folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
+	}
+	handleOpen() {
+		this._triedAt = -1e400;
+		if (this._address && !this._isReadable) this._isDown();
+	}
+	lasts() {
+		return this._address && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
+	}
+	async _isDown() {
+		try {
+			const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+			const { status } = await fetch(String(this._address), {
+				cache: "no-store",
+				signal
+			});
+			this._isReadable ||= status < 500;
+			return this._isReadable && status >= 500;
+		} catch (error) {
+			return this._isReadable && error instanceof TypeError;
+		}
+	}
+};
 // crates/channels/js/wingbeat/page.js
 const isHidden = () => globalThis.document?.visibilityState === "hidden";
-function watchPage(leave, see) {
+function watchPage(leave, see, goOnline) {
 	if (!globalThis.document) return;
 	const watch = new AbortController();
 	const options = { signal: watch.signal };
@@ -1074,7 +1142,7 @@ function watchPage(leave, see) {
 	document.addEventListener("resume", look, options);
 	window.addEventListener("pagehide", leave, options);
 	window.addEventListener("pageshow", see, options);
-	window.addEventListener("online", see, options);
+	window.addEventListener("online", goOnline, options);
 	return () => watch.abort();
 }
 // crates/channels/js/wingbeat/connector.js
@@ -1092,6 +1160,7 @@ var Connector = class {
 	_stopCode;
 	_transport;
 	_fallback;
+	_outage = new Outage();
 	_timer;
 	constructor(socket, options) {
 		this._socket = socket;
@@ -1108,7 +1177,7 @@ var Connector = class {
 		}
 		this._wanted = true;
 		this._unwatch?.();
-		this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible());
+		this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible(), () => this._handleOnline());
 		this._connect();
 	}
 	stop(code, reason) {
@@ -1129,8 +1198,12 @@ var Connector = class {
 	_isVisible() {
 		return this._socket.reconnectWhenHidden || !isHidden();
 	}
-	_handleVisible() {
+	_handleOnline() {
 		this._socket._heartbeat.probe();
+		this._handleVisible();
+	}
+	_handleVisible() {
+		this._socket._heartbeat.handleVisible();
 		if (this._isVisible() && !this._timer.isWaiting()) this._connect();
 	}
 	_connect() {
@@ -1146,7 +1219,13 @@ var Connector = class {
 		this._isDown = false;
 		this._timer.cancel();
 		this._await("the params");
-		this.withCredentials((params, token) => this._dial(params, token), (cause) => this._fail(cause));
+		const fail = (cause) => this._fail(cause);
+		const proceed = (isDown) => {
+			if (attempt !== this._attempt) return;
+			if (isDown) fail(new Error("the server is still unavailable"));
+			else this.withCredentials((params, token) => this._dial(params, token), fail);
+		};
+		whenGiven(() => !this._fallback.isActive() && this._outage.lasts(), proceed, fail);
 	}
 	withCredentials(then, handleFailure) {
 		const attempt = this._attempt;
@@ -1157,11 +1236,17 @@ var Connector = class {
 	_dial(params, token) {
 		this.params = params;
 		this._socket.transport = this._fallback.choose(this._transport);
-		const conn = new this._socket.transport(this._socket.endPointURL(), token ? ["phoenix", BEARER + encodeToken(token)] : void 0);
+		const url = this._socket.endPointURL();
+		const conn = new this._socket.transport(url, token ? ["phoenix", BEARER + encodeToken(token)] : void 0);
+		if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
+		const established = this._socket._established;
 		conn.binaryType = this._socket.binaryType;
 		conn.timeout = this._socket.longpollerTimeout;
 		conn.onopen = () => this._handleOpen();
-		conn.onerror = (event) => this._handleError(event);
+		conn.onerror = (event) => {
+			if (!(established !== this._socket._established || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
+			this._handleError(event);
+		};
 		conn.onmessage = (event) => {
 			this._fallback.handleFrame();
 			this._socket._handleFrame(event.data);
@@ -1192,6 +1277,7 @@ var Connector = class {
 		this._socket._established += 1;
 		this._timer.handleSuccess();
 		if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
+		this._outage.handleOpen();
 		this._fallback.handleOpen();
 		this._socket._handleOpen();
 	}
@@ -1214,7 +1300,9 @@ var Connector = class {
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
 		const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
+		const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
 		this._down(reason);
+		for (const push of unanswered) push.giveUp();
 		this._socket._callbacks.call("close", closed);
 		if (fallsBack && attempt === this._attempt) this._open();
 	}
@@ -1279,8 +1367,13 @@ var Heartbeat = class {
 	_hasHeard = false;
 	_queued = 0;
 	_heardAt = 0;
+	_output = 0;
+	_unconfirmed = new Map();
 	_busyAt = 0;
-	_probe;
+	_probe = new Deadline();
+	_probeEndsAt = 1e400;
+	_probedAt = -1e400;
+	_hasFailed = false;
 	_pings = new Map();
 	constructor(socket, handleTimeout) {
 		this._socket = socket;
@@ -1288,26 +1381,37 @@ var Heartbeat = class {
 	}
 	start() {
 		this._ref = void 0;
+		this._heardAt = Date.now();
 		this._deadline.start(this._socket.heartbeatIntervalMs, () => this._beat(), () => false);
 	}
 	stop() {
 		this._ref = void 0;
 		this._deadline.cancel();
 		this._pings.clear();
+		this._unconfirmed.clear();
+		this._busyAt = 0;
 		this.handleFrame();
 	}
-	probe() {
-		if (this._probe || !this._socket.isConnected()) return;
-		const ms = this._probeMs() + Math.max(this._busyAt - Date.now(), this._waiting() / BYTES_PER_MS);
-		this._probe = new Deadline();
+	probe(patienceMs = 0) {
+		if (!this._socket.isConnected() || this._hasFailed && !this._polls()) return;
+		const now = Date.now();
+		const ms = Math.max(patienceMs, this._probeMs()) + Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+		if (now + ms >= this._probeEndsAt) return;
+		this._probedAt = now;
+		this._probeEndsAt = now + ms;
 		this._probe.start(ms, () => {
-			this._wait(1e400);
+			this._hasFailed = !this._polls();
 			this._handleTimeout();
 		});
 		this._send(this._socket.makeRef());
 	}
-	handleTimeout() {
-		if (Date.now() - this._heardAt >= this._probeMs()) this.probe();
+	handleVisible() {
+		const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
+		const leftMs = this._heardAt + heartbeatIntervalMs + heartbeatTimeoutMs - Date.now();
+		this.probe(this._polls() ? 0 : Math.min(leftMs, heartbeatTimeoutMs));
+	}
+	confirm(ref) {
+		if (Date.now() - this._probedAt >= this._probeMs() && this._unconfirmed.has(ref)) this.probe(this._socket.heartbeatTimeoutMs);
 	}
 	ping(callback) {
 		const since = Date.now();
@@ -1315,19 +1419,29 @@ var Heartbeat = class {
 		this._pings.set(ref, () => callback(Date.now() - since));
 		this._send(ref);
 	}
-	send(conn, frame) {
+	send(conn, frame, ref) {
+		if (!this._polls()) {
+			const size = frame.length ?? frame.byteLength ?? 0;
+			this._output += size;
+			this._busyAt = Math.max(this._busyAt, Date.now()) + size / BYTES_PER_MS;
+			if (ref) this._unconfirmed.set(ref, this._output);
+		}
 		const before = this._waiting();
 		conn.send(frame);
 		this._queued += this._waiting() - before;
-		this._wait((frame.length ?? frame.byteLength ?? 0) / BYTES_PER_MS);
 	}
 	handleFrame() {
 		this._hasHeard = true;
 		this._heardAt = Date.now();
-		this._probe = void this._probe?.cancel();
+		this._probe.cancel();
+		this._probeEndsAt = 1e400;
 	}
 	handleReply(ref) {
-		if (ref && ref === this._ref) this.start();
+		if (ref && ref === this._ref) {
+			this._hasFailed = false;
+			this.start();
+		}
+		this._handleArrival(ref);
 		const callback = this._pings.get(ref);
 		this._pings.delete(ref);
 		return callback;
@@ -1343,9 +1457,17 @@ var Heartbeat = class {
 	_probeMs() {
 		return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
 	}
-	_wait(ms) {
-		const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
-		this._busyAt = Math.min(Math.max(this._busyAt, Date.now()) + ms, Date.now() + heartbeatIntervalMs + heartbeatTimeoutMs);
+	_handleArrival(ref) {
+		const confirmed = this._unconfirmed.get(ref);
+		if (confirmed === void 0) return;
+		this._busyAt = Math.min(this._busyAt, Date.now() + (this._output - confirmed) / BYTES_PER_MS);
+		for (const earlier of this._unconfirmed.keys()) {
+			this._unconfirmed.delete(earlier);
+			if (earlier === ref) break;
+		}
+	}
+	_polls() {
+		return this._socket.conn?.skipHeartbeat;
 	}
 	_waiting() {
 		return this._socket.conn?.bufferedAmount ?? 0;
@@ -1421,6 +1543,7 @@ var Socket = class {
 			this._connector.stop(code, reason);
 			if (!conn) callSafely(done);
 		});
+		for (const channel of this.channels) channel.awaitAnswers();
 		this._disconnect();
 	}
 	channel(topic, ...[params, options]) {
@@ -1435,7 +1558,7 @@ var Socket = class {
 		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || message.event.startsWith("phx_") : this._buffer.length < this.maxBufferedMessages;
 		if (hasRoom && isOpen) {
 			this._logMessage("push", message);
-			this.encode(message, (frame) => conn.readyState === 1 && this._heartbeat.send(conn, frame));
+			this.encode(message, (frame) => conn.readyState === 1 && this._heartbeat.send(conn, frame, message.ref));
 		} else if (hasRoom) this._buffer.push(message);
 		return hasRoom;
 	}
@@ -1497,7 +1620,8 @@ var Socket = class {
 	}
 	_disconnect(now) {
 		if (!this._disconnects.length) return;
-		if (!now && this._connector.isLive() && this.channels.some((channel) => channel.isWaiting())) return;
+		const waits = this.channels.some((channel) => channel.isWaiting() || channel._awaitsAnswers);
+		if (!now && waits && this._connector.isLive()) return;
 		for (const disconnect of this._disconnects.splice(0)) disconnect();
 	}
 	_handleOpen() {
@@ -1561,6 +1685,77 @@ var Socket = class {
 		if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
 	}
 };
+// crates/channels/js/wingbeat/follow.js
+const MAX_SILENCE_MS = 35e3;
+const MAX_RETRY_MS = 36e5;
+function follow(url, token, onEvent, { onError = () => {} } = {}) {
+	const deadline = new Deadline();
+	let request;
+	let lastId = "";
+	let retryMs = 0;
+	function open() {
+		request = new AbortController();
+		retryMs = 1e3 + Math.random() * 4e3;
+		const { signal } = request;
+		expectInput();
+		read(signal).catch((error) => signal.aborted || fail(error));
+	}
+	async function read(signal) {
+		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
+		const fresh = await token();
+		if (fresh) query.set("token", fresh);
+		const { status, body } = await fetch(`${url}&${query}`, {
+			headers: { Accept: "text/event-stream" },
+			signal,
+			cache: "no-store"
+		});
+		if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
+		const reader = body.getReader();
+		const parse = blockParser();
+		while (!signal.aborted) {
+			expectInput();
+			const { value } = await reader.read();
+			if (!value) break;
+			for (const block of parse(value)) if (!signal.aborted) handleBlock(block);
+		}
+		throw new Error("the server has ended the stream");
+	}
+	function handleBlock({ data, event, id, retry }) {
+		if (data && !event) callSafely(onEvent, JSON.parse(data));
+		if (id) lastId = id;
+		if (Number(retry) > 0) retryMs = Math.min(Number(retry), MAX_RETRY_MS);
+	}
+	function expectInput() {
+		deadline.start(MAX_SILENCE_MS, () => fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`)));
+	}
+	function fail(error) {
+		request.abort();
+		deadline.start(retryMs, open, () => false);
+		callSafely(onError, error);
+	}
+	open();
+	return () => {
+		request.abort();
+		deadline.cancel();
+	};
+}
+function blockParser() {
+	const decoder = new TextDecoder();
+	let unfinished = "";
+	let fields = {};
+	return function* (bytes) {
+		const lines = decoder.decode(bytes, { stream: true }).split("\n");
+		lines[0] = unfinished + lines[0];
+		unfinished = lines.pop() ?? "";
+		for (const line of lines) {
+			const [prefix = "", name] = /^(data|event|id|retry): ?/.exec(line) ?? [];
+			if (name) fields[name] = line.slice(prefix.length);
+			if (line) continue;
+			yield fields;
+			fields = {};
+		}
+	};
+}
 exports.Channel = Channel;
 exports.LongPoll = LongPoll;
 exports.Presence = Presence;
@@ -1572,3 +1767,4 @@ exports.SerializerV1 = SerializerV1;
 exports.Socket = Socket;
 exports.Timer = Timer;
 exports.backoff = backoff;
+exports.follow = follow;

@@ -16,6 +16,8 @@ export declare class Fallback {
      * @returns {Transport} the transport to use
      */
     choose(first: Transport): Transport;
+    /** Whether the next connection uses long polling. */
+    isActive(): boolean | undefined;
     /** Called when the connection opens. Tests a new WebSocket with a heartbeat, or records that long polling works. */
     handleOpen(): void;
     /** Called for each received message, which shows that the transport works. */

@@ -9,21 +9,28 @@ export declare class Heartbeat {
     start(): void;
     /** Stops the heartbeats and the probe, and drops the callbacks of pings without a reply. */
     stop(): void;
-    /** Sends an extra heartbeat with a short timeout to test the connection, unless such a probe is running. */
-    probe(): void;
     /**
-     * Called when a push has timed out. Probes the connection, unless a message has arrived recently: many pushes get no
-     * reply by design.
+     * Tests the connection with an extra heartbeat, unless a running probe ends sooner.
+     * @param {number} [patienceMs] how long the server may be silent; default: a few seconds
      */
-    handleTimeout(): void;
+    probe(patienceMs?: number): void;
+    /** Called when the page is visible again. */
+    handleVisible(): void;
+    /**
+     * Called when a push has waited for a while. That says nothing about the connection, because many pushes get no reply
+     * by design. So this sends a heartbeat, whose reply confirms the push, unless another reply has done so.
+     * @param {string} ref of the push
+     */
+    confirm(ref: string): void;
     /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
     ping(callback: (rttMs: number) => void): void;
     /**
      * Sends a frame, and counts its bytes.
      * @param {import("./transport.js").Connection} conn
      * @param {import("./transport.js").Frame} frame
+     * @param {string | null} ref of its message
      */
-    send(conn: import("./transport.js").Connection, frame: import("./transport.js").Frame): void;
+    send(conn: import("./transport.js").Connection, frame: import("./transport.js").Frame, ref: string | null): void;
     /** Called for each received message. Records it as a sign of life, and ends a running probe. */
     handleFrame(): void;
     /**

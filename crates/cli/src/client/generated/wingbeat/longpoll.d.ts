@@ -61,7 +61,8 @@ export declare class LongPoll {
      */
     send(frame: string | ArrayBuffer | ArrayBufferView): void;
     /**
-     * Sends the remaining messages, and closes. The server ends the session when there are no more polls.
+     * Sends the remaining messages, and closes. Polls go on until then, because a server takes no more messages while its
+     * replies pile up. The server ends the session when there are no more polls.
      * @param {number} [code] 1005 stands for a Close without a code
      * @param {string} [reason]
      */

@@ -13,7 +13,7 @@ export type Answer = {
 };
 /** @typedef {import("./channel.js").Channel} Channel */
 /**
- * The response of an "error" that comes from the client, not from the server.
+ * The response of an "error" that comes from the client, not from the server. The push was not sent.
  * @typedef {object} ClientError
  * @property {"client"} source
  * @property {"buffer_full" | "cannot_encode" | "channel_closed" | "params_error"} reason
@@ -41,7 +41,8 @@ export declare class Push<E = any> {
     constructor(channel: Channel, event: string, payload: any, timeout: number);
     /**
      * Calls back with the response if the reply has this status: "ok", "error", any other status of the server, or
-     * "timeout". If the reply is there already, calls back at once.
+     * "timeout". If the reply is there already, calls back at once. After "timeout", the server may have handled the push.
+     * That status comes early, with the reason `no_reply`, if the push was sent and its channel or connection has ended.
      * @template {Exclude<keyof E, "payload"> | "ok" | "error" | "timeout"} S
      * @param {S} status
      * @param {(response: S extends keyof E ? E[S] : any) => void} callback

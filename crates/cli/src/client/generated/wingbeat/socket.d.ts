@@ -54,8 +54,8 @@ export type SocketOptions = {
     heartbeatIntervalMs?: number;
     /**
      * how long the server may be silent after a heartbeat, unless it reads output
-     * that waited before the heartbeat; default: the interval. When a push times out, or the page is visible or online
-     * again, the client sends an extra heartbeat, and waits a tenth of this time, at least 3 s
+     * that waited before the heartbeat; default: the interval. When the page is online again, the client sends an extra
+     * heartbeat, and waits a tenth of this time, at least 3 s
      */
     heartbeatTimeoutMs?: number;
     /**

@@ -1,0 +1,8 @@
+export declare class Outage {
+    /** Called before each WebSocket handshake. @param {string} url of the WebSocket */
+    handleDial(url: string): void;
+    /** Called when a connection has opened. Finds out whether requests work while the server is up. */
+    handleOpen(): void;
+    /** Whether the server is known to be down, so that a handshake would only fail. Asks it after a failed handshake. */
+    lasts(): false | Promise<boolean>;
+}
