@@ -63,6 +63,7 @@ export const connections = () => [
   connection(5, {
     isOpen: false,
     status: 403,
+    end: { at: BEGAN + 42, by: null, code: 1006, name: "lost without a Close", reason: "", isClean: false },
     fromClient: { frames: 0, messages: 0, wireBytes: 0 },
     fromServer: { frames: 0, messages: 0, wireBytes: 0 },
   }),

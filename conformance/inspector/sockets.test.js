@@ -40,6 +40,7 @@ test("cl_in4_in5_a_handshake_and_an_end", async () => {
   await onlooker.lines("→ 403").click();
   await page.getByText("the status is 403, not 101 (§4.1)").waitFor();
   await page.getByText("Forbidden").waitFor();
+  assert.equal(await page.getByRole("heading", { name: "End", exact: true }).count(), 0, "a refusal has no close code");
   await page.keyboard.press("End");
   await page.getByText("nobody: the connection was lost").waitFor();
   await page.getByText("sec-websocket-accept").waitFor();

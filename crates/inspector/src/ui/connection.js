@@ -49,7 +49,7 @@ export function describeConnection(connection, can, handlers) {
   ];
   const about = [
     ...(isOpen && actions.length > 0 ? [element("p", { class: "row" }, ...actions)] : []),
-    ...(end ? [section("End", describeEnd(end))] : []),
+    ...(end && !isRefused(connection) ? [section("End", describeEnd(end))] : []),
     section("Connection", facts(connection)),
     ...(topics.length > 0 ? [section("Topics", topicList(topics, isOpen && can.kick ? handlers.kick : null))] : []),
   ];
