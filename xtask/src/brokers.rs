@@ -5,10 +5,11 @@
 //! The tests of the PostgreSQL adapter also run with version 13, the oldest that it supports.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{env, fs};
 
 use crate::conformance::REFERENCE_APP;
+use crate::install::conda;
 use crate::tally::Tally;
 use crate::unit_tests;
 use crate::workspace::{Failure, Workspace};
@@ -108,13 +109,6 @@ fn conda_postgres(workspace: &Workspace, package: &str, folder: &Path, program: 
     let names =
         ["initdb", "pg_basebackup", "pg_ctl", "pg_dump", "pg_restore", "pg_rewind", "pgbench", "psql", "postgres"];
     names.iter().try_for_each(|name| link(workspace, &programs.join(name), &program.with_file_name(name)))
-}
-
-/// Installs a package of conda-forge, and returns the folder of its programs.
-fn conda(workspace: &Workspace, package: &str, folder: &Path) -> Result<PathBuf, Failure> {
-    let create = ["create", "--quiet", "--yes", "--channel", "conda-forge", package, "--prefix"];
-    workspace.run(workspace.command("micromamba").args(create).arg(folder))?;
-    Ok(folder.join("bin"))
 }
 
 fn link(workspace: &Workspace, original: &Path, link: &Path) -> Result<(), Failure> {

@@ -55,6 +55,8 @@ pub(crate) enum Suite {
     Client,
     /// Tests the chat and the examples in a real browser.
     Browser,
+    /// Tests the browser client, the chat and the inspector in Firefox and WebKitGTK.
+    Engines,
     /// Tests the Rust client for channels in a real browser.
     Wasm,
     /// Tests the inspector's page in a real browser.
@@ -97,6 +99,7 @@ impl Suite {
             Self::Defaults => &["defaults"],
             Self::Client => &["client"],
             Self::Browser => &["chat", "browser"],
+            Self::Engines => &["engines"],
             Self::Wasm => &["wasm"],
             Self::Inspector => &["inspector"],
             Self::Watched => &["watched"],
@@ -312,6 +315,13 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     node.env("BOARD_EXAMPLE", workspace.build_example("board")?)
         .env("HELLO_EXAMPLE", workspace.build_example("hello")?);
     Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
+}
+
+/// Tests the browser client, the chat and the inspector in Firefox and WebKitGTK.
+pub(crate) fn engines(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "engines");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env("GECKODRIVER", install::geckodriver(workspace)?);
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests the inspector's page: its types, its modules in Node, and the page in Chromium.

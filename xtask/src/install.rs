@@ -183,6 +183,24 @@ fn system_packages(workspace: &Workspace, mut packages: Vec<&str>) -> Result<(),
     })
 }
 
+/// Installs a package of conda-forge, and returns the folder of its programs.
+pub(crate) fn conda(workspace: &Workspace, package: &str, folder: &Path) -> Result<PathBuf, Failure> {
+    let create = ["create", "--quiet", "--yes", "--channel", "conda-forge", package, "--prefix"];
+    workspace.run(workspace.command("micromamba").args(create).arg(folder))?;
+    Ok(folder.join("bin"))
+}
+
+/// The WebDriver of Firefox. Debian has no package of it, so it comes from conda-forge unless it is in the `PATH`.
+pub(crate) fn geckodriver(workspace: &Workspace) -> Result<PathBuf, Failure> {
+    let folder = workspace.target.join("geckodriver");
+    let program = find("geckodriver").unwrap_or_else(|| folder.join("bin/geckodriver"));
+    if !program.exists() {
+        conda(workspace, "geckodriver", &folder)
+            .map_err(|error| Failure(format!("{error}\nplease put geckodriver into the PATH: the tests need it")))?;
+    }
+    Ok(program)
+}
+
 /// The variable `CHROMIUM` and the path of the browser, for tests of pages. This may be the headless shell; tests of
 /// the network and of tabs need the whole Chromium instead.
 pub(crate) fn browser_for_pages() -> Option<(&'static str, PathBuf)> {

@@ -80,6 +80,12 @@ const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
 /// The packages of the server that the benchmark of notifications compares with.
 pub(crate) const SOCKET_IO: &[Tool] = &[Tool::Npm("bench/socket-io")];
 const CHROMIUM: &[Tool] = &[program("chromium")];
+/// Firefox, and WebKitGTK with a screen for it.
+const OTHER_BROWSERS: &[Tool] = &[
+    program("firefox-esr"),
+    Tool::System { package: "webkit2gtk-driver", file: "WebKitWebDriver" },
+    Tool::System { package: "xvfb", file: "Xvfb" },
+];
 const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
 const NGINX: Tool = Tool::System { package: "nginx-light", file: "nginx" };
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
@@ -191,7 +197,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/phoenix")]]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "the promises on each transport, client and broker; several nodes (--all: large crowds)")
-        .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
+        .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM, &[Tool::Python("conformance/sse")]]),
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM]),
@@ -215,6 +221,8 @@ pub(crate) const STEPS: &[Step] = &[
         "the Rust client for channels and its example compile for browsers").long(),
     Step::new("wasm", MeasuresTime, wasm::check,
         "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, NPM]).long(),
+    Step::new("engines", MeasuresTime, conformance::engines,
+        "the browser client, the chat and the inspector in Firefox and WebKitGTK").needs(&[OTHER_BROWSERS, NPM]).long(),
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
     Step::new("semver", Computes, semver::check,
