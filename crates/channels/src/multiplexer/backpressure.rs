@@ -49,9 +49,10 @@ struct Pause {
 
 /// Makes the `bytes` of the client's messages that an ending channel still holds count towards the server's memory
 /// budget for input, as long as the result exists.
-pub(super) fn claim_for_task(bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
+/// `counted` is the claim that has counted them so far.
+pub(super) fn claim_for_task(bytes: usize, counted: Option<&mut Claim>, cx: &mut transport::Context<'_>) -> LastWork {
     let claim = (bytes > SMALL_BYTES).then(|| {
-        let mut claim = cx.claim_input();
+        let mut claim = counted.map_or_else(|| cx.claim_input(), |counted| counted.split_off(bytes));
         claim.set(bytes);
         claim
     });
@@ -72,9 +73,9 @@ impl OpenSocket<'_> {
         state.is_some_and(|state| state.pause.is_some()) && !cx.is_open()
     }
 
-    /// Stops counting the waiting pushes, because the connection has ended.
-    pub(super) fn end_backpressure(&mut self) {
-        self.rare.iter_mut().for_each(|rare| rare.backpressure = None);
+    /// Call this when the connection has ended. Returns the claim of the waiting pushes, for the channels' tasks.
+    pub(super) fn end_backpressure(&mut self) -> Option<Claim> {
+        self.rare.as_mut()?.backpressure.take()?.claim
     }
 
     /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has

@@ -134,7 +134,7 @@ impl OpenSocket<'_> {
             }
         };
         self.refuse_joins(&topic, &waiting, cx);
-        busy.task.cancel(reason.clone(), claim_for_task(busy.callback_bytes, cx));
+        busy.task.cancel(reason.clone(), claim_for_task(busy.callback_bytes, None, cx));
         busy.activity = TaskActivity::Ending(EndingChannel { reason, error_to });
         self.slots[index].stage = SlotStage::Busy(busy);
     }

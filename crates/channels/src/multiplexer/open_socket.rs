@@ -317,7 +317,7 @@ impl OpenSocket<'_> {
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
-        self.end_backpressure();
+        let mut counted = self.end_backpressure();
         let mut permits = None;
         for slot in self.slots.drain() {
             match slot.stage {
@@ -338,7 +338,7 @@ impl OpenSocket<'_> {
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
-                    let mut work = claim_for_task(busy.memory_bytes(), cx);
+                    let mut work = claim_for_task(busy.memory_bytes(), counted.as_mut(), cx);
                     work.queued = busy.take_work();
                     if work.queued.iter().any(|queued| matches!(queued, QueuedWork::Event(_))) {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());

@@ -43,7 +43,7 @@ impl OpenSocket<'_> {
         if let TaskActivity::Handling(join, message_ref) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
-            let work = claim_for_task(busy.callback_bytes, cx);
+            let work = claim_for_task(busy.callback_bytes, None, cx);
             let reply_to = message_ref.filter(|_| has_left);
             if reply_to.is_some() {
                 busy.task.limit_to_grace(work);

@@ -17,6 +17,7 @@
 ///
 /// let config = DeflateConfig::DEFAULT.with_min_bytes(1024).with_level(6);
 /// assert_eq!((config.min_bytes(), config.max_ratio()), (1024, 100));
+/// assert_eq!(config.with_max_ratio(20).ratio_floor_bytes(), 1 << 20);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeflateConfig {
@@ -27,7 +28,8 @@ pub struct DeflateConfig {
     level: u8,
     min_bytes: usize,
     max_ratio: u32,
-    ratio_floor_bytes: usize,
+    /// `None` unless the application has set the ratio or this size.
+    ratio_floor_bytes: Option<usize>,
 }
 
 impl DeflateConfig {
@@ -46,7 +48,7 @@ impl DeflateConfig {
         level: 3,
         min_bytes: 512,
         max_ratio: 100,
-        ratio_floor_bytes: 32 << 20,
+        ratio_floor_bytes: None,
     };
 
     /// Limits the server's window to 2^`bits` bytes. Default: 15. Values outside of 9 to 15 become the nearest of them.
@@ -96,15 +98,16 @@ impl DeflateConfig {
     /// or more is no limit: deflate cannot expand data further.
     #[must_use]
     pub const fn with_max_ratio(self, max_ratio: u32) -> Self {
-        Self { max_ratio, ..self }
+        let floor_bytes = if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 1 << 20 };
+        Self { max_ratio, ratio_floor_bytes: Some(floor_bytes), ..self }
     }
 
     /// Sets the inflated size, in bytes, up to which a message may have any ratio. Default: 32 MiB, which is more
     /// than the default limits on messages allow: honest data, such as a blank image, expands as much as a
-    /// decompression bomb. So the ratio only protects a connection that accepts very large messages.
+    /// decompression bomb. If you have set a [ratio](Self::with_max_ratio) yourself, the default is 1 MiB.
     #[must_use]
     pub const fn with_ratio_floor_bytes(self, ratio_floor_bytes: usize) -> Self {
-        Self { ratio_floor_bytes, ..self }
+        Self { ratio_floor_bytes: Some(ratio_floor_bytes), ..self }
     }
 
     /// The largest window of the server, in bits.
@@ -144,12 +147,12 @@ impl DeflateConfig {
 
     /// The inflated size, in bytes, up to which a message may have any ratio.
     pub const fn ratio_floor_bytes(&self) -> usize {
-        self.ratio_floor_bytes
+        if let Some(bytes) = self.ratio_floor_bytes { bytes } else { 32 << 20 }
     }
 
     /// The largest inflated size that the limit on ratios allows for `compressed_bytes`.
     pub(crate) fn ratio_limit(&self, compressed_bytes: usize) -> usize {
-        compressed_bytes.saturating_mul(self.max_ratio as usize).max(self.ratio_floor_bytes)
+        compressed_bytes.saturating_mul(self.max_ratio as usize).max(self.ratio_floor_bytes())
     }
 }
 
