@@ -38,7 +38,7 @@ impl Channel for Quiet {
     type In = RawEvent;
 
     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        Ok(Joined::new(Self))
+        Ok(Self.into())
     }
 
     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
