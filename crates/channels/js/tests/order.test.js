@@ -115,3 +115,17 @@ test("a rejoin ends the pushes that were sent, and sends those that were not", (
   assert.deepEqual([sent.received?.response.reason, buffered.received], ["no_reply", null]);
   assert.deepEqual(latest().events, ["phx_join", "sent", "phx_join", "buffered"]);
 });
+
+test("a push that is sent again after `no_reply` waits for the next join", () => {
+  const channel = joined(connected());
+  const push = channel.push("save");
+  push.receive("timeout", () => push.resend(10_000));
+  latest().drop();
+  mock.timers.tick(1000);
+  latest().open();
+  assert.deepEqual(latest().events, ["phx_join"]);
+  latest().reply();
+  assert.deepEqual(latest().events, ["phx_join", "save"]);
+  latest().reply();
+  assert.equal(push.received?.status, "ok");
+});

@@ -208,10 +208,7 @@ export class Channel {
       throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
     }
     const push = new Push(this, event, payload, timeout);
-    if (this.canPush()) push.send();
-    else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
-    else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
-    else push.fail("buffer_full");
+    this.sendOrBuffer(push);
     return push;
   }
 
@@ -402,6 +399,17 @@ export class Channel {
     }, 0);
   }
 
+  /**
+   * @internal
+   * @param {Push<any>} push of the application; it fails if the channel has ended or its buffer is full
+   */
+  sendOrBuffer(push) {
+    if (this.canPush()) push.send();
+    else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
+    else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
+    else push.fail("buffer_full");
+  }
+
   /** The application's pushes that were sent and have no reply yet. @internal */
   unanswered() {
     return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
@@ -470,7 +478,11 @@ export class Channel {
   /** Sends the buffered pushes. @internal */
   _flush() {
     // Skip pushes that are already sent or ended: the callback of a push that fails may send or end later pushes.
-    for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
+    for (const push of this._buffer) {
+      if (push.ref || push.received) continue;
+      push.startTimeout(push.timeout);
+      push.send();
+    }
   }
 
   /**

@@ -71,12 +71,13 @@ export class Push {
   }
 
   /**
-   * Sends the message again, even if it has got a reply.
+   * Sends the message again, even if it has got a reply. Like a new push, it waits until the channel has joined.
    * @param {number} timeout milliseconds
    */
   resend(timeout) {
     this.startTimeout(timeout);
-    this.send();
+    if (this.event.startsWith("phx_")) this.send();
+    else this.channel.sendOrBuffer(this);
   }
 
   /** Sends the message through the socket with a new ref. */
