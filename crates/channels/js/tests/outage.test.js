@@ -80,3 +80,22 @@ test("a disconnect during a request ends the attempt", async () => {
   socket.disconnect();
   assert.equal(await handshakes(5), 0);
 });
+
+test("an application that counts failed attempts can change to another server", async () => {
+  for (const hook of /** @type {const} */ (["onError", "onClose", "params"])) {
+    const { socket, fetch } = await lose(up);
+    fetch.mock.mockImplementation(failure);
+    let calls = 0;
+    const count = () => {
+      if (++calls === 4) socket.endPoint = "ws://other/socket";
+      return {};
+    };
+    if (hook === "params") socket.params = count;
+    else if (hook === "onError") socket.onError(count);
+    else socket.onClose(count);
+    await handshakes(5);
+    assert.match(latest().url, /^ws:..other/, hook);
+    assert.equal(await handshakes(3), 3, "no request to the other server has worked yet");
+    socket.disconnect();
+  }
+});

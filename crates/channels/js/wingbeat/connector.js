@@ -142,12 +142,22 @@ export class Connector {
     this._timer.cancel();
     this._await("the params");
     const fail = (/** @type {unknown} */ cause) => this._fail(cause);
-    const proceed = (/** @type {boolean} */ isDown) => {
-      if (attempt !== this._attempt) return;
-      if (isDown) fail(new Error("the server is still unavailable"));
-      else this.withCredentials((params, token) => this._dial(params, token), fail);
-    };
-    whenGiven(() => !this._fallback.isActive() && this._outage.lasts(), proceed, fail);
+    this.withCredentials((params, token) => {
+      this.params = params;
+      const url = this._socket.endPointURL();
+      const proceed = (/** @type {boolean} */ isDown) => {
+        if (attempt !== this._attempt) return;
+        if (isDown) this._skipHandshake();
+        else this._dial(url, token);
+      };
+      whenGiven(() => !this._fallback.isActive() && this._outage.lasts(url), proceed, fail);
+    }, fail);
+  }
+
+  /** Reports an error and a close, as a failed handshake does. Applications count them to change servers. @internal */
+  _skipHandshake() {
+    this._fail(new Error("the server is still unavailable"));
+    this._socket._callbacks.call("close", { code: 1006, reason: "", wasClean: false });
   }
 
   /**
@@ -165,13 +175,11 @@ export class Connector {
 
   /**
    * @internal
-   * @param {Params} params
+   * @param {string} url
    * @param {string | undefined} token
    */
-  _dial(params, token) {
-    this.params = params;
+  _dial(url, token) {
     this._socket.transport = this._fallback.choose(this._transport);
-    const url = this._socket.endPointURL();
     const conn = new this._socket.transport(url, token ? ["phoenix", BEARER + encodeToken(token)] : undefined);
     if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
     const established = this._socket._established;

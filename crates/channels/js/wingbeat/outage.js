@@ -23,10 +23,9 @@ export class Outage {
   handleDial(url) {
     this._triedAt = Date.now();
     if (!globalThis.navigator?.userAgent?.includes("Firefox/")) return;
-    const folder = new URL(".", url.replace(/^ws/, "http"));
-    // On the page's origin, a proxy may send only the socket's path to the server, and its 404 will do. From another
-    // origin, the page can read only a response that allows it to, such as the client's module.
-    this._address = folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
+    const address = addressOf(url);
+    if (address !== this._address) this._isReadable = false;
+    this._address = address;
   }
 
   /** Called when a connection has opened. Finds out whether requests work while the server is up. */
@@ -35,9 +34,13 @@ export class Outage {
     if (this._address && !this._isReadable) this._isDown();
   }
 
-  /** Whether the server is known to be down, so that a handshake would only fail. Asks it after a failed handshake. */
-  lasts() {
-    return this._address && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
+  /**
+   * Whether the server is known to be down, so that a handshake would only fail. Asks it after a failed handshake.
+   * @param {string} url of the next WebSocket; the application may have chosen another server
+   */
+  lasts(url) {
+    const isSameServer = this._address && this._address === addressOf(url);
+    return isSameServer && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
   }
 
   /** @internal */
@@ -51,4 +54,12 @@ export class Outage {
       return this._isReadable && error instanceof TypeError;
     }
   }
+}
+
+/** What the requests ask for. @param {string} url of the WebSocket */
+function addressOf(url) {
+  const folder = new URL(".", url.replace(/^ws/, "http"));
+  // On the page's origin, a proxy may send only the socket's path to the server, and its 404 will do. From another
+  // origin, the page can read only a response that allows it to, such as the client's module.
+  return folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
 }
