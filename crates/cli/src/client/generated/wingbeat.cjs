@@ -251,7 +251,8 @@ var Push = class {
 	}
 	resend(timeout) {
 		this.startTimeout(timeout);
-		this.send();
+		if (this.event.startsWith("phx_")) this.send();
+		else this.channel.sendOrBuffer(this);
 	}
 	send() {
 		const { channel, event, payload } = this;
@@ -778,10 +779,7 @@ var Channel = class {
 	push(event, ...[payload = {}, timeout = this.timeout]) {
 		if (!this._joinedOnce) throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
 		const push = new Push(this, event, payload, timeout);
-		if (this.canPush()) push.send();
-		else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
-		else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
-		else push.fail("buffer_full");
+		this.sendOrBuffer(push);
 		return push;
 	}
 	on(event, callback) {
@@ -877,6 +875,12 @@ var Channel = class {
 			this.socket._disconnect();
 		}, 0);
 	}
+	sendOrBuffer(push) {
+		if (this.canPush()) push.send();
+		else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
+		else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
+		else push.fail("buffer_full");
+	}
 	unanswered() {
 		return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
 	}
@@ -911,7 +915,11 @@ var Channel = class {
 		return [...this._pending.values(), ...this._buffer];
 	}
 	_flush() {
-		for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
+		for (const push of this._buffer) {
+			if (push.ref || push.received) continue;
+			push.startTimeout(push.timeout);
+			push.send();
+		}
 	}
 	_takeQuestion({ id, event, payload }) {
 		const { socket, topic } = this;
@@ -1107,15 +1115,16 @@ var Outage = class {
 	handleDial(url) {
 		this._triedAt = Date.now();
 		if (!globalThis.navigator?.userAgent?.includes("Firefox/")) return;
-		const folder = new URL(".", url.replace(/^ws/, "http"));
-		this._address = folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
+		const address = addressOf(url);
+		if (address !== this._address) this._isReadable = false;
+		this._address = address;
 	}
 	handleOpen() {
 		this._triedAt = -1e400;
 		if (this._address && !this._isReadable) this._isDown();
 	}
-	lasts() {
-		return this._address && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
+	lasts(url) {
+		return this._address && this._address === addressOf(url) && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
 	}
 	async _isDown() {
 		try {
@@ -1131,6 +1140,10 @@ var Outage = class {
 		}
 	}
 };
+function addressOf(url) {
+	const folder = new URL(".", url.replace(/^ws/, "http"));
+	return folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
+}
 // crates/channels/js/wingbeat/page.js
 const isHidden = () => globalThis.document?.visibilityState === "hidden";
 function watchPage(leave, see, goOnline) {
@@ -1220,12 +1233,24 @@ var Connector = class {
 		this._timer.cancel();
 		this._await("the params");
 		const fail = (cause) => this._fail(cause);
-		const proceed = (isDown) => {
-			if (attempt !== this._attempt) return;
-			if (isDown) fail(new Error("the server is still unavailable"));
-			else this.withCredentials((params, token) => this._dial(params, token), fail);
-		};
-		whenGiven(() => !this._fallback.isActive() && this._outage.lasts(), proceed, fail);
+		this.withCredentials((params, token) => {
+			this.params = params;
+			const url = this._socket.endPointURL();
+			const proceed = (isDown) => {
+				if (attempt !== this._attempt) return;
+				if (isDown) this._skipHandshake();
+				else this._dial(url, token);
+			};
+			whenGiven(() => !this._fallback.isActive() && this._outage.lasts(url), proceed, fail);
+		}, fail);
+	}
+	_skipHandshake() {
+		this._fail(new Error("the server is still unavailable"));
+		this._socket._callbacks.call("close", {
+			code: 1006,
+			reason: "",
+			wasClean: false
+		});
 	}
 	withCredentials(then, handleFailure) {
 		const attempt = this._attempt;
@@ -1233,10 +1258,8 @@ var Connector = class {
 		const withParams = (params) => whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail);
 		whenGiven(this._socket.params, withParams, fail);
 	}
-	_dial(params, token) {
-		this.params = params;
+	_dial(url, token) {
 		this._socket.transport = this._fallback.choose(this._transport);
-		const url = this._socket.endPointURL();
 		const conn = new this._socket.transport(url, token ? ["phoenix", BEARER + encodeToken(token)] : void 0);
 		if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
 		const established = this._socket._established;

@@ -55,7 +55,7 @@ export declare class Push<E = any> {
      */
     answer(): Promise<"ok" extends keyof E ? E["ok"] : any>;
     /**
-     * Sends the message again, even if it has got a reply.
+     * Sends the message again, even if it has got a reply. Like a new push, it waits until the channel has joined.
      * @param {number} timeout milliseconds
      */
     resend(timeout: number): void;
