@@ -141,6 +141,11 @@ pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, Broadcas
 
 #[doc(hidden)]
 impl Inbound {
+    /// Whether the inbox of a worker would refuse a broadcast now.
+    pub fn is_full(&self) -> bool {
+        self.local.workers().is_some_and(|workers| crate::worker::post::check_inboxes(workers) == Err(SendError::Busy))
+    }
+
     /// The memory of the node.
     pub fn memory(&self) -> &ServerMemory {
         &self.local.context.memory

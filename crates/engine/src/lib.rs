@@ -21,6 +21,7 @@ mod names;
 mod ordered_log;
 mod outbox;
 mod packet;
+mod patience;
 mod pem_file;
 mod routing;
 mod session;

@@ -17,6 +17,7 @@ use wingbeat_channels::pubsub::Inbound;
 use crate::link::{LinkState, OpenConnection};
 use crate::outbox::{OutboxBatch, OutboxReceiver, OutboxState};
 use crate::packet::{pack, unpack};
+use crate::patience::Patience;
 use crate::routing::TopicKey;
 use crate::subscriptions::Subscriptions;
 use crate::{Engine, backoff};
@@ -49,6 +50,7 @@ pub struct Session {
     is_closed: Arc<dyn Fn() -> bool + Send + Sync>,
     subscriptions: Option<Arc<Subscriptions>>,
     has_leases: bool,
+    patience: Arc<Patience>,
     end: watch::Sender<Option<String>>,
 }
 
@@ -59,11 +61,13 @@ impl fmt::Debug for Session {
 }
 
 impl Session {
-    /// Delivers the payload of a [`Packet`](crate::Packet) that another node has sent. Does not block.
+    /// Delivers the payload of a [`Packet`](crate::Packet) that another node has sent. Blocks only while a worker's
+    /// inbox is full, and for about a second at most.
     pub fn deliver(&self, payload: &[u8]) {
         if (self.is_closed)() {
             return;
         }
+        self.patience.wait_while(|| self.inbound.is_full());
         let log = |error| warn_throttled!(%error, "a message of another node was dropped");
         // `deliver_all` logs its errors.
         let _ = self.inbound.deliver_all(unpack(payload).filter_map(|envelope| envelope.map_err(log).ok()));
@@ -168,6 +172,7 @@ impl<E: Engine> LinkDriver<E> {
             is_closed: Arc::new(is_closed),
             subscriptions: self.shared.subscriptions.clone(),
             has_leases: self.shared.has_leases.load(Ordering::Relaxed),
+            patience: Arc::new(Patience::new()),
             end: watch::Sender::new(None),
         };
         let connected = tokio::select! {

@@ -7,8 +7,10 @@ use axum::http::{HeaderValue, Response};
 use parking_lot::Mutex;
 use tracing::Level;
 use wingbeat::LongPollOptions;
+use wingbeat::channels::hooks::memory;
 use wingbeat::client::Bytes;
 use wingbeat::prelude::*;
+use wingbeat::transport::hooks::ClientCharge;
 
 use crate::claims::UserClaims;
 use crate::gate::AccessRules;
@@ -21,6 +23,8 @@ const PUSHES: Rate = Rate::per_second(20).with_burst(100);
 pub(crate) struct Client {
     /// `None` if the client has no token.
     pub(crate) claims: Mutex<Option<UserClaims>>,
+    /// Counts the claims in the server's memory, with the size of the first token.
+    _charge: ClientCharge,
 }
 
 impl Client {
@@ -49,11 +53,12 @@ impl Socket for Client {
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<AccessRules>) -> Result<Self, Refusal> {
-        let claims = match cx.auth_token().into_iter().chain(params.get("token")).find(|token| !token.is_empty()) {
+        let token = cx.auth_token().into_iter().chain(params.get("token")).find(|token| !token.is_empty());
+        let claims = match token {
             None if !cx.state().public.is_empty() => None,
             token => Some(cx.state().verify(token, cx.endpoint()).await?),
         };
-        Ok(Self { claims: claims.into() })
+        Ok(Self { claims: claims.into(), _charge: memory(cx.endpoint()).charge(token.map_or(0, str::len)) })
     }
 
     fn id(&self) -> Option<String> {

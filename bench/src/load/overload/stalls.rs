@@ -64,7 +64,6 @@ impl Stall {
     pub(super) async fn connect(self, target: Target) -> io::Result<StallingClients> {
         let mut bytes = match self {
             Self::Uploads => messages::frame("store", LARGE_BYTES),
-            // The server refuses a message that has shrunk by more than 100 to 1.
             Self::CompressedUploads => messages::compressed("hang", LARGE_BYTES, 100),
             Self::Channels => messages::frame("hang", PUSH_BYTES).repeat(LARGE_BYTES / PUSH_BYTES),
             Self::Readers => push_frame(TOPIC, "load", &json!({ "bytes": LARGE_BYTES })),

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::input::Claim;
-use super::ledger::{InputLedger, LONG_UPLOAD_BYTES, Reservation, SMALL_MESSAGE_BYTES};
+use super::ledger::{InputLedger, Reservation, SMALL_MESSAGE_BYTES};
 
 /// How long a message may wait. A heartbeat may wait behind it, and clients give up on a heartbeat after 25 to 30 s.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -13,10 +13,6 @@ pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
 /// are 16 KB/s. The period is shorter than [`MAX_WAIT`], so that those who wait get the memory of a silent sender.
 const PACE_PERIOD: Duration = Duration::from_secs(5);
 const PACE_BYTES: usize = 80_000;
-
-/// The first reservations for a message of unknown size, such as one that Chromium sends in fragments. Later ones
-/// double. With smaller steps, a crowd of such messages would fill the budget before any of them is complete.
-const FIRST_GUESSES: [usize; 3] = [SMALL_MESSAGE_BYTES, 256 << 10, LONG_UPLOAD_BYTES];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageState {
@@ -81,17 +77,16 @@ impl ArrivingMessage {
         let MessageProgress { buffer_bytes, announced_bytes, max_bytes } = progress;
         let has_grown = announced_bytes > self.reserved_bytes;
         if has_grown {
-            let guess = FIRST_GUESSES.into_iter().find(|guess| *guess >= announced_bytes);
-            self.reserved_bytes =
-                guess.or(announced_bytes.checked_next_power_of_two()).unwrap_or(max_bytes).min(max_bytes);
+            let doubled = announced_bytes.checked_next_power_of_two().unwrap_or(max_bytes);
+            self.reserved_bytes = doubled.max(SMALL_MESSAGE_BYTES).min(max_bytes);
         }
         let is_large = self.is_large();
         let bytes = self.memory_bytes(self.reserved_bytes).max(buffer_bytes);
         // A buffer that has doubled for later fragments takes no memory for them yet.
         let held_bytes = buffer_bytes.min(announced_bytes);
-        let may_grow = announced_bytes < max_bytes;
+        let wanted = Reservation { bytes, max_bytes: self.memory_bytes(max_bytes) };
         self.decide(|ledger, key| match ledger.accounts[key].state {
-            _ if has_grown && is_large => ledger.reserve_large(key, held_bytes, Reservation { bytes, may_grow }),
+            _ if has_grown && is_large => ledger.reserve_large(key, held_bytes, wanted),
             _ if has_grown => ledger.reserve_small(key, bytes),
             MessageState::Admitted => ledger.count_message(key, bytes),
             _ => {}
@@ -122,7 +117,9 @@ impl ArrivingMessage {
                 }
             });
         }
-        if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(self.reserved_bytes / 32) {
+        let granted_bytes =
+            self.claim.holder.with_ledger(|ledger, key| ledger.accounts[key].message_bytes) / self.copies;
+        if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(granted_bytes / 32) {
             self.paced_bytes = received_bytes;
             self.elapsed = Duration::ZERO;
         } else if elapsed >= PACE_PERIOD {

@@ -18,8 +18,8 @@ use crate::clock;
 /// A message of up to this size needs no admission.
 pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
 
-/// A message of unknown size that reserves this much is a long upload, which should not be refused any more.
-pub(super) const LONG_UPLOAD_BYTES: usize = 2 << 20;
+/// The reservation for a large message of unknown size, until the server has seen such messages.
+const FIRST_GUESS_BYTES: usize = 2 << 20;
 
 /// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
 const BYTES_PER_WAITER: usize = 256 << 10;
@@ -42,8 +42,9 @@ pub(super) struct InputLedger {
     waiting: BTreeMap<u64, usize>,
     /// The tickets of the admitted messages that are still arriving, and whose size is unknown.
     growing: BTreeSet<u64>,
-    /// What recent long uploads have needed on average. A new one reserves as much, so that it seldom has to ask again.
-    usual_upload_bytes: usize,
+    /// What recent messages of unknown size have needed on average. A new one reserves as much. With less, a crowd of
+    /// such messages would fill the budget before any of them is complete.
+    guess_bytes: Option<usize>,
     last_ticket: u64,
     searched_at: Option<Instant>,
     /// The keys of the accounts whose holders must learn of a decision.
@@ -59,12 +60,14 @@ pub(super) struct Account {
     /// How many of `claimed_bytes` belong to a message that was admitted.
     credit_bytes: usize,
     /// The memory that is reserved for the arriving message. While it waits: the memory that it holds.
-    message_bytes: usize,
+    pub(super) message_bytes: usize,
     pub(super) state: MessageState,
     /// The reservation that the message waits for.
     wanted: Reservation,
     /// The place of the message in the order of arrival.
     ticket: Option<u64>,
+    /// The message was admitted, and may ask for more.
+    is_growing: bool,
     /// When `claimed_bytes` last shrank, or grew from 0.
     freed_at: Instant,
     /// The holder must drop all its messages.
@@ -74,8 +77,8 @@ pub(super) struct Account {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Reservation {
     pub(super) bytes: usize,
-    /// The size of the message is unknown, so it may ask for more.
-    pub(super) may_grow: bool,
+    /// More than `bytes` if the size of the message is unknown, as when Chromium sends it in fragments.
+    pub(super) max_bytes: usize,
 }
 
 /// The memory of one account, or of all. The other sizes are parts of `bytes`.
@@ -84,6 +87,8 @@ pub(super) struct InputUsage {
     pub(super) bytes: usize,
     /// Large messages that were admitted.
     admitted_bytes: usize,
+    /// Admitted messages that wait to grow.
+    paused_bytes: usize,
     waiting_bytes: usize,
     /// Ended holders and refused messages. Their own threads free this memory soon.
     leaving_bytes: usize,
@@ -101,6 +106,7 @@ impl Account {
             state: MessageState::Admitted,
             wanted: Reservation::default(),
             ticket: None,
+            is_growing: false,
             freed_at: clock::now(),
             is_ended: false,
         }
@@ -116,8 +122,7 @@ impl Account {
         usage.admitted_bytes = if_large(self.credit_bytes.min(self.claimed_bytes));
         match self.state {
             MessageState::Admitted | MessageState::Complete => usage.admitted_bytes += if_large(self.message_bytes),
-            // A long upload that waits to grow still has its reservation.
-            MessageState::Waiting if self.message_bytes >= LONG_UPLOAD_BYTES => {}
+            MessageState::Waiting if self.is_growing => usage.paused_bytes = self.message_bytes,
             MessageState::Waiting => usage.waiting_bytes = self.message_bytes,
             MessageState::Refused => usage.leaving_bytes = self.message_bytes,
         }
@@ -138,13 +143,10 @@ impl InputLedger {
 
     /// Admits a large message, makes it wait with its `held_bytes`, or refuses it. A message that asks again keeps its
     /// place in the order.
-    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, mut wanted: Reservation) {
+    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, wanted: Reservation) {
         let account = &self.accounts[key];
         if account.ticket.is_some() && wanted.bytes <= account.message_bytes {
             return;
-        }
-        if wanted.may_grow && wanted.bytes >= LONG_UPLOAD_BYTES {
-            wanted.bytes = wanted.bytes.max(self.usual_upload_bytes);
         }
         self.last_ticket += 1;
         let ticket = *self.accounts[key].ticket.get_or_insert(self.last_ticket);
@@ -178,10 +180,9 @@ impl InputLedger {
             self.refuse(key);
             return self.end_stuck_holders();
         }
-        let Account { ticket, message_bytes, .. } = self.accounts[key];
-        if message_bytes >= LONG_UPLOAD_BYTES && ticket.is_some_and(|ticket| self.growing.contains(&ticket)) {
-            let needed_bytes = bytes.next_power_of_two().clamp(LONG_UPLOAD_BYTES, message_bytes);
-            self.usual_upload_bytes = self.usual_upload_bytes.max(LONG_UPLOAD_BYTES).midpoint(needed_bytes);
+        if let Account { is_growing: true, message_bytes, .. } = self.accounts[key] {
+            let needed_bytes = bytes.next_power_of_two().min(message_bytes);
+            self.guess_bytes = Some(self.guess_bytes.unwrap_or(FIRST_GUESS_BYTES).midpoint(needed_bytes));
         }
         self.return_ticket(key);
         self.update(key, |account| {
@@ -214,11 +215,13 @@ impl InputLedger {
             && self.fits(ticket, &self.accounts[key])
         {
             self.waiting.pop_first();
-            if self.accounts[key].wanted.may_grow {
-                self.growing.insert(ticket);
-            }
+            let Account { wanted, is_growing, .. } = self.accounts[key];
+            let is_growing = is_growing || wanted.bytes < wanted.max_bytes;
+            let bytes = self.size_of(wanted);
+            self.growing.extend(is_growing.then_some(ticket));
             self.update(key, |account| {
-                account.message_bytes = account.wanted.bytes;
+                account.message_bytes = bytes;
+                account.is_growing = is_growing;
                 account.state = MessageState::Admitted;
             });
             self.decided.push(key);
@@ -240,10 +243,13 @@ impl InputLedger {
         if self.growing.first() == Some(&ticket) && self.bytes_beside(account) <= self.max_bytes {
             return true;
         }
-        let is_begun = account.message_bytes >= LONG_UPLOAD_BYTES;
-        let max_bytes = if is_begun { self.max_bytes / 8 * 7 } else { self.max_admitted_bytes() };
+        let max_bytes = if account.is_growing { self.max_bytes / 8 * 7 } else { self.max_admitted_bytes() };
         // One message of any allowed size must get through.
-        self.sum.admitted_bytes == 0 || self.bytes_beside(account) + account.wanted.bytes <= max_bytes
+        self.sum.admitted_bytes == 0 || self.bytes_beside(account) + self.size_of(account.wanted) <= max_bytes
+    }
+
+    fn size_of(&self, wanted: Reservation) -> usize {
+        self.guess_bytes.unwrap_or(FIRST_GUESS_BYTES).min(wanted.max_bytes).max(wanted.bytes)
     }
 
     fn max_admitted_bytes(&self) -> usize {
@@ -266,6 +272,7 @@ impl InputLedger {
         if let Some(ticket) = self.accounts[key].ticket.take() {
             self.waiting.remove(&ticket);
             self.growing.remove(&ticket);
+            self.update(key, |account| account.is_growing = false);
         }
     }
 }
@@ -320,7 +327,7 @@ impl InputLedger {
         let stuck = self.accounts.iter().filter(|(_, account)| account.claimed_bytes > 0 && is_stuck(account));
         let mut stuck: Vec<_> = stuck.map(|(key, account)| (account.claimed_bytes, key)).collect();
         stuck.sort_unstable();
-        let wanted_bytes: usize = self.waiting.values().map(|key| self.accounts[*key].wanted.bytes).sum();
+        let wanted_bytes: usize = self.waiting.values().map(|key| self.size_of(self.accounts[*key].wanted)).sum();
         let goal_bytes = self.sum.leaving_bytes + wanted_bytes.max(self.max_bytes / 16);
         while self.sum.leaving_bytes < goal_bytes
             && let Some((_, key)) = stuck.pop()
@@ -332,7 +339,7 @@ impl InputLedger {
     /// Whether `bytes` more would exceed the budget. Large messages never take the last quarter from small ones, even
     /// if one of them alone is larger than the budget.
     fn is_overflowing(&self, bytes: usize) -> bool {
-        let beyond_bytes = self.sum.admitted_bytes.saturating_sub(self.max_admitted_bytes());
+        let beyond_bytes = (self.sum.admitted_bytes + self.sum.paused_bytes).saturating_sub(self.max_admitted_bytes());
         self.sum.bytes - self.sum.leaving_bytes - beyond_bytes + bytes > self.max_bytes
     }
 
@@ -368,6 +375,7 @@ impl InputLedger {
         let sum = &mut self.sum;
         sum.bytes = sum.bytes - before.bytes + after.bytes;
         sum.admitted_bytes = sum.admitted_bytes - before.admitted_bytes + after.admitted_bytes;
+        sum.paused_bytes = sum.paused_bytes - before.paused_bytes + after.paused_bytes;
         sum.waiting_bytes = sum.waiting_bytes - before.waiting_bytes + after.waiting_bytes;
         sum.leaving_bytes = sum.leaving_bytes - before.leaving_bytes + after.leaving_bytes;
         sum.claimants = sum.claimants - before.claimants + after.claimants;

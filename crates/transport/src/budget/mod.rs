@@ -13,7 +13,7 @@ mod queue;
 pub(crate) use self::arrival::{ArrivingMessage, MAX_WAIT, MessageProgress, MessageState};
 pub use self::input::Claim;
 pub(crate) use self::input::{InputBudget, InputBudgets};
-pub(crate) use self::plan::{CONNECTION_BYTES, HTTP_CONNECTION_BYTES, OutputBudget};
+pub(crate) use self::plan::{CONNECTION_BYTES, HTTP_CONNECTION_BYTES, OutputBudget, TLS_BYTES};
 pub use self::plan::{ClientCharge, Newcomer, ServerMemory};
 pub use self::queue::{QueueAccount, QueueCharge};
 

@@ -23,8 +23,8 @@ pub(crate) struct OutputLedger {
     /// The size of the frame that does not count against the budget, or 0; see [`share`](Self::share).
     exempt_bytes: AtomicUsize,
     pub(crate) sessions: Mutex<Slab<Weak<dyn KeepsOutput>>>,
-    /// The part of `bytes` that long-poll sessions have copied.
-    pub(crate) copied_bytes: AtomicUsize,
+    /// The sum of all [`CopiedOutput`].
+    copied_bytes: AtomicUsize,
     budget_bytes: usize,
 }
 
@@ -32,6 +32,13 @@ pub(crate) struct OutputLedger {
 #[derive(Debug)]
 pub(crate) struct Charge {
     pub(crate) ledger: Arc<OutputLedger>,
+    bytes: usize,
+}
+
+/// What a long-poll session or a stream of server-sent events has copied out of the worker's store.
+#[derive(Debug)]
+pub(crate) struct CopiedOutput {
+    ledger: Arc<OutputLedger>,
     bytes: usize,
 }
 
@@ -81,11 +88,6 @@ impl OutputLedger {
         self.exempt_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether long-poll sessions should copy only what their next response needs.
-    pub(crate) fn has_many_copies(&self) -> bool {
-        self.copied_bytes.load(Ordering::Relaxed) >= self.budget_bytes / 8
-    }
-
     pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
         let mut charge = Charge { ledger: self.clone(), bytes: 0 };
         charge.set(bytes);
@@ -133,6 +135,30 @@ impl Charge {
             self.ledger.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
             self.bytes = bytes;
         }
+    }
+}
+
+impl CopiedOutput {
+    pub(crate) fn new(ledger: &Arc<OutputLedger>) -> Self {
+        Self { ledger: ledger.clone(), bytes: 0 }
+    }
+
+    pub(crate) fn set(&mut self, bytes: usize) {
+        if bytes != self.bytes {
+            self.ledger.copied_bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+            self.bytes = bytes;
+        }
+    }
+
+    /// Whether each client should copy only a little, and leave the rest in the store, where all receivers share it.
+    pub(crate) fn is_scarce(&self) -> bool {
+        self.ledger.copied_bytes.load(Ordering::Relaxed) >= self.ledger.budget_bytes / 8
+    }
+}
+
+impl Drop for CopiedOutput {
+    fn drop(&mut self) {
+        self.set(0);
     }
 }
 

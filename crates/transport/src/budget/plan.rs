@@ -20,6 +20,9 @@ use crate::budget::QueueAccount;
 /// The memory of an idle connection. Most of it is in the kernel, which a cgroup counts, too.
 pub(crate) const CONNECTION_BYTES: usize = 4 << 10;
 
+/// The additional memory of a connection with TLS.
+pub(crate) const TLS_BYTES: usize = 4 << 10;
+
 /// The additional memory of a connection that hyper serves.
 pub(crate) const HTTP_CONNECTION_BYTES: usize = 24 << 10;
 
@@ -139,7 +142,7 @@ impl ServerMemory {
 
     /// The budget for the bodies of the backend's requests.
     pub(crate) fn backend_bytes(&self) -> usize {
-        self.quarter_bytes() / 4
+        self.quarter_bytes() / 2
     }
 
     /// The default memory for the compressors of connections with context takeover.

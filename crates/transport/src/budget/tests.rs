@@ -123,6 +123,22 @@ fn the_oldest_message_of_unknown_size_may_always_finish() {
 }
 
 #[test]
+fn a_sudden_crowd_of_fragmented_messages_waits_and_none_is_refused() {
+    let budget = budget();
+    for (senders, bytes) in [(30, 3 * MB), (50, 400 * KB), (30, 6 * MB)] {
+        let mut uploads: Vec<_> = (0..senders).map(|_| Upload::begin(&budget, None)).collect();
+        for _ in 0..senders * bytes / (50 * KB) {
+            uploads.retain_mut(|upload| match upload.state() {
+                Admitted if upload.sent_bytes >= bytes => upload.message.complete(bytes, false) != Complete,
+                Admitted => upload.send(50 * KB) != Complete,
+                _ => true,
+            });
+        }
+        assert_eq!(uploads.len(), 0, "{bytes} bytes");
+    }
+}
+
+#[test]
 fn ten_times_as_many_senders_who_retry_finish_nearly_as_much() {
     for (bytes, is_announced, fitting) in [(3 * MB, true, 4), (3 * MB, false, 2), (MB, false, 5), (60 * KB, true, 260)]
     {

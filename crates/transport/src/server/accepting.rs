@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use mio::{Interest, Registry, Token};
 use wingbeat_base::warn_throttled;
 
+use crate::budget::TLS_BYTES;
 use crate::clock;
 use crate::connection::ConnectionPhase;
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
@@ -188,7 +189,9 @@ fn admit(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAdd
     let Some(tls) = &listener.tls else { return Some(Stream::Plain(socket)) };
     let session = TlsStream::accept(socket, tls.server_config(server.speaks_http2(index)), listener.proxies.is_some());
     let session = session.inspect_err(|error| warn_throttled!(%error, "cannot start a TLS session"));
-    session.ok().map(|session| Stream::Tls(Box::new(session)))
+    let mut session = Box::new(session.ok()?);
+    session.charge = Some(server.workers.memory().charge(TLS_BYTES));
+    Some(Stream::Tls(session))
 }
 
 /// Writes the refusal `head`, and returns the stream. The worker then ignores its input until the client closes it,

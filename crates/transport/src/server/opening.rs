@@ -154,7 +154,7 @@ impl Adoption {
 
     fn open(self, turn: &mut Turn) {
         let Self { stream, early, upgrade, peer_addr, permit } = self;
-        stream.long_poll().inspect(|session| session.count_in(&turn.state.store.ledger));
+        stream.count_in(&turn.state.store.ledger);
         let Some(mut connection) = turn.insert(stream, upgrade.options.clone(), permit) else { return };
         connection.left_over = !early.is_empty();
         connection.rest = early;

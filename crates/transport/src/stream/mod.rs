@@ -13,6 +13,7 @@ mod tls;
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ pub(crate) use self::asynchronous::AsyncStream;
 use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::PolledStream;
 pub(crate) use self::tls::TlsStream;
+use crate::budget::output::OutputLedger;
 use crate::system::{DeliveryProgress, Poller, ReadOutcome, Socket};
 
 /// A byte stream that never blocks, and reports its readiness to the worker's [`Poller`].
@@ -148,6 +150,15 @@ impl Stream {
         match self {
             Self::Polled(stream) if stream.is_long_poll => stream.in_memory(),
             _ => None,
+        }
+    }
+
+    /// Makes the copies of a long-poll session or a stream of server-sent events count in `ledger`.
+    pub(crate) fn count_in(&self, ledger: &Arc<OutputLedger>) {
+        if let Self::Polled(stream) = self
+            && stream.goes_over_http
+        {
+            stream.in_memory().inspect(|stream| stream.count_in(ledger));
         }
     }
 

@@ -13,6 +13,7 @@ use rustls::ServerConfig;
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic};
 
+use crate::budget::ClientCharge;
 use crate::system::{ReadOutcome, Socket};
 
 /// The size of the shared buffer for ciphertext. It holds several records of the maximum size, and more than the 64 KiB
@@ -64,6 +65,8 @@ pub(crate) struct TlsStream {
     is_shut: bool,
     /// The peer broke the protocol. Data that arrived before that can still be read.
     is_failed: bool,
+    /// Counts the session in the server's memory.
+    pub(crate) charge: Option<ClientCharge>,
 }
 
 impl TlsStream {
@@ -85,6 +88,7 @@ impl TlsStream {
             is_closed: false,
             is_shut: false,
             is_failed: false,
+            charge: None,
         })
     }
 

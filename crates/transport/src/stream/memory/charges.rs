@@ -5,7 +5,6 @@
 //! rule as a slow WebSocket.
 
 use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -28,14 +27,12 @@ pub(super) struct SessionCharges {
     input: Option<Claim>,
     /// The charge for the copies, and the session's key in the worker's ledger. `None` until a worker has the session.
     output: Option<(Charge, usize)>,
-    copied_bytes: usize,
+    pub(super) copied_bytes: usize,
     /// The frames of the kept messages, oldest first.
     frames: VecDeque<Weak<StoredFrame>>,
     /// Since when the session keeps messages, and when its client last read a piece of a response.
     behind_since: Instant,
     pub(super) progressed_at: Instant,
-    /// The worker's next write waits, because the session [has copied enough](Self::has_copied_enough).
-    pub(super) is_held: bool,
 }
 
 impl SessionCharges {
@@ -50,7 +47,6 @@ impl SessionCharges {
             frames: VecDeque::new(),
             behind_since: clock::now(),
             progressed_at: clock::now(),
-            is_held: false,
         }
     }
 
@@ -93,17 +89,9 @@ impl SessionCharges {
         self.set_copied(self.copied_bytes - message.beginning().as_bytes().len());
     }
 
-    /// Whether further small messages should stay in the worker, where all receivers share them. Otherwise a burst to
-    /// many sessions would fill the budget with copies. The session has enough for its next response meanwhile.
-    pub(super) fn has_copied_enough(&self) -> bool {
-        self.copied_bytes >= Claim::UNCOUNTED_BYTES / 2
-            && self.output.as_ref().is_some_and(|(charge, _)| charge.ledger.has_many_copies())
-    }
-
     fn set_copied(&mut self, bytes: usize) {
-        let change = bytes.wrapping_sub(std::mem::replace(&mut self.copied_bytes, bytes));
+        self.copied_bytes = bytes;
         if let Some((charge, _)) = &mut self.output {
-            charge.ledger.copied_bytes.fetch_add(change, Ordering::Relaxed);
             charge.set(bytes.saturating_sub(Claim::UNCOUNTED_BYTES));
         }
     }
@@ -133,7 +121,6 @@ impl KeepsOutput for Mutex<MemoryState> {
 
 impl Drop for SessionCharges {
     fn drop(&mut self) {
-        self.set_copied(0);
         if let Some((charge, key)) = &self.output {
             charge.ledger.sessions.lock().remove(*key);
         }

@@ -13,13 +13,17 @@ use wingbeat_websocket::{
 
 use super::charges::SessionCharges;
 use super::shared_message::SharedMessage;
-use crate::budget::output::StoredFrame;
+use crate::budget::output::{CopiedOutput, StoredFrame};
 use crate::send_error::SendError;
 use crate::stream::memory_limits::MemoryLimits;
 
 /// The client accepts messages of any size, because they come from this process.
 const LIMITS: Limits =
     Limits::DEFAULT.with_max_frame_bytes(usize::MAX).with_max_message_bytes(usize::MAX).with_max_fragments(u32::MAX);
+
+/// While memory for copies is scarce, a stream of server-sent events copies this much ahead. A long-poll session needs a
+/// round trip for each response, so it copies four times as much.
+pub(super) const SCARCE_BYTES: usize = 2 << 10;
 
 #[derive(Debug)]
 pub(super) struct MemoryState {
@@ -48,6 +52,10 @@ pub(super) struct MemoryState {
     pub(super) transfer: Option<Transfer>,
     /// Counts the connection's memory in the server's budgets. Only long polling sets this.
     pub(super) charges: Option<Box<SessionCharges>>,
+    /// Set for long polling and server-sent events.
+    pub(super) copies: Option<CopiedOutput>,
+    /// The worker's next write waits, because the client [has copied enough](Self::has_copied_enough).
+    pub(super) is_held: bool,
     pub(super) worker: Option<Waker>,
     pub(super) receiver: Option<Waker>,
     pub(super) sender: Option<Waker>,
@@ -88,10 +96,12 @@ pub(super) fn change<R>(
     let result = change(state, &mut woken);
     if let Some(charges) = &mut state.charges {
         charges.count_input(state.unread.capacity());
-        if charges.is_held && !charges.has_copied_enough() {
-            charges.is_held = false;
-            woken.worker = woken.worker.take().or(state.worker.take());
-        }
+    }
+    let copied_bytes = state.copied_bytes().saturating_sub(SCARCE_BYTES);
+    state.copies.iter_mut().for_each(|copies| copies.set(copied_bytes));
+    if state.is_held && !state.has_copied_enough() {
+        state.is_held = false;
+        woken.worker = woken.worker.take().or(state.worker.take());
     }
     result
 }
@@ -121,6 +131,8 @@ impl MemoryState {
             is_over: false,
             transfer: None,
             charges: None,
+            copies: None,
+            is_held: false,
             worker: None,
             receiver: None,
             sender: None,
@@ -131,9 +143,23 @@ impl MemoryState {
         self.waiting_bytes >= self.limits.max_bytes || self.messages.len() >= self.limits.max_messages
     }
 
+    fn copied_bytes(&self) -> usize {
+        self.charges.as_ref().map_or(self.waiting_bytes, |charges| charges.copied_bytes)
+    }
+
+    pub(super) fn is_scarce(&self) -> bool {
+        self.copies.as_ref().is_some_and(CopiedOutput::is_scarce)
+    }
+
+    /// Whether further output should stay in the worker. Otherwise a burst to many clients would fill the memory with
+    /// copies. The client has something to pass on meanwhile.
+    pub(super) fn has_copied_enough(&self) -> bool {
+        self.copied_bytes() >= if self.takes_lines { SCARCE_BYTES / 2 } else { 4 * SCARCE_BYTES } && self.is_scarce()
+    }
+
     /// Whether the worker can write nothing more until the client makes space.
     pub(super) fn is_blocked(&self) -> bool {
-        self.is_full() || self.charges.as_ref().is_some_and(|charges| charges.is_held)
+        self.is_full() || self.is_held
     }
 
     pub(super) fn unread_bytes(&self) -> usize {

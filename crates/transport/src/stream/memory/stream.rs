@@ -8,9 +8,9 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::state::{MemoryState, PendingWakers, Transfer, change};
+use super::state::{MemoryState, PendingWakers, SCARCE_BYTES, Transfer, change};
 use crate::budget::Claim;
-use crate::budget::output::{OutputLedger, StoredFrame};
+use crate::budget::output::{CopiedOutput, OutputLedger, StoredFrame};
 use crate::clock;
 
 /// The end that a worker reads and writes. If it is dropped, the client's connection is closed.
@@ -32,9 +32,11 @@ impl MemoryStream {
         self.0.lock().takes_lines
     }
 
-    /// Counts the messages of a long-poll session in the budget of its worker from now on.
+    /// Counts what a long-poll session or a stream of server-sent events keeps in the ledger of its worker.
     pub(crate) fn count_in(&self, ledger: &Arc<OutputLedger>) {
-        self.0.lock().charges.iter_mut().for_each(|charges| charges.attach(ledger, Arc::downgrade(&self.0)));
+        let mut state = self.0.lock();
+        state.copies = Some(CopiedOutput::new(ledger));
+        state.charges.iter_mut().for_each(|charges| charges.attach(ledger, Arc::downgrade(&self.0)));
     }
 
     /// Writes `frame` without a copy. Returns how many of its bytes the client has taken; the worker must write the rest
@@ -80,12 +82,14 @@ impl AsyncWrite for MemoryStream {
                 0 => !state.unfinished.is_empty() || !are_control_frames(bytes),
                 announced => announced < Claim::UNCOUNTED_BYTES,
             };
-            state.charges.iter_mut().for_each(|charges| charges.is_held = may_wait && charges.has_copied_enough());
+            state.is_held = may_wait && state.has_copied_enough();
             if state.is_blocked() {
                 state.worker = Some(cx.waker().clone());
                 woken.sender = state.sender.take();
                 return Poll::Pending;
             }
+            let is_cut = state.takes_lines && state.is_scarce();
+            let bytes = if is_cut { &bytes[..bytes.len().min(SCARCE_BYTES)] } else { bytes };
             let pongs = state.pongs;
             state.handle_bytes(bytes);
             if !state.messages.is_empty() || state.closed.is_some() {

@@ -173,6 +173,20 @@ async fn with_a_tight_budget_small_messages_wait_for_a_poll_and_a_close_does_not
 }
 
 #[test]
+fn streams_that_are_not_read_copy_little_once_the_copies_take_an_eighth_of_the_budget() {
+    let ledger = OutputLedger::new(8 * 25_000);
+    let large = frame(Opcode::Text, &vec![b'x'; 100_000]);
+    let streams = [(); 4].map(|()| {
+        let (mut stream, client) = memory(MemoryLimits::default().with_max_waiting(8 << 10, 128));
+        client.receive_as_lines();
+        stream.count_in(&ledger);
+        assert!(write(&mut stream, &large[..16 << 10]).is_ready() && write(&mut stream, &[b'x'; 2000]).is_pending());
+        (stream, client)
+    });
+    assert_eq!(streams.each_ref().map(|(_, client)| client.0.lock().waiting_bytes.div_ceil(1024)), [16, 16, 2, 2]);
+}
+
+#[test]
 fn pings_do_not_pile_up() {
     let (mut stream, client) = memory(MemoryLimits::default());
     let first = client.ping();
