@@ -79,8 +79,9 @@ pub struct Config {
     /// Connections, joins and presences may keep half of it. Beyond that, new clients get 503 with `Retry-After`. If
     /// neither a cgroup nor the application has stated the memory, they may fill the machine instead.
     ///
-    /// Of the memory that they leave, a quarter is for the [output](Self::output_budget_bytes), and a quarter for the
-    /// server's own queues. Another quarter is the budget for input: messages that are arriving or wait to be handled,
+    /// Three parts each have a quarter of the memory, and shrink to a sixteenth as clients come. One is for
+    /// the [output](Self::output_budget_bytes), and one for the
+    /// server's own queues. The third is the budget for input: messages that are arriving or wait to be handled,
     /// and the bodies that mounts read. A message above 64 KiB waits for about 10 s until its whole size fits. After
     /// that, the server closes the connection with 1013, or refuses the request with
     /// [`BodyError::Busy`](crate::BodyError::Busy). Up to 16 KiB for each connection do not count.

@@ -95,8 +95,8 @@ impl Work {
             Self::LargeReplies | Self::SmallMessages => 40,
             // The server slows clients down when their waiting pushes take 32 MiB.
             Self::SlowCallbacks => 30,
-            // The server refuses new clients when connections and joins keep 112 MiB. It counts 155 KB for each client.
-            Self::Joins => 700,
+            // The server refuses new clients when connections and joins keep 112 MiB. It counts 205 KB for each client.
+            Self::Joins => 530,
         }
     }
 

@@ -10,7 +10,7 @@ use crate::delivery::{Interest, Member, MemberId, TopicBroker as _};
 use crate::worker::Deliveries;
 
 /// The memory of a joined channel besides its names and the application's state, roughly.
-const JOIN_BYTES: usize = 512;
+const JOIN_BYTES: usize = 344;
 
 /// The memory of a join that waits in a task, besides its message, roughly.
 pub(super) const WAITING_JOIN_BYTES: usize = 2048;
@@ -19,7 +19,9 @@ impl OpenSocket<'_> {
     /// What a joined channel counts in the server's memory. An adapter keeps further copies of the topic.
     pub(super) fn join_bytes(&self, topic: &str, join_ref: &JoinRef) -> usize {
         let topics = if self.pubsub().cluster().is_some() { 3 } else { 1 };
-        JOIN_BYTES + topics * topic.len() + join_ref.stamp().as_ref().as_json().len()
+        let bytes = JOIN_BYTES + topics * topic.len() + join_ref.stamp().as_ref().as_json().len();
+        // Small blocks that live long keep the allocator from returning the free memory between them.
+        bytes * 3 / 2
     }
 
     /// Registers this worker for the broadcasts of `topic`. Call this before the `join` callback, so that a broadcast

@@ -4,7 +4,7 @@
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 
 /// The estimated memory of a presence beside its topic, key and meta. A presence in a crowded topic takes less.
-const PRESENCE_BYTES: usize = 320;
+const PRESENCE_BYTES: usize = 448;
 
 /// Counts the presences of one set, whose metas have the type `M`.
 #[derive(Debug)]

@@ -20,7 +20,7 @@ pub(crate) struct InputBudgets {
 #[derive(Debug)]
 pub(crate) struct InputBudget {
     memory: ServerMemory,
-    max_bytes: fn(&ServerMemory) -> usize,
+    is_for_backend: bool,
     /// A copy of [`InputLedger::is_short`], for readers that must not wait for the lock.
     is_short: AtomicBool,
     pub(super) ledger: Mutex<InputLedger>,
@@ -45,15 +45,15 @@ wingbeat_base::unwind_safe!(Claim);
 
 impl InputBudgets {
     pub(crate) fn new(memory: &ServerMemory) -> Self {
-        let budget = |max_bytes| {
+        let budget = |is_for_backend| {
             Arc::new(InputBudget {
                 memory: memory.clone(),
-                max_bytes,
+                is_for_backend,
                 is_short: false.into(),
                 ledger: Mutex::default(),
             })
         };
-        Self { clients: budget(ServerMemory::quarter_bytes), backend: budget(ServerMemory::backend_bytes) }
+        Self { clients: budget(false), backend: budget(true) }
     }
 }
 
@@ -88,9 +88,13 @@ impl MemoryHolder {
     pub(super) fn with_ledger<R>(&self, change: impl FnOnce(&mut InputLedger, usize) -> R) -> R {
         let budget = &*self.budget;
         let mut ledger = budget.ledger.lock();
-        ledger.max_bytes = (budget.max_bytes)(&budget.memory);
+        ledger.max_bytes =
+            if budget.is_for_backend { budget.memory.backend_bytes() } else { budget.memory.quarter_bytes() };
         let result = change(&mut ledger, self.key);
         budget.is_short.store(ledger.is_short(), Ordering::Relaxed);
+        if !budget.is_for_backend {
+            budget.memory.note_input(ledger.sum.bytes);
+        }
         let InputLedger { decided, accounts, .. } = &mut *ledger;
         let keys = decided.drain(..).filter(|key| *key != self.key || accounts[*key].is_ended);
         let holders: Vec<_> = keys.map(|key| accounts[key].holder.clone()).collect();

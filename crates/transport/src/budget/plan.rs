@@ -1,6 +1,6 @@
 //! The table that derives every large limit from the memory of a server.
 //!
-//! Connections, joins and presences may keep half of the memory. What they leave is divided into four quarters:
+//! Connections, joins and presences may keep half of the memory. A server without them has four quarters:
 //!
 //! | quarter | holds |
 //! |---|---|
@@ -8,6 +8,9 @@
 //! | output | the messages that clients have not read yet |
 //! | queues | the workers' inboxes, and the queues of brokers, histories and rooms |
 //! | the rest | histories, compressors, the backend's requests, the program, and what the allocator wastes |
+//!
+//! As clients come, the first three shrink to a sixteenth each. The last one must not shrink, because an allocator wastes
+//! the most when large messages come and go between the small blocks of many clients.
 //!
 //! A server without a stated limit plans its quarters with 1 GiB. Its clients first fill the rest of the machine.
 
@@ -44,6 +47,8 @@ struct MemoryCounts {
     connections: Arc<AtomicUsize>,
     /// What clients keep besides [`CONNECTION_BYTES`] for each connection.
     kept_bytes: AtomicUsize,
+    /// What the budget for input holds beyond its smallest size.
+    extra_input_bytes: AtomicUsize,
     /// Signed, because a thread may subtract bytes before another thread has added them.
     queued_bytes: AtomicIsize,
 }
@@ -83,7 +88,7 @@ impl OutputBudget {
     /// `set_bytes` is the budget that the application has set.
     pub(crate) fn new(memory: &ServerMemory, threads: usize, set_bytes: Option<usize>) -> Self {
         let parts = threads.clamp(1, MAX_OUTPUT_PARTS);
-        let min_bytes = set_bytes.unwrap_or(memory.assumed_bytes() / 8 / parts);
+        let min_bytes = set_bytes.unwrap_or(memory.assumed_bytes() / 16 / parts);
         Self { min_bytes, memory: set_bytes.is_none().then(|| memory.clone()), parts }
     }
 
@@ -111,6 +116,7 @@ impl ServerMemory {
             total_bytes: total_bytes.max(assumed_bytes),
             connections: Arc::default(),
             kept_bytes: AtomicUsize::new(0),
+            extra_input_bytes: AtomicUsize::new(0),
             queued_bytes: AtomicIsize::new(0),
         }))
     }
@@ -133,16 +139,17 @@ impl ServerMemory {
         self.0.total_bytes - self.assumed_bytes() / 2 - spared_bytes
     }
 
-    /// The present size of each quarter. It shrinks to an eighth of the memory as clients come.
+    /// The present size of each of the first three quarters. It shrinks to a sixteenth of the memory as clients come.
     #[must_use]
     pub fn quarter_bytes(&self) -> usize {
         let left_bytes = self.0.total_bytes.saturating_sub(self.client_bytes());
-        left_bytes.clamp(self.assumed_bytes() / 2, self.assumed_bytes()) / 4
+        let taken_bytes = self.assumed_bytes().saturating_sub(left_bytes).min(self.assumed_bytes() / 2);
+        self.assumed_bytes() / 4 - taken_bytes / 8 * 3
     }
 
     /// The budget for the bodies of the backend's requests.
     pub(crate) fn backend_bytes(&self) -> usize {
-        self.quarter_bytes() / 2
+        self.assumed_bytes() / 8
     }
 
     /// The default memory for the compressors of connections with context takeover.
@@ -181,7 +188,16 @@ impl ServerMemory {
     /// Whether the server has the memory to admit `newcomer`.
     #[must_use]
     pub fn has_space_for(&self, newcomer: Newcomer) -> bool {
-        self.client_bytes() < self.max_client_bytes(newcomer)
+        // Admitted messages keep their memory when their quarter shrinks, so the last clients must wait for them.
+        let extra_bytes =
+            if newcomer == Newcomer::Connection { 0 } else { self.0.extra_input_bytes.load(Ordering::Relaxed) };
+        self.client_bytes().saturating_add(extra_bytes) < self.max_client_bytes(newcomer)
+    }
+
+    /// Records how much the budget for input holds.
+    pub(super) fn note_input(&self, bytes: usize) {
+        let sixteenth = self.assumed_bytes() / 16;
+        self.0.extra_input_bytes.store(bytes.saturating_sub(sixteenth).min(3 * sixteenth), Ordering::Relaxed);
     }
 
     /// Counts `bytes` as kept by clients, until they are [released](Self::release).
@@ -244,13 +260,13 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn clients_and_the_four_quarters_add_up_to_the_memory() {
+    fn clients_input_output_and_queues_always_leave_a_quarter_of_the_memory() {
         let memory = ServerMemory::new(256 * MIB);
         while memory.has_space_for(Newcomer::Connection) {
-            assert_eq!(memory.client_bytes() + 4 * memory.quarter_bytes(), 256 * MIB);
+            assert!(memory.client_bytes() + 3 * memory.quarter_bytes() <= 192 * MIB);
             memory.keep(MIB);
         }
-        assert_eq!(memory.client_bytes(), 128 * MIB);
+        assert_eq!((memory.client_bytes(), memory.quarter_bytes()), (128 * MIB, 16 * MIB));
     }
 
     #[test]

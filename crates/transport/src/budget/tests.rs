@@ -178,6 +178,16 @@ fn an_overflow_refuses_waiting_messages_and_then_ends_the_longest_queue_but_no_a
 }
 
 #[test]
+fn the_last_clients_wait_until_the_input_has_shrunk() {
+    let memory = ServerMemory::new(64 * MB);
+    let upload = Upload::begin(&InputBudgets::new(&memory).clients, 12 * MB);
+    memory.keep(25 * MB);
+    assert!(!memory.has_space_for(Newcomer::Client));
+    drop(upload);
+    assert!(memory.has_space_for(Newcomer::Client));
+}
+
+#[test]
 fn only_large_holders_of_a_short_budget_are_above_their_share() {
     let budget = budget();
     let [mut large, mut small] = [(); 2].map(|()| budget.add_holder(|| ()));

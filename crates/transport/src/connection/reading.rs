@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::connection::timers::EndAction;
-use crate::connection::{ConnectionMut, ConnectionPhase, InputVolume};
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase, InputVolume};
 use crate::system::ReadOutcome;
 
 /// The size of the first read after a large message, because another large message may follow. The size is just over 64
@@ -18,6 +18,16 @@ const SMALL_READ_BYTES: usize = 16 << 10;
 
 /// The size from which a read counts as [`InputVolume::Bulk`].
 const BULK_READ_BYTES: usize = 64 << 10;
+
+impl Connection {
+    /// How much to read while memory is short. A message that has to wait keeps what was read of it, so the server
+    /// reads only a little beyond the frame that was admitted.
+    #[cold]
+    fn careful_read_bytes(&self) -> usize {
+        let missing_bytes = self.protocol.announced_bytes() - self.protocol.received_bytes();
+        SMALL_READ_BYTES + if self.arrival().is_some() { missing_bytes } else { 0 }
+    }
+}
 
 impl ConnectionMut<'_> {
     /// If a large message is arriving, reads its rest directly into its own memory.
@@ -45,9 +55,8 @@ impl ConnectionMut<'_> {
         // The worker reads connections that have sent little so far before all others, and without a time limit. So
         // limit this read, in case the peer has begun an upload that would delay the other connections.
         let most = if connection.volume == InputVolume::Small { most.min(FIRST_READ_BYTES) } else { most };
-        // A message that has to wait for memory keeps what was read of it, so read little while that may happen.
         let is_careful = most > SMALL_READ_BYTES && self.turn.input_budget.is_short();
-        let most = if is_careful { SMALL_READ_BYTES } else { most }.min(space.len());
+        let most = if is_careful { most.min(connection.careful_read_bytes()) } else { most }.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
         connection.read_doublings += u8::from(input.count == allowed);
         Ok(input)

@@ -18,10 +18,10 @@ use tokio::time::Sleep;
 
 use crate::clock;
 use crate::config::MAX_SPIN;
-use crate::connection::ConnectionPhase;
 use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::timers::EndAction;
 use crate::connection::turn_state::TurnState;
+use crate::connection::{ConnectionPhase, InputVolume};
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::handshake::{self, Handshakes};
@@ -324,6 +324,7 @@ impl EventLoop {
         if connection.waits_for_memory() {
             return false;
         }
+        let was_quiet = connection.volume == InputVolume::Small;
         let kept = connection.rest.len();
         let payload = connection.read_payload();
         let is_payload = payload.is_some();
@@ -352,6 +353,10 @@ impl EventLoop {
             self.buffer = buffer;
         }
         if !is_drained && let Some(mut connection) = self.turn.connection(index) {
+            // The rest of a quiet client's small message should not wait behind all uploads.
+            if was_quiet && connection.arrival().is_some_and(|message| !message.is_large()) {
+                return true;
+            }
             connection.read_again();
         }
         is_drained

@@ -223,7 +223,7 @@ impl Context<'_> {
         None
     }
 
-    /// Delivers a message, Ping or Pong. The memory of a large message is kept for later ones.
+    /// Delivers a message, Ping or Pong. The memory of a large message is kept for later ones, unless memory is short.
     fn deliver_received(&mut self, handler: &mut dyn Handler, received: Received<'_>) {
         let buffer = match received {
             Received::Text(text) => {
@@ -236,7 +236,9 @@ impl Context<'_> {
             }
             control => return self.deliver_control(handler, &control),
         };
-        self.turn.state.large_buffers.give(buffer);
+        if !self.turn.state.input_budget.is_short() {
+            self.turn.state.large_buffers.give(buffer);
+        }
     }
 
     /// Delivers one message. Its payload becomes the context's `input`, so that the handler can send it back without a
