@@ -64,19 +64,18 @@ impl Session {
     /// Delivers the payload of a [`Packet`](crate::Packet) that another node has sent. Blocks only while a worker's
     /// inbox is full, and for about a second at most.
     pub fn deliver(&self, payload: &[u8]) {
-        if (self.is_closed)() {
-            return;
-        }
-        self.patience.wait_while(|| self.inbound.is_full());
+        let Some(inbound) = self.inbound() else { return };
         let log = |error| warn_throttled!(%error, "a message of another node was dropped");
         // `deliver_all` logs its errors.
-        let _ = self.inbound.deliver_all(unpack(payload).filter_map(|envelope| envelope.map_err(log).ok()));
+        let _ = inbound.deliver_all(unpack(payload).filter_map(|envelope| envelope.map_err(log).ok()));
     }
 
-    /// The endpoint's receiver, for messages that do not arrive in a `Packet`. `None` once the link is closed.
+    /// The endpoint's receiver, for messages that do not arrive in a `Packet`. `None` once the link is closed. Blocks
+    /// as [`deliver`](Self::deliver) does.
     #[doc(hidden)]
     #[must_use]
     pub fn inbound(&self) -> Option<&Inbound> {
+        self.patience.wait_while(|| self.inbound.is_full());
         (!(self.is_closed)()).then_some(&self.inbound)
     }
 

@@ -79,18 +79,18 @@ pub struct Config {
     /// Connections, joins and presences may keep half of it. Beyond that, new clients get 503 with `Retry-After`. If
     /// neither a cgroup nor the application has stated the memory, they may fill the machine instead.
     ///
-    /// Three parts each have a quarter of the memory, and shrink to a sixteenth as clients come. One is for
-    /// the [output](Self::output_budget_bytes), and one for the
-    /// server's own queues. The third is the budget for input: messages that are arriving or wait to be handled,
-    /// and the bodies that mounts read. A message above 64 KiB waits for about 10 s until its whole size fits. After
-    /// that, the server closes the connection with 1013, or refuses the request with
-    /// [`BodyError::Busy`](crate::BodyError::Busy). Up to 16 KiB for each connection do not count.
+    /// Three parts each have a quarter of the memory, and shrink to a sixteenth as clients come. One is for the
+    /// [output](Self::output_budget_bytes), and one for the server's own queues. The third is the budget for input:
+    /// messages that are arriving or wait to be handled, and the bodies that mounts read from clients. A message above
+    /// 64 KiB waits for about 10 s until its whole size fits. After that, the server closes the connection with 1013,
+    /// or refuses the request with [`BodyError::Busy`](crate::BodyError::Busy). Up to 16 KiB for each connection do not
+    /// count.
     pub memory_bytes: usize,
     /// The default of `memory_bytes`, unless a cgroup or [`with_memory_bytes`](Self::with_memory_bytes) has stated it.
     assumed_memory_bytes: Option<usize>,
     /// The memory for all output that waits for the peers of one worker, in bytes. Default: `None`, which divides the
     /// quarter of [`memory_bytes`](Self::memory_bytes) among the workers, but gives each at least an eighth of that
-    /// quarter. A message for many connections counts once.
+    /// quarter. A message for many connections counts once, and one very large message of that kind not at all.
     ///
     /// Beyond it the worker drops connections without a Close: first those whose peers have stopped reading, then those
     /// whose download is new or long. It spares connections that take little of the budget. The handlers get

@@ -47,19 +47,19 @@ struct Pause {
     _end: Alarm,
 }
 
-/// Makes the `bytes` of the client's messages that an ending channel still holds count towards the server's memory
-/// budget for input, as long as the result exists.
-/// `counted` is the claim that has counted them so far.
-pub(super) fn claim_for_task(bytes: usize, counted: Option<&mut Claim>, cx: &mut transport::Context<'_>) -> LastWork {
-    let claim = (bytes > SMALL_BYTES).then(|| {
-        let mut claim = counted.map_or_else(|| cx.claim_input(), |counted| counted.split_off(bytes));
-        claim.set(bytes);
-        claim
-    });
-    LastWork { bytes, claim, ..LastWork::default() }
-}
-
 impl OpenSocket<'_> {
+    /// Passes `bytes` of the client's messages on to the task of an ending channel, which can outlive the connection. They
+    /// count in the server's budget for input as long as the result exists.
+    pub(super) fn claim_for_task(&mut self, bytes: usize, cx: &mut transport::Context<'_>) -> LastWork {
+        let counted = self.rare.as_mut().and_then(|rare| rare.backpressure.as_mut()?.claim.as_mut());
+        let claim = (bytes > SMALL_BYTES).then(|| {
+            let mut claim = counted.map_or_else(|| cx.claim_input(), |counted| counted.split_off(bytes));
+            claim.set(bytes);
+            claim
+        });
+        LastWork { bytes, claim, ..LastWork::default() }
+    }
+
     pub(super) fn has_backpressure(&self) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.backpressure.is_some())
     }
@@ -73,15 +73,15 @@ impl OpenSocket<'_> {
         state.is_some_and(|state| state.pause.is_some()) && !cx.is_open()
     }
 
-    /// Call this when the connection has ended. Returns the claim of the waiting pushes, for the channels' tasks.
-    pub(super) fn end_backpressure(&mut self) -> Option<Claim> {
-        self.rare.as_mut()?.backpressure.take()?.claim
+    /// Stops counting the waiting pushes, because the connection has ended.
+    pub(super) fn end_backpressure(&mut self) {
+        self.rare.iter_mut().for_each(|rare| rare.backpressure = None);
     }
 
     /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has
     /// grown, and also when it has shrunk while the client has a `Backpressure`.
     pub(super) fn apply_backpressure(&mut self, cx: &mut transport::Context<'_>) {
-        let WaitingPushes { memory_bytes, count } = self.slots.waiting_pushes();
+        let WaitingPushes { memory_bytes, passed_bytes, count } = self.slots.waiting_pushes();
         let is_counted = memory_bytes > Claim::UNCOUNTED_BYTES;
         if (!is_counted && !self.has_backpressure()) || self.ignores_messages(cx) {
             return;
@@ -89,7 +89,7 @@ impl OpenSocket<'_> {
         let mut state = self.rare().backpressure.take().unwrap_or_default();
         state.claim = state.claim.take().filter(|_| is_counted);
         if is_counted {
-            state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes);
+            state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes - passed_bytes);
         }
         // If the application has set `max_waiting_bytes`, only memory beyond that limit pauses the reading. The memory
         // can exceed that limit, because the limit does not count the overhead of each push. A single waiting push

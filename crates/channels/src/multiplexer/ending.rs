@@ -8,7 +8,6 @@ use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Topic, events};
 use wingbeat_transport as transport;
 use wingbeat_websocket::CloseCode;
 
-use super::backpressure::claim_for_task;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Busy, EndingChannel, JoinRef, SlotStage, Subscribing, TaskActivity};
 use crate::callback::poll_once;
@@ -106,6 +105,7 @@ impl OpenSocket<'_> {
             busy.task.dismiss();
         }
         let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
+        let held_bytes = busy.callback_bytes - busy.passed_bytes();
         let error_to = match busy.activity {
             TaskActivity::Handling(join, _) => {
                 self.unsubscribe(index, &join, cx);
@@ -134,7 +134,7 @@ impl OpenSocket<'_> {
             }
         };
         self.refuse_joins(&topic, &waiting, cx);
-        busy.task.cancel(reason.clone(), claim_for_task(busy.callback_bytes, None, cx));
+        busy.task.cancel(reason.clone(), self.claim_for_task(held_bytes, cx));
         busy.activity = TaskActivity::Ending(EndingChannel { reason, error_to });
         self.slots[index].stage = SlotStage::Busy(busy);
     }

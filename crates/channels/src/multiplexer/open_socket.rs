@@ -13,7 +13,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::AcceptedClient;
 use super::any_socket::AnySocket;
-use super::backpressure::{Backpressure, claim_for_task};
+use super::backpressure::Backpressure;
 use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
@@ -317,7 +317,6 @@ impl OpenSocket<'_> {
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
-        let mut counted = self.end_backpressure();
         let mut permits = None;
         for slot in self.slots.drain() {
             match slot.stage {
@@ -338,7 +337,7 @@ impl OpenSocket<'_> {
                     if queued == QueuedWorkPolicy::Drop {
                         busy.mailbox = Mailbox::default();
                     }
-                    let mut work = claim_for_task(busy.memory_bytes(), counted.as_mut(), cx);
+                    let mut work = self.claim_for_task(busy.memory_bytes() - busy.passed_bytes(), cx);
                     work.queued = busy.take_work();
                     if work.queued.iter().any(|queued| matches!(queued, QueuedWork::Event(_))) {
                         work.permits = Some(permits.get_or_insert_with(|| self.keep_permits(cx)).clone());
@@ -349,6 +348,7 @@ impl OpenSocket<'_> {
                 SlotStage::Vacant => {}
             }
         }
+        self.end_backpressure();
     }
 
     /// Keeps this connection counted for the server, its address and its socket id, as long as the result exists.

@@ -4,7 +4,6 @@
 use wingbeat_phoenix::{Message, Outgoing};
 use wingbeat_transport as transport;
 
-use super::backpressure::claim_for_task;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, SlotStage, TaskActivity};
@@ -43,7 +42,7 @@ impl OpenSocket<'_> {
         if let TaskActivity::Handling(join, message_ref) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
-            let work = claim_for_task(busy.callback_bytes, None, cx);
+            let work = self.claim_for_task(busy.callback_bytes, cx);
             let reply_to = message_ref.filter(|_| has_left);
             if reply_to.is_some() {
                 busy.task.limit_to_grace(work);

@@ -134,6 +134,15 @@ impl Busy {
         self.message_bytes() + self.mailbox.messages() * MESSAGE_OVERHEAD_BYTES
     }
 
+    /// The part of that memory which the task of an ending channel counts itself.
+    pub(super) fn passed_bytes(&self) -> usize {
+        if matches!(self.activity, TaskActivity::Ending(_) | TaskActivity::Replacing { .. }) {
+            self.callback_bytes
+        } else {
+            0
+        }
+    }
+
     /// Whether the mailbox has an item that will end this channel: a leave, or a `Notification::End`.
     pub(super) fn has_end(&self) -> bool {
         let Some(join_ref) = self.activity.join_ref() else { return false };
@@ -213,6 +222,7 @@ pub(super) struct Joining {
 #[derive(Default)]
 pub(super) struct WaitingPushes {
     pub(super) memory_bytes: usize,
+    pub(super) passed_bytes: usize,
     pub(super) count: usize,
 }
 
@@ -233,6 +243,7 @@ impl TopicSlots {
     pub(super) fn waiting_pushes(&self) -> WaitingPushes {
         self.busy().fold(WaitingPushes::default(), |sum, busy| WaitingPushes {
             memory_bytes: sum.memory_bytes + busy.memory_bytes(),
+            passed_bytes: sum.passed_bytes + busy.passed_bytes(),
             count: sum.count + 1 + busy.mailbox.messages(),
         })
     }

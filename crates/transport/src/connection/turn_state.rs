@@ -80,7 +80,8 @@ impl TurnState {
             worker,
             cork: Vec::new(),
             answers: AnswerBuffer::default(),
-            store: OutputStore::new(output_budget.max_bytes()),
+            // The store needs a fixed size, which must also suit the budget of a server that is full of clients.
+            store: OutputStore::new(output_budget.max_bytes().min(output_budget.min_bytes.saturating_mul(2))),
             output_budget,
             input_budget,
             touched: VecDeque::new(),

@@ -8,7 +8,7 @@ use std::io;
 ///
 /// A server with its own listeners reserves an eighth of the limit, at most 128 descriptors, for its broker, files and
 /// short HTTP requests. A connection that gets a reserved descriptor has 1 s to make one request. The application's
-/// routes answer that request as usual, but mounts answer 503 with `Retry-After`.
+/// routes and the HTTP API answer that request as usual, but other mounts answer 503 with `Retry-After`.
 ///
 /// # Errors
 /// The operating system refuses. The old limit stays.
