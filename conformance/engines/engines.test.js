@@ -119,10 +119,10 @@ async function spareHandshakes(t, browser) {
   const isReadable = () => performance.getEntriesByType("resource").some((it) => it.initiatorType === "fetch" && it.name.endsWith(".js"));
   await eventually("a plain request has worked", () => browser.run(isReadable));
   link.refuse();
-  // A handshake that fails would report a close, too.
-  await browser.shows("output", "failed;failed;");
+  // A handshake that fails reports the browser's event instead of an `Error`.
+  await browser.shows("output", "skipped;closed;skipped;closed;");
   link.restore();
-  await browser.shows("output", "failed;joined;");
+  await browser.shows("output", "skipped;closed;joined;");
 }
 
 for (const [name, engine] of Object.entries(ENGINES)) {

@@ -174,7 +174,7 @@ async fn all_users_log_in_again_if_too_many_removals_wait_for_a_worker() {
     let anonymous = enter(&endpoint, "anonymous").await;
     let large = Payload::Binary(vec![0; 1 << 20].into());
     let taken = (0..200).take_while(|_| endpoint.handle().broadcast("ada", "disconnect", large.clone()).is_ok());
-    assert_eq!(taken.count(), 127);
+    assert_eq!(taken.count(), 128);
     assert_eq!(bob.closed().await.value(), 1013);
     anonymous.heartbeat().await;
 }

@@ -51,7 +51,9 @@ impl Transport {
             // Phoenix clients read only the status in the body, and fail if a refusal has any other status than 403
             // there.
             assert_eq!(body["status"].as_u64(), matches!(status, 200 | 401).then_some(403), "{head}");
-            assert_eq!(head.contains("access-control-expose-headers: retry-after"), has_retry_after, "{head}");
+            // A listener that is full answers without reading the request, so it allows no origin.
+            let is_exposed = has_retry_after && head.contains("access-control-allow-origin");
+            assert_eq!(head.contains("access-control-expose-headers: retry-after"), is_exposed, "{head}");
         }
         (if status == 200 { 403 } else { status }, has_retry_after)
     }

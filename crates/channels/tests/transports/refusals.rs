@@ -62,7 +62,7 @@ pub(crate) fn cases() -> Vec<Case> {
         setup.options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_millis(10)));
     };
     vec![
-        limit("all connections", "503; limit connections; 0 connects; 0 other lines", |setup| {
+        limit("all connections", "503 with Retry-After; limit connections; 0 connects; 0 other lines", |setup| {
             setup.config.transport.max_connections = 1;
         }),
         limit("connections of an address", "429; limit connections_per_address; 0 connects; 0 other lines", |setup| {
