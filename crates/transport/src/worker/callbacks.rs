@@ -137,7 +137,9 @@ impl Turn {
             tracing::error!("a job in a worker's turn panicked");
         }
         self.apply_commands();
-        put_back_commands(later);
+        if let Some(later) = later {
+            put_back_commands(later);
+        }
     }
 
     /// The context for calling the handler of the connection `id`; `None` if the connection is gone.

@@ -154,20 +154,15 @@ pub(crate) fn take_command() -> Option<Command> {
     take_first()
 }
 
-/// Removes all commands from the queue of the current turn.
-pub(crate) fn take_commands() -> VecDeque<Command> {
-    if !HAS_COMMANDS.replace(false) {
-        return VecDeque::new();
-    }
-    COMMANDS.take()
+/// Removes all commands from the queue of the current turn; `None` if it is empty.
+pub(crate) fn take_commands() -> Option<VecDeque<Command>> {
+    HAS_COMMANDS.replace(false).then(|| COMMANDS.take())
 }
 
 /// Puts back the commands that [`take_commands`] has removed. The queue must be empty.
 pub(crate) fn put_back_commands(later: VecDeque<Command>) {
-    if !later.is_empty() {
-        COMMANDS.set(later);
-        HAS_COMMANDS.set(true);
-    }
+    COMMANDS.set(later);
+    HAS_COMMANDS.set(true);
 }
 
 #[cold]
@@ -177,6 +172,13 @@ fn take_first() -> Option<Command> {
         HAS_COMMANDS.set(!commands.is_empty());
         first
     })
+}
+
+/// Queues a command for the worker whose turn is running on this thread.
+#[inline]
+fn post_to_own_worker(command: Command) {
+    COMMANDS.with_borrow_mut(|commands| commands.push_back(command));
+    HAS_COMMANDS.set(true);
 }
 
 /// The sending end of a worker's inbox, for any thread. A clone increments a reference count.
@@ -268,8 +270,7 @@ impl Inbox {
 
     pub(crate) fn post(&self, command: Command) -> Result<(), SendError> {
         if self.is_current() {
-            COMMANDS.with_borrow_mut(|commands| commands.push_back(command));
-            HAS_COMMANDS.set(true);
+            post_to_own_worker(command);
             return Ok(());
         }
         let bytes = match &command {
@@ -304,9 +305,10 @@ impl Inbox {
         }
         if self.waiting() > 0 || HAS_TAKEN.get() {
             self.post_always(Command::Mark)?;
-            self.post(Command::Run(Box::new(catch_up)))?;
+            post_to_own_worker(Command::Run(Box::new(catch_up)));
         }
-        self.post(Command::Run(job))
+        post_to_own_worker(Command::Run(job));
+        Ok(())
     }
 
     /// As [`post`](Self::post), but also works if the inbox is full. Use it for commands without which a connection
