@@ -1,4 +1,4 @@
-//! What clients send cannot crash a room, and is not lost when they close.
+//! The pushes of clients cannot crash a room, and are not lost when the clients close.
 
 use serde_json::{Value, json};
 use tokio::time::sleep;

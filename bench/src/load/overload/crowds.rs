@@ -23,7 +23,7 @@ const NEWS_BYTES: usize = 400_000;
 const NEWS_BYTES_PER_SECOND: usize = 30_000;
 const NEWS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What each client does.
+/// The behaviour of each client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crowd {
     /// Pushes a photo of 2 to 4 MB, and retries until it has arrived.

@@ -23,7 +23,7 @@ const BYTES_PER_SECOND: usize = 10_000_000;
 /// The size of a push to a stuck channel.
 const PUSH_BYTES: usize = 100_000;
 
-/// What each client does.
+/// The behaviour of each client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stall {
     /// Sends a large message, but holds back its last byte.
@@ -45,7 +45,7 @@ pub(super) struct StallingClients {
     stall: Stall,
     /// The link of each client, and the head of its HTTP request if it has one.
     clients: Vec<(Uplink, Vec<u8>)>,
-    /// What each client sends after its head.
+    /// The bytes that each client sends after its head.
     bytes: Rc<[u8]>,
     broadcaster: WebSocketClient,
 }

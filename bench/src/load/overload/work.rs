@@ -57,7 +57,7 @@ struct Job {
     amount: f64,
 }
 
-/// What the clients of one load share.
+/// The state that the clients of one load share.
 pub(super) struct Workload {
     work: Work,
     jobs: [Job; JOB_BYTES.len()],

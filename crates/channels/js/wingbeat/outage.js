@@ -56,7 +56,7 @@ export class Outage {
   }
 }
 
-/** What the requests ask for. @param {string} url of the WebSocket */
+/** The address for the requests. @param {string} url of the WebSocket */
 function addressOf(url) {
   const folder = new URL(".", url.replace(/^ws/, "http"));
   // On the page's origin, a proxy may send only the socket's path to the server, and its 404 will do. From another

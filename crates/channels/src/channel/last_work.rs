@@ -1,4 +1,4 @@
-//! What a channel that has to end still holds of its client, and how that counts towards the server's limits.
+//! The messages that an ending channel still holds, and how they count towards the server's limits.
 
 use std::collections::VecDeque;
 use std::future::pending;

@@ -16,7 +16,7 @@ const JOIN_BYTES: usize = 344;
 pub(super) const WAITING_JOIN_BYTES: usize = 2048;
 
 impl OpenSocket<'_> {
-    /// What a joined channel counts in the server's memory. An adapter keeps further copies of the topic.
+    /// The size of a joined channel in the server's memory. An adapter keeps further copies of the topic.
     pub(super) fn join_bytes(&self, topic: &str, join_ref: &JoinRef) -> usize {
         let topics = if self.pubsub().cluster().is_some() { 3 } else { 1 };
         let bytes = JOIN_BYTES + topics * topic.len() + join_ref.stamp().as_ref().as_json().len();

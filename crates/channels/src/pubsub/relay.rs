@@ -24,7 +24,7 @@ const MAX_ADAPTER_BYTES: usize = 4 << 20;
 /// The largest share of the outbox of the shared log, which is a quarter of that outbox.
 const MAX_LOG_BYTES: usize = 2 << 20;
 
-/// What a push counts beside its text. This keeps small pushes below the queues' limits for the number of messages.
+/// A push's size beside its text. This keeps small pushes below the queues' limits for the number of messages.
 const PUSH_BYTES: usize = 512;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);

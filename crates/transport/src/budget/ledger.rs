@@ -42,7 +42,7 @@ pub(super) struct InputLedger {
     waiting: BTreeMap<u64, usize>,
     /// The tickets of the admitted messages that are still arriving, and whose size is unknown.
     growing: BTreeSet<u64>,
-    /// What recent messages of unknown size have needed on average. A new one reserves as much. With less, a crowd of
+    /// The average need of recent messages of unknown size. A new one reserves as much. With less, a crowd of
     /// such messages would fill the budget before any of them is complete.
     guess_bytes: Option<usize>,
     last_ticket: u64,

@@ -35,7 +35,7 @@ pub(crate) struct Charge {
     bytes: usize,
 }
 
-/// What a long-poll session or a stream of server-sent events has copied out of the worker's store.
+/// The bytes that a long-poll session or a stream of server-sent events has copied out of the worker's store.
 #[derive(Debug)]
 pub(crate) struct CopiedOutput {
     ledger: Arc<OutputLedger>,
@@ -59,7 +59,7 @@ pub(crate) struct Arrears {
     pub(crate) silence: Duration,
     /// Whether its client has read anything since it fell behind.
     pub(crate) has_read: bool,
-    /// What its client has yet to read.
+    /// The bytes that its client has yet to read.
     pub(crate) bytes: usize,
     /// Its part of the budget: each piece of its memory is divided by the number of those who wait for that piece.
     pub(crate) charged_bytes: usize,

@@ -45,9 +45,9 @@ struct MemoryCounts {
     /// The stated limit, or else the memory of the machine.
     total_bytes: usize,
     connections: Arc<AtomicUsize>,
-    /// What clients keep besides [`CONNECTION_BYTES`] for each connection.
+    /// The memory that clients keep besides [`CONNECTION_BYTES`] for each connection.
     kept_bytes: AtomicUsize,
-    /// What the budget for input holds beyond its smallest size.
+    /// The bytes that the budget for input holds beyond its smallest size.
     extra_input_bytes: AtomicUsize,
     /// Signed, because a thread may subtract bytes before another thread has added them.
     queued_bytes: AtomicIsize,
@@ -178,7 +178,7 @@ impl ServerMemory {
 
 /// The counts.
 impl ServerMemory {
-    /// What connections, joins and presences keep. This is an estimate.
+    /// The memory that connections, joins and presences keep. This is an estimate.
     #[must_use]
     pub fn client_bytes(&self) -> usize {
         let connection_bytes = self.0.connections.load(Ordering::Relaxed).saturating_mul(CONNECTION_BYTES);
@@ -224,7 +224,7 @@ impl ServerMemory {
         QueueAccount::new(self.clone())
     }
 
-    /// What all queues hold.
+    /// The size of all queues.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         self.0.queued_bytes.load(Ordering::Relaxed).try_into().unwrap_or(0)
