@@ -14,7 +14,7 @@ const page = (address, transport) => `<!doctype html>
     const token = async () => (await fetch("/token")).text();
     const socket = new Socket("ws://${address}/socket", { authToken: token, transport: ${transport} });
     socket.onClose(() => show("closed"));
-    socket.onError((error) => show(error instanceof Error ? "skipped" : "failed"));
+    socket.onError(({ cause }) => show(cause instanceof Error ? "skipped" : "failed"));
     socket.onMessage(({ topic, payload }) => topic === "phoenix" && payload.response?.expires_in_ms && show("renewed"));
     socket.connect();
     const channel = socket.channel("doc:1", {}, { history: true });
