@@ -96,7 +96,7 @@ test("only a push that no later reply has confirmed is followed by a heartbeat",
   }
 });
 
-test("after a probe has failed, there is none until a regular heartbeat has its reply", (t) => {
+test("after a failed probe, the client sends no probe until a heartbeat is answered", (t) => {
   const page = fakePage();
   t.after(page.remove);
   const socket = connected();
