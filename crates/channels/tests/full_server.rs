@@ -151,3 +151,17 @@ fn an_inbox_is_full_by_its_bytes_and_still_takes_a_logout() {
     (0..sent).for_each(|_| drop(member.recv_text()));
     member.recv_close();
 }
+
+#[test]
+fn a_broadcast_that_fills_an_inbox_alone_leaves_space_for_small_ones() {
+    let (running, handle) = start(|config| config.memory_bytes = 16 << 20);
+    let mut member = Peer::open(running.local_addr(), PATH);
+    join(&mut member, "news");
+    let (release, released) = mpsc::channel::<()>();
+    let workers = running.workers();
+    workers.run(workers.ids().next().expect("one"), move |_| _ = released.recv()).expect("space");
+    let is_sent = |bytes| handle.broadcast("news", "goal", json!({ "x": "x".repeat(bytes) })).is_ok();
+    assert_eq!([2_200_000, 2_200_000, 10].map(is_sent), [true, false, true]);
+    drop(release);
+    assert_eq!([(); 2].map(|()| member.recv_text().len() > 1000), [true, false]);
+}

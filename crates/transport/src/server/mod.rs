@@ -245,7 +245,7 @@ impl Server {
         }
         let config = self.config;
         let (inboxes, receivers): (_, Vec<_>) =
-            (0..config.threads.max(1)).map(|_| Inbox::new(config.max_inbox_commands, self.memory.queue())).unzip();
+            (0..config.threads.max(1)).map(|_| Inbox::new(config.max_inbox_commands, &self.memory)).unzip();
         let exempts_private = config.exempts_private_addresses;
         let quota = ConnectionQuota::within(
             self.memory.clone(),

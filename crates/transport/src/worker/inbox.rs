@@ -38,6 +38,9 @@ const COMMANDS_PER_BATCH: usize = 1024;
 /// The memory of a command in the inbox besides its messages, roughly.
 const COMMAND_BYTES: usize = 96;
 
+/// From this size on, a command counts in the account for large ones.
+const LARGE_BYTES: usize = 256 << 10;
+
 /// A function that runs in a turn of a worker.
 pub(crate) type Job = Box<dyn FnOnce(&mut Turn) + Send>;
 
@@ -188,7 +191,9 @@ pub(crate) struct Inbox(Arc<InboxState>);
 #[derive(Debug)]
 struct InboxState {
     sender: mpsc::UnboundedSender<PostedCommand>,
-    account: QueueAccount,
+    small: QueueAccount,
+    /// Large commands have an account of their own, because a single one may fill it, and small ones must still pass.
+    large: QueueAccount,
     waiting: AtomicUsize,
     max_waiting: usize,
     tasks: Arc<TaskCounts>,
@@ -199,22 +204,31 @@ struct InboxState {
     refused: Mutex<BTreeMap<u16, u64>>,
 }
 
+impl InboxState {
+    /// The account for a command that takes `bytes` of memory.
+    #[inline]
+    fn account(&self, bytes: usize) -> &QueueAccount {
+        if bytes < LARGE_BYTES { &self.small } else { &self.large }
+    }
+}
+
 /// The worker's end of its inbox.
 pub(crate) struct InboxReceiver {
     receiver: mpsc::UnboundedReceiver<PostedCommand>,
     /// The commands of the current batch that are not executed yet, the next one last.
     taken: Vec<PostedCommand>,
-    /// The memory of executed commands that the inbox still counts.
+    /// The memory of executed small commands that the inbox still counts.
     executed_bytes: usize,
     state: Arc<InboxState>,
 }
 
 impl Inbox {
-    pub(crate) fn new(max_waiting: usize, account: QueueAccount) -> (Self, InboxReceiver) {
+    pub(crate) fn new(max_waiting: usize, memory: &ServerMemory) -> (Self, InboxReceiver) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let state = Arc::new(InboxState {
             sender,
-            account,
+            small: memory.queue(),
+            large: memory.queue(),
             waiting: AtomicUsize::new(0),
             max_waiting,
             tasks: Arc::default(),
@@ -278,21 +292,21 @@ impl Inbox {
             _ => 0,
         };
         // These commands may take twice the memory, so that a flood of broadcasts does not refuse a bystander's reply.
-        let account = &self.0.account;
+        let account = self.0.account(COMMAND_BYTES + bytes);
         let is_full =
             self.waiting() >= self.0.max_waiting || account.is_full() && account.bytes() / 2 >= account.max_bytes();
         if is_full { Err(SendError::Busy) } else { self.push(command, bytes) }
     }
 
-    fn is_full(&self) -> bool {
-        self.waiting() >= self.0.max_waiting || self.0.account.is_full()
+    fn is_full_for(&self, message_bytes: usize) -> bool {
+        self.waiting() >= self.0.max_waiting || self.0.account(COMMAND_BYTES + message_bytes).is_full()
     }
 
     /// As [`post`](Self::post), but even in a turn of the same worker, `job` runs after the commands that are already
     /// in the inbox. `bytes` is the memory of the job's messages.
     pub(crate) fn post_in_order(&self, job: Job, bytes: usize, is_refusable: bool) -> Result<(), SendError> {
         if !self.is_current() {
-            return if is_refusable && self.is_full() {
+            return if is_refusable && self.is_full_for(bytes) {
                 Err(SendError::Busy)
             } else {
                 self.push(Command::Run(job), bytes)
@@ -327,7 +341,7 @@ impl Inbox {
     fn push(&self, command: Command, message_bytes: usize) -> Result<(), SendError> {
         let bytes = COMMAND_BYTES + message_bytes;
         self.0.waiting.fetch_add(1, Ordering::Relaxed);
-        self.0.account.add(bytes);
+        self.0.account(bytes).add(bytes);
         self.0.sender.send((command, bytes)).map_err(|_| SendError::Closed)
     }
 }
@@ -349,10 +363,14 @@ impl InboxReceiver {
     #[inline]
     pub(crate) fn take_of_batch(&mut self) -> Option<Command> {
         let (command, bytes) = self.taken.pop()?;
+        if bytes < LARGE_BYTES {
+            self.executed_bytes += bytes;
+        } else {
+            self.state.large.remove(bytes);
+        }
         // Lower the account in steps, because the senders use it, too.
-        self.executed_bytes += bytes;
-        if self.taken.is_empty() || self.executed_bytes >= 1 << 20 {
-            self.state.account.remove(std::mem::take(&mut self.executed_bytes));
+        if self.taken.is_empty() || self.executed_bytes >= LARGE_BYTES {
+            self.state.small.remove(std::mem::take(&mut self.executed_bytes));
         }
         HAS_TAKEN.set(!self.taken.is_empty());
         Some(command)
@@ -362,7 +380,7 @@ impl InboxReceiver {
     fn take(&mut self) -> Option<Command> {
         self.take_of_batch().or_else(|| {
             let (command, bytes) = self.receiver.try_recv().ok()?;
-            self.state.account.remove(bytes);
+            self.state.account(bytes).remove(bytes);
             self.state.waiting.fetch_sub(1, Ordering::Relaxed);
             Some(command)
         })
@@ -500,7 +518,7 @@ impl Workers {
         match self.inbox(worker) {
             inbox if inbox.is_current() => Ok(()),
             inbox if inbox.0.sender.is_closed() => Err(SendError::Closed),
-            inbox if inbox.is_full() => Err(SendError::Busy),
+            inbox if inbox.is_full_for(0) || inbox.is_full_for(LARGE_BYTES) => Err(SendError::Busy),
             _ => Ok(()),
         }
     }
