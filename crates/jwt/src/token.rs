@@ -72,7 +72,7 @@ impl<'a> UnverifiedToken<'a> {
         let is_named = kid.is_some() && keys.iter().any(|key| key.kid.as_deref() == kid);
         // The error is "unknown key" only if the keys look like a provider's, which all have a `kid`, and the token
         // needs a public key, because a provider publishes no secrets.
-        let may_lack_key = keys.iter().all(|key| key.kid.is_some()) && algorithm.family() != AlgorithmFamily::Hmac;
+        let may_lack_key = keys.iter().all(|key| key.kid.is_some()) && !self.needs_secret();
         Err(match kid {
             _ if !selected.is_empty() => Cause::Signature,
             Some(kid) if may_lack_key && !is_named => Cause::UnknownKey(shorten(kid).to_owned()),
@@ -80,11 +80,15 @@ impl<'a> UnverifiedToken<'a> {
         })
     }
 
+    /// Whether the token's algorithm uses a secret instead of a public key.
+    pub(crate) fn needs_secret(&self) -> bool {
+        self.algorithm.family() == AlgorithmFamily::Hmac
+    }
+
     /// Whether newer keys of a provider could verify a token that `keys` do not.
     #[cfg(feature = "jwks")]
     pub(crate) fn may_have_new_key(&self, keys: &[Key]) -> bool {
-        self.algorithm.family() != AlgorithmFamily::Hmac
-            && !keys.iter().any(|key| key.kid.is_some() && key.kid == self.kid)
+        !keys.iter().any(|key| key.kid.is_some() && key.kid == self.kid)
     }
 }
 

@@ -41,20 +41,16 @@ use crate::token::{UnverifiedToken, WithoutKid};
 /// ```
 #[derive(Clone)]
 pub struct Verifier {
-    keys: KeySource,
+    /// The secrets and public keys that the application has given.
+    keys: Arc<[Key]>,
+    #[cfg(feature = "jwks")]
+    provider: Option<Arc<Provider>>,
     expected: ExpectedClaims,
     /// A log throttle for each cause of a refusal, so that a flood of one cause does not hide the others.
     throttles: Arc<LogThrottles<Discriminant<Cause>>>,
 }
 
 wingbeat_base::unwind_safe!(Verifier);
-
-#[derive(Clone)]
-enum KeySource {
-    Fixed(Arc<[Key]>),
-    #[cfg(feature = "jwks")]
-    Fetched(Arc<Provider>),
-}
 
 /// The claims of a valid token, and its expiry.
 #[derive(Clone, Debug)]
@@ -86,7 +82,8 @@ impl Verifier {
         if issuer.is_empty() || audience.is_empty() {
             return Err(SetupError(format!("expected an issuer and an audience, found {issuer:?} and {audience:?}")));
         }
-        Ok(Self::new(KeySource::Fetched(Arc::new(Provider::start(jwks)?))).with_issuer(issuer).with_audience(audience))
+        let provider = Some(Arc::new(Provider::start(jwks)?));
+        Ok(Self { provider, ..Self::new(Arc::default()) }.with_issuer(issuer).with_audience(audience))
     }
 
     /// Accepts tokens whose signature matches a public key in `pem`: RSA, P-256, P-384 or Ed25519.
@@ -106,7 +103,7 @@ impl Verifier {
     /// # Errors
     /// `pem` has no public key, or one that is damaged or not supported.
     pub fn from_pem(pem: impl AsRef<[u8]>) -> Result<Self, SetupError> {
-        Ok(Self::new(KeySource::Fixed(pem::read(pem.as_ref()).map_err(SetupError)?.into())))
+        Ok(Self::new(pem::read(pem.as_ref()).map_err(SetupError)?.into()))
     }
 
     /// Accepts tokens that are signed with `secret` (HS256, HS384, HS512).
@@ -126,11 +123,17 @@ impl Verifier {
         if keys.is_empty() {
             return Err(SetupError("expected a secret, found none".to_owned()));
         }
-        Ok(Self::new(KeySource::Fixed(keys)))
+        Ok(Self::new(keys))
     }
 
-    fn new(keys: KeySource) -> Self {
-        Self { keys, expected: ExpectedClaims::new(), throttles: Arc::new(LogThrottles::new(Duration::from_secs(1))) }
+    fn new(keys: Arc<[Key]>) -> Self {
+        Self {
+            keys,
+            #[cfg(feature = "jwks")]
+            provider: None,
+            expected: ExpectedClaims::new(),
+            throttles: Arc::new(LogThrottles::new(Duration::from_secs(1))),
+        }
     }
 
     /// Adds an accepted value of `iss`, which must match exactly. Default: `iss` is not checked.
@@ -177,11 +180,11 @@ impl Verifier {
     /// ```
     #[must_use]
     pub fn has_keys(&self) -> bool {
-        match &self.keys {
-            KeySource::Fixed(keys) => !keys.is_empty(),
-            #[cfg(feature = "jwks")]
-            KeySource::Fetched(provider) => !provider.keys().is_empty(),
+        #[cfg(feature = "jwks")]
+        if let Some(provider) = &self.provider {
+            return !provider.keys().is_empty();
         }
+        !self.keys.is_empty()
     }
 
     /// Verifies a token, and parses its claims as `T`. Waits only if the token's key must be fetched. Cancel-safe.
@@ -213,11 +216,15 @@ impl Verifier {
             return Err(Cause::Malformed(format!("expected at most {MAX_TOKEN_BYTES} bytes, found {}", token.len())));
         }
         let token = UnverifiedToken::parse(token)?;
-        let Verified { expires_at, .. } = match &self.keys {
-            KeySource::Fixed(_) => self.check_with_known_keys(&token)?,
-            #[cfg(feature = "jwks")]
-            KeySource::Fetched(provider) => self.check_with_provider(provider, &token).await?,
+        // The application's own keys come first, so that its tokens neither wait for the provider nor cause a fetch.
+        let signed = token.check_signature(&self.keys, WithoutKid::UnnamedKeys);
+        #[cfg(feature = "jwks")]
+        let signed = match (signed, &self.provider) {
+            (Err(_), Some(provider)) if !token.needs_secret() => self.check_with_provider(provider, &token).await,
+            (signed, _) => signed,
         };
+        signed?;
+        let Verified { expires_at, .. } = self.check_claims(&token)?;
         // The error keeps only an outline, because the errors of serde quote the values of claims, which are personal
         // data.
         let claims = from_json(token.parts.claims_json().unwrap_or_default());
@@ -225,23 +232,9 @@ impl Verifier {
         Ok(Verified { claims, expires_at })
     }
 
-    /// Verifies a token with the keys that the verifier has now, without a fetch. It checks the signature before it
-    /// reads any claim.
-    fn check_with_known_keys(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
-        match &self.keys {
-            KeySource::Fixed(keys) => token.check_signature(keys, WithoutKid::UnnamedKeys)?,
-            #[cfg(feature = "jwks")]
-            KeySource::Fetched(provider) => token.check_signature(&provider.keys(), WithoutKid::AllKeys)?,
-        }
-        self.check_claims(token)
-    }
-
+    /// Checks that a key of the provider has signed the token.
     #[cfg(feature = "jwks")]
-    async fn check_with_provider(
-        &self,
-        provider: &Provider,
-        token: &UnverifiedToken<'_>,
-    ) -> Result<Verified<Map<String, Value>>, Cause> {
+    async fn check_with_provider(&self, provider: &Provider, token: &UnverifiedToken<'_>) -> Result<(), Cause> {
         let check_signature = |keys: &[Key]| token.check_signature(keys, WithoutKid::AllKeys);
         let keys = provider.keys();
         match check_signature(&keys) {
@@ -249,11 +242,10 @@ impl Verifier {
                 // The claims are checked first, so that a token that has expired or has another issuer or audience
                 // causes no fetch.
                 self.check_claims(token)?;
-                check_signature(&provider.fetch_until(|keys| check_signature(keys).is_ok()).await?)?;
+                check_signature(&provider.fetch_until(|keys| check_signature(keys).is_ok()).await?)
             }
-            checked => checked?,
+            checked => checked,
         }
-        self.check_claims(token)
     }
 
     fn check_claims(&self, token: &UnverifiedToken<'_>) -> Result<Verified<Map<String, Value>>, Cause> {
@@ -270,24 +262,33 @@ impl Verifier {
     }
 }
 
-/// For `wingbeat-supabase`. Applications must not use these functions: they may change in any release.
+/// For Wingbeat's other crates. Applications must not use these functions: they may change in any release.
 #[doc(hidden)]
 impl Verifier {
+    /// Also accepts the signatures of the secrets and public keys that `other` was created with.
+    #[must_use]
+    pub fn with_keys_of(mut self, other: &Self) -> Self {
+        self.keys = self.keys.iter().chain(&*other.keys).cloned().collect();
+        self
+    }
+
     /// Accepts tokens for any audience that are signed with one of `keys`, and have a string as `required_claim`.
     pub fn from_keys(keys: impl IntoIterator<Item = Key>, required_claim: &'static str) -> Self {
-        let mut verifier = Self::new(KeySource::Fixed(keys.into_iter().collect()));
+        let mut verifier = Self::new(keys.into_iter().collect());
         verifier.expected.audience_claim = None;
         verifier.expected.text_claim = Some(required_claim);
         verifier
     }
 
-    /// As [`verify`](Self::verify), but fetches no key and logs nothing. The caller trims the token and limits its
+    /// As [`verify`](Self::verify), but uses no provider and logs nothing. The caller trims the token and limits its
     /// size.
     ///
     /// # Errors
     /// The token is invalid.
     pub fn verify_now(&self, token: &str) -> Result<Verified<Map<String, Value>>, Cause> {
-        self.check_with_known_keys(&UnverifiedToken::parse(token)?)
+        let token = UnverifiedToken::parse(token)?;
+        token.check_signature(&self.keys, WithoutKid::UnnamedKeys)?;
+        self.check_claims(&token)
     }
 
     /// Checks claims whose signature was verified before, and returns the time from which they are refused.

@@ -1,17 +1,18 @@
 //! Reads the claims of a token whose signature is verified. An error names the claim, and goes to the client and the
 //! log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::rules::{Rights, TopicRule};
+use crate::rules::{ClaimValues, Placeholders, Rights, SUB, TopicRule};
 
 const MAX_PATTERNS: usize = 100;
 
-/// The limits of the claims `sub` and `info`, in bytes. They become the key and the meta of the user's presence.
+/// The limits of the user's id and of `info`, in bytes. They become the key and the meta of the user's presence.
 const MAX_SUB_BYTES: usize = 255;
 const MAX_INFO_BYTES: usize = 4 << 10;
 
@@ -22,60 +23,97 @@ pub(crate) const MAX_AHEAD: Duration = Duration::from_secs(60);
 /// The latest accepted `exp`. A later value must be in milliseconds by mistake, and its token would never expire.
 const LATEST_EXPIRY: Duration = Duration::from_secs(100_000_000_000);
 
-/// The claims as the token has them. `null` counts as missing.
-#[derive(Deserialize)]
-pub(crate) struct RawClaims {
-    sub: Option<Box<RawValue>>,
-    iat: Option<Box<RawValue>>,
-    info: Option<Box<RawValue>>,
-    topics: Option<Box<RawValue>>,
+/// The claims that the options of the server name.
+pub(crate) struct ClaimNames {
+    /// The claim with the id of the user.
+    pub(crate) user: Box<str>,
+    in_patterns: BTreeSet<Arc<str>>,
 }
 
-/// The checked claims of a token: its user, its expiry, and the rules that give the user rights in topics.
+/// The claims with fixed names, as the token has them. `null` counts as missing.
+#[derive(Deserialize)]
+struct RawClaims<'a> {
+    #[serde(borrow)]
+    sub: Option<&'a RawValue>,
+    iat: Option<&'a RawValue>,
+    info: Option<&'a RawValue>,
+    topics: Option<&'a RawValue>,
+}
+
+/// The checked claims of a token: its user, its times, and the rules that give the user rights in topics.
 pub(crate) struct UserClaims {
+    /// The id of the user, from whichever claim holds it.
     pub(crate) sub: Box<str>,
+    pub(crate) issued_at: Option<SystemTime>,
     pub(crate) expires_at: SystemTime,
     /// The claim `info`: a JSON object, which becomes the meta of the user's presence.
     pub(crate) info: Option<Box<RawValue>>,
     pub(crate) rules: Box<[TopicRule]>,
+    in_patterns: Box<[ClaimValues]>,
 }
 
-impl RawClaims {
-    /// Parses the claim `iat`. It is not a field of `UserClaims`, because only the check for revocations needs it, so a
-    /// connection need not keep it.
-    pub(crate) fn issued_at(&self) -> Result<Option<SystemTime>, String> {
-        self.iat.as_ref().map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))
+impl ClaimNames {
+    pub(crate) fn new(user: &str, rules: &[TopicRule]) -> Self {
+        Self { user: user.into(), in_patterns: rules.iter().flat_map(TopicRule::claim_names).map(Arc::from).collect() }
     }
 }
 
 impl UserClaims {
-    pub(crate) fn read(raw: RawClaims, expires_at: SystemTime) -> Result<Self, String> {
+    /// `json` is the object with all claims of a token.
+    pub(crate) fn read(json: &str, names: &ClaimNames, expires_at: SystemTime) -> Result<Self, String> {
+        let raw: RawClaims<'_> =
+            serde_json::from_str(json).map_err(|_| "the token's claims are invalid: expected each claim only once")?;
         if expires_at > UNIX_EPOCH + LATEST_EXPIRY {
             return Err(named("exp")("expected seconds since 1970, found milliseconds".into()));
         }
+        let user = if *names.user == *SUB { raw.sub } else { find(json, &names.user) };
         Ok(Self {
-            sub: sub(raw.sub.as_deref().map_or("", RawValue::get)).map_err(named("sub"))?,
+            sub: user_id(user).map_err(named(&names.user))?,
+            issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
             expires_at,
-            info: raw.info.map(info).transpose().map_err(named("info"))?,
-            rules: raw
-                .topics
-                .map(|topics| rules(topics.get()))
-                .transpose()
-                .map_err(named("topics"))?
-                .unwrap_or_default(),
+            info: raw.info.map(as_map).map(info).transpose().map_err(named("info"))?,
+            rules: rules(raw.topics.map_or("{}", as_map)).map_err(named("topics"))?,
+            in_patterns: names.in_patterns.iter().map(|name| values(json, name)).collect(),
         })
+    }
+
+    pub(crate) fn placeholders(&self) -> Placeholders<'_> {
+        Placeholders { sub: &self.sub, claims: &self.in_patterns }
     }
 }
 
-/// Parses the claim `sub`, a string or a number. A number keeps its digits as text: as floats, two large ids could
-/// become the same.
-fn sub(json: &str) -> Result<Box<str>, String> {
-    let sub: Box<str> = match json {
-        "" => return Err("expected the id of the user, found none".into()),
-        digits if digits.bytes().all(|byte| byte.is_ascii_digit()) => digits.into(),
-        _ => serde_json::from_str(json).map_err(|_| unexpected("a string, or a number of only digits", json))?,
-    };
-    check_size(&sub, MAX_SUB_BYTES).map(|()| sub)
+/// Finds a claim in the object `json`. A dot in `name` leads into a nested object, but it can also be a part of a key,
+/// as in `https://example.com/org`. The longest key that the object has decides.
+fn find<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
+    let object: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+    let mut keys = std::iter::successors(Some(name), |key| Some(key.rsplit_once('.')?.0));
+    let (key, value) = keys.find_map(|key| object.get_key_value(key))?;
+    name[key.len()..].strip_prefix('.').map_or(Some(value), |inner| find(value.get(), inner))
+}
+
+/// Reads a claim that a pattern names: one value, or a list. An unfit value gives no right, but refuses no login.
+fn values(json: &str, name: &Arc<str>) -> ClaimValues {
+    let listed = find(json, name).map(|claim| serde_json::from_str(claim.get()).unwrap_or_else(|_| vec![claim]));
+    ClaimValues::new(name.clone(), listed.into_iter().flatten().filter_map(text))
+}
+
+fn user_id(claim: Option<&RawValue>) -> Result<Box<str>, String> {
+    let claim = claim.ok_or("expected the id of the user, found none; --user-claim names the claim that has it")?;
+    let id = text(claim).ok_or_else(|| unexpected("a string, or a number of only digits", claim.get()))?;
+    check_size(&id, MAX_SUB_BYTES).map(|()| id)
+}
+
+/// Reads a string or a number. A number keeps its digits as text: as floats, two large ids could become the same.
+fn text(json: &RawValue) -> Option<Box<str>> {
+    match json.get() {
+        digits if digits.bytes().all(|byte| byte.is_ascii_digit()) => Some(digits.into()),
+        other => serde_json::from_str(other).ok(),
+    }
+}
+
+/// PHP writes an empty map as `[]`.
+fn as_map(json: &RawValue) -> &str {
+    if json.get().trim_start_matches('[').trim_start() == "]" { "{}" } else { json.get() }
 }
 
 fn issued_at(json: &str) -> Result<SystemTime, String> {
@@ -85,11 +123,10 @@ fn issued_at(json: &str) -> Result<SystemTime, String> {
     time.ok_or_else(|| format!("expected seconds since 1970, found {}, which is in the future", since_1970.as_secs()))
 }
 
-fn info(json: Box<RawValue>) -> Result<Box<RawValue>, String> {
-    if !json.get().starts_with('{') {
-        return Err(unexpected("an object", json.get()));
-    }
-    check_size(json.get(), MAX_INFO_BYTES).map(|()| json)
+fn info(json: &str) -> Result<Box<RawValue>, String> {
+    let object = RawValue::from_string(json.to_owned()).ok().filter(|_| json.starts_with('{'));
+    let object = object.ok_or_else(|| unexpected("an object", json))?;
+    check_size(json, MAX_INFO_BYTES).map(|()| object)
 }
 
 fn rules(json: &str) -> Result<Box<[TopicRule]>, String> {
@@ -101,7 +138,7 @@ fn rules(json: &str) -> Result<Box<[TopicRule]>, String> {
     let rule = |(pattern, rights): (String, &RawValue)| {
         let names: Vec<String> = serde_json::from_str(rights.get())
             .map_err(|_| unexpected(r#"a list of strings as rights, such as ["join"]"#, rights.get()))?;
-        TopicRule::new(&pattern, Rights::parse(names)?)
+        TopicRule::of_token(&pattern, Rights::parse(names)?)
     };
     topics.into_iter().map(rule).collect()
 }

@@ -64,7 +64,7 @@ impl Channel for Member {
             }
         }
         if !member.rights(cx).join {
-            return Err(cx.state().refuse_join(topic, cx.socket().claims.lock().as_ref(), member.claims.as_deref()));
+            return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
         }
         member.meta = member.due_meta(cx);
         let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
@@ -106,7 +106,10 @@ impl Member {
     async fn accept(&mut self, token: &str, cx: &mut Context<Self>) -> Result<(), Refusal> {
         let claims = cx.state().verify(Some(token), cx.endpoint()).await?;
         if cx.socket_id() != Some(&claims.sub) {
-            return Err(Refusal::reason("the token of a join needs the same sub as the token of its socket"));
+            let claim = &cx.state().names.user;
+            return Err(Refusal::reason(format!(
+                "the token of a join needs the same {claim} as the token of its socket"
+            )));
         }
         cx.expire_at(claims.expires_at);
         self.claims = Some(Box::new(claims));
@@ -114,7 +117,7 @@ impl Member {
     }
 
     fn rights(&self, cx: &Context<Self>) -> Rights {
-        cx.state().rights(cx.topic(), cx.socket().claims.lock().as_ref(), self.claims.as_deref())
+        cx.state().rights(cx.topic(), [cx.socket().claims.lock().as_ref(), self.claims.as_deref()])
     }
 
     /// Returns the meta of the user's presence under the current tokens, or `None` without the right `presence`. The

@@ -3,11 +3,12 @@
 //! The fuzzer compiles this file and `claims.rs` alone, so they import no other file of this crate.
 
 use std::ops::BitOr;
+use std::sync::Arc;
 
 use wingbeat::phoenix::{TopicPattern, shorten};
 
-/// In a pattern, this stands for the id of the user.
-const SUB: &str = "{sub}";
+/// The placeholder with this name stands for the id of the user.
+pub(crate) const SUB: &str = "sub";
 
 /// The things that a client may do in one topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,27 +39,90 @@ impl BitOr for Rights {
     }
 }
 
+/// A claim that a pattern names, with its values in one token.
+pub(crate) struct ClaimValues {
+    name: Arc<str>,
+    /// The values, with colons between them. So a long list takes no more memory than in its token.
+    segments: Box<str>,
+}
+
+impl ClaimValues {
+    /// Keeps the `values` that can be a segment of a topic.
+    pub(crate) fn new(name: Arc<str>, values: impl Iterator<Item = Box<str>>) -> Self {
+        Self { name, segments: Vec::from_iter(values.filter(|value| is_segment(value))).join(":").into() }
+    }
+}
+
+/// The values that one token gives to placeholders. The default has none.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Placeholders<'a> {
+    pub(crate) sub: &'a str,
+    pub(crate) claims: &'a [ClaimValues],
+}
+
+impl<'a> Placeholders<'a> {
+    fn values(self, name: &str) -> impl Iterator<Item = &'a str> {
+        let segments = match name {
+            SUB => Some(self.sub).filter(|sub| is_segment(sub)),
+            _ => self.claims.iter().find(|claim| *claim.name == *name).map(|claim| &*claim.segments),
+        };
+        segments.unwrap_or_default().split_terminator(':')
+    }
+}
+
+/// A value with a colon is none. In `inbox:{sub}:*`, the user `a:b` would otherwise own topics of the user `a`.
+fn is_segment(value: &str) -> bool {
+    !value.is_empty() && !value.contains(':')
+}
+
 /// A pattern of topics, and the rights that it gives in the topics that match.
 #[derive(Debug)]
 pub(crate) struct TopicRule {
     pattern: Box<str>,
     rights: Rights,
+    /// Whether any claim can be a placeholder. In the rules of a token, all braces but those of `{sub}` are plain text.
+    may_name_claims: bool,
+}
+
+/// A piece of a pattern: plain text, and the name of the placeholder that follows it. The last piece has none.
+struct Piece<'a> {
+    text: &'a str,
+    name: Option<&'a str>,
 }
 
 impl TopicRule {
-    /// Creates a rule. `pattern` has the syntax of a route's pattern, and may also have `{sub}` as a whole segment
-    /// between colons.
-    pub(crate) fn new(pattern: &str, rights: Rights) -> Result<Self, String> {
-        let expected = if pattern.is_empty() || TopicPattern::parse(pattern).is_err() {
+    /// Creates a rule of a token. `pattern` has the syntax of a route's pattern, and may also have `{sub}` as a whole
+    /// segment between colons.
+    pub(crate) fn of_token(pattern: &str, rights: Rights) -> Result<Self, String> {
+        Self { pattern: pattern.into(), rights, may_name_claims: false }.checked()
+    }
+
+    /// As [`of_token`](Self::of_token), but a segment can name any claim, such as `{org_id}`.
+    pub(crate) fn of_server(pattern: &str, rights: Rights) -> Result<Self, String> {
+        Self { pattern: pattern.into(), rights, may_name_claims: true }.checked()
+    }
+
+    fn checked(self) -> Result<Self, String> {
+        // The name of a claim may have colons, so the segments show only when the names are replaced.
+        let outline =
+            String::from_iter(self.pieces().flat_map(|piece| [piece.text, piece.name.map_or("", |_| "{sub}")]));
+        let has_stray_brace = self.pieces().any(|piece| piece.text.contains(['{', '}']))
+            || self.claim_names().any(|name| name.is_empty() || name.contains('{'));
+        let expected = if self.pattern.is_empty() || TopicPattern::parse(&self.pattern).is_err() {
             "a topic, or a prefix with a star at its end, such as doc:*"
-        } else if pattern == SUB {
+        } else if self.may_name_claims && has_stray_brace {
+            "braces only around the name of a claim, as in inbox:{sub} or org:{org_id}:*"
+        } else if outline.starts_with("{sub}") && self.claim_names().next().is_some() {
+            // With `{org_id}:*`, a tenant with the name `inbox` would read all inboxes.
+            "plain text as the first segment of a pattern with a claim, such as org:{org_id}:*"
+        } else if outline == "{sub}" {
             "a prefix before {sub}, such as inbox:{sub}"
-        } else if pattern.split(':').any(|segment| segment != SUB && segment.contains(SUB)) {
-            "{sub} as a whole segment between colons, such as inbox:{sub} or inbox:{sub}:*"
+        } else if outline.split(':').any(|segment| segment != "{sub}" && segment.contains("{sub}")) {
+            "each placeholder as a whole segment between colons, such as inbox:{sub} or inbox:{sub}:*"
         } else {
-            return Ok(Self { pattern: pattern.into(), rights });
+            return Ok(self);
         };
-        Err(format!("expected {expected}, found {:?}", shorten(pattern)))
+        Err(format!("expected {expected}, found {:?}", shorten(&self.pattern)))
     }
 
     pub(crate) fn pattern(&self) -> &str {
@@ -69,32 +133,62 @@ impl TopicRule {
         self.rights.join
     }
 
-    /// The rights that this rule gives to the user `sub` in `topic`.
-    pub(crate) fn rights_in(&self, topic: &str, sub: &str) -> Rights {
-        if self.matches(topic, sub) { self.rights } else { Rights::default() }
+    /// The claims that the pattern names, besides the id of the user.
+    pub(crate) fn claim_names(&self) -> impl Iterator<Item = &str> {
+        self.pieces().filter_map(|piece| piece.name).filter(|name| *name != SUB)
     }
 
-    /// Returns the reason if the rule must not apply to this `sub` or `topic`, even if its pattern matches the text of
-    /// the topic.
-    pub(crate) fn obstacle(&self, topic: &str, sub: &str) -> Option<&'static str> {
-        if (sub.is_empty() || sub.contains(':')) && self.pattern.contains(SUB) {
-            // In `inbox:{sub}:*`, the user `a:b` would otherwise own topics of the user `a`.
-            Some("a sub that is empty or has a colon gets no right from a pattern with {sub}")
-        } else if &*self.pattern == "*" && !topic.contains(':') {
-            // A topic without a colon could be the id of a user, on which the server sends that user's logout.
-            Some("the pattern * matches only topics with a colon")
-        } else {
-            None
+    /// The rights that this rule gives in `topic` to the token with these `placeholders`.
+    pub(crate) fn rights_in(&self, topic: &str, placeholders: Placeholders<'_>) -> Rights {
+        if self.matches(topic, placeholders) { self.rights } else { Rights::default() }
+    }
+
+    /// Returns the reason if the rule seems to be meant for `topic`, but cannot apply to it.
+    pub(crate) fn obstacle(&self, topic: &str, placeholders: Placeholders<'_>) -> Option<String> {
+        if self.spares(topic) {
+            return Some("the pattern * matches only topics with a colon".into());
         }
+        topic.strip_prefix(self.pieces().next()?.text)?;
+        let name =
+            self.pieces().filter_map(|piece| piece.name).find(|name| placeholders.values(name).next().is_none())?;
+        Some(match name {
+            SUB => "a sub that is empty or has a colon gets no right from a pattern with {sub}".into(),
+            _ => format!("the token's claim {name} is missing, or has no string or whole number without a colon"),
+        })
     }
 
-    /// Whether the rule applies to `topic` for the user `sub`. It compares `sub` as plain text, so that a star in it is
-    /// no wildcard.
-    fn matches(&self, topic: &str, sub: &str) -> bool {
-        let prefix = self.pattern.strip_suffix('*');
-        let mut pieces = prefix.unwrap_or(&self.pattern).split(SUB).flat_map(|piece| [sub, piece]).skip(1);
-        let rest = pieces.try_fold(topic, str::strip_prefix);
-        rest.is_some_and(|rest| prefix.is_some() || rest.is_empty()) && self.obstacle(topic, sub).is_none()
+    /// Compares values as plain text, so that a star in one is no wildcard. Each segment is looked up by itself, so the
+    /// lengths of two lists add up instead of multiplying.
+    fn matches(&self, topic: &str, placeholders: Placeholders<'_>) -> bool {
+        let rest = self.pieces().try_fold(topic, |rest, Piece { text, name }| match (name, text.strip_suffix('*')) {
+            (Some(name), _) => {
+                let rest = rest.strip_prefix(text)?;
+                let (segment, rest) = rest.split_at(rest.find(':').unwrap_or(rest.len()));
+                placeholders.values(name).any(|value| value == segment).then_some(rest)
+            }
+            (None, Some(prefix)) => rest.starts_with(prefix).then_some(""),
+            (None, None) => rest.strip_prefix(text),
+        });
+        rest == Some("") && !self.spares(topic)
+    }
+
+    /// A topic without a colon could be the id of a user, on which the server sends that user's logout.
+    fn spares(&self, topic: &str) -> bool {
+        &*self.pattern == "*" && !topic.contains(':')
+    }
+
+    fn pieces(&self) -> impl Iterator<Item = Piece<'_>> {
+        let mut rest = Some(&*self.pattern);
+        std::iter::from_fn(move || {
+            let text = rest.take()?;
+            let start = text.find(if self.may_name_claims { "{" } else { "{sub}" });
+            let (before, placeholder) = text.split_at(start.unwrap_or(text.len()));
+            let Some((name, after)) = placeholder.strip_prefix('{').and_then(|inside| inside.split_once('}')) else {
+                return Some(Piece { text, name: None });
+            };
+            rest = Some(after);
+            Some(Piece { text: before, name: Some(name) })
+        })
     }
 }
 
@@ -104,6 +198,35 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
+
+    fn user(sub: &str) -> Placeholders<'_> {
+        Placeholders { sub, claims: &[] }
+    }
+
+    #[test]
+    fn a_pattern_of_the_server_has_claims_only_as_whole_segments_after_a_plain_one() {
+        for (pattern, expected) in [
+            ("org:{org_id}:*", ""),
+            ("group:{cognito:groups}:{sub}", ""),
+            ("{sub}:*", ""),
+            ("", "a topic, or a prefix"),
+            ("org:*:{org_id}", "a topic, or a prefix"),
+            ("{sub}", "a prefix before"),
+            ("{org_id}:*", "first segment"),
+            ("{sub}:{org_id}", "first segment"),
+            ("org{org_id}:*", "whole segment"),
+            ("org:{org_id}*", "whole segment"),
+            ("org:{a}{b}", "whole segment"),
+            ("org:${ORG}:*", "whole segment"),
+            ("org:{}", "braces only"),
+            ("org:{org_id:*", "braces only"),
+            ("org:{{org_id}", "braces only"),
+            ("org:org_id}", "braces only"),
+        ] {
+            let error = TopicRule::of_server(pattern, Rights::JOIN).err().unwrap_or_default();
+            assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{pattern}: {error}");
+        }
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(7), cases: 2_000, ..ProptestConfig::default() })]
@@ -115,17 +238,30 @@ mod tests {
             other in r"(a|b|:|\*|\{sub\}){0,3}",
             tail in "[ab:]{0,3}",
         ) {
-            let Ok(rule) = TopicRule::new(&pattern, Rights::JOIN) else { return Ok(()) };
-            let topic = pattern.replace('*', &tail).replace(SUB, &owner);
+            let Ok(rule) = TopicRule::of_token(&pattern, Rights::JOIN) else { return Ok(()) };
+            let topic = pattern.replace('*', &tail).replace("{sub}", &owner);
             let is_plain = !owner.is_empty() && !owner.contains(':');
-            prop_assert_eq!(rule.matches(&topic, &owner), is_plain);
-            prop_assert!(!is_plain || owner == other || !rule.matches(&topic, &other));
+            prop_assert_eq!(rule.matches(&topic, user(&owner)), is_plain);
+            prop_assert!(!is_plain || owner == other || !rule.matches(&topic, user(&other)));
         }
 
         #[test]
         fn other_patterns_are_those_of_routes(pattern in "[aä:*]{1,4}", topic in "[aä]{0,2}:[aä:*]{0,2}") {
             let as_route = TopicPattern::parse(&pattern).ok().map(|pattern| pattern.matches(&topic));
-            prop_assert_eq!(TopicRule::new(&pattern, Rights::JOIN).ok().map(|rule| rule.matches(&topic, "7")), as_route);
+            let rule = TopicRule::of_token(&pattern, Rights::JOIN).ok();
+            prop_assert_eq!(rule.map(|rule| rule.matches(&topic, user("7"))), as_route);
+        }
+
+        #[test]
+        fn a_claim_opens_exactly_the_segments_of_its_values(
+            values in prop::collection::vec("[ab:*]{0,2}", 0..4),
+            segment in "[ab*]{0,2}",
+            tail in "[ab:]{0,3}",
+        ) {
+            let rule = TopicRule::of_server("org:{a:b}:*", Rights::JOIN).unwrap();
+            let claims = [ClaimValues::new("a:b".into(), values.iter().map(|value| value.as_str().into()))];
+            let matches = rule.matches(&format!("org:{segment}:{tail}"), Placeholders { sub: "a", claims: &claims });
+            prop_assert_eq!(matches, !segment.is_empty() && values.contains(&segment));
         }
     }
 }

@@ -16,6 +16,7 @@ use wingbeat::prelude::*;
 use wingbeat::transport::Listener;
 use wingbeat::{ApiOptions, History};
 
+use crate::claims::ClaimNames;
 use crate::client::Client;
 use crate::gate::AccessRules;
 use crate::member::CLIENT_EVENT;
@@ -36,7 +37,8 @@ pub struct Options {
     standalone: bool,
     #[command(flatten)]
     keys: VerifierOptions,
-    /// Gives rights to each valid token, such as 'inbox:{sub}' or 'doc:*=presence,send'; the default right is join
+    /// Gives rights to each valid token, such as 'inbox:{sub}', 'org:{org_id}:*' or 'doc:*=presence,send'; the default
+    /// right is join
     #[arg(long, value_name = "PATTERN[=RIGHTS]", env = "WINGBEAT_ALLOW")]
     allow: Vec<String>,
     /// Lets everybody join these topics and listen, also without a token
@@ -147,7 +149,8 @@ impl Options {
             || self.webhook.is_some()
             || self.keys != VerifierOptions::default();
         let verifier = has_users.then(|| self.keys.verifier()).transpose()?;
-        Ok(AccessRules { verifier, revoke_for: revoke_for.filter(|_| has_users), public, allowed })
+        let names = ClaimNames::new(self.keys.user_claim()?, &allowed);
+        Ok(AccessRules { verifier, names, revoke_for: revoke_for.filter(|_| has_users), public, allowed })
     }
 
     fn histories(&self) -> Result<Vec<(TopicRule, History)>, String> {
@@ -166,7 +169,7 @@ impl Options {
     /// one of these values, the server is more open than intended.
     fn warn_of_empty_variables(&self) {
         for (name, is_unset, effect) in [
-            ("WINGBEAT_ISSUER", self.keys.issuer.is_none(), "tokens may have any issuer"),
+            ("WINGBEAT_ISSUER", self.keys.issuer.is_empty(), "tokens may have any issuer"),
             ("WINGBEAT_ORIGIN", self.origin.is_empty(), "all pages may connect"),
             ("WINGBEAT_API_LISTEN", self.api_listen.is_none(), "the HTTP API is on the port for clients"),
         ] {

@@ -20,10 +20,11 @@ pub(crate) fn allowed(text: &str) -> Result<TopicRule, String> {
     rule(pattern, rights)
 }
 
-/// Reads a pattern that is the same for all users, so it may have neither `{sub}` nor rights.
+/// Reads a pattern that is the same for all users, so it may have neither placeholders nor rights.
 pub(crate) fn shared(text: &str) -> Result<TopicRule, String> {
-    if text.contains("{sub}") || text.contains('=') {
-        return Err(format!("expected a pattern without {{sub}} and without rights, such as news:*, found {text:?}"));
+    if text.contains(['{', '}', '=']) {
+        let expected = "a pattern without {sub} or another claim, and without rights, such as news:*";
+        return Err(format!("expected {expected}, found {text:?}"));
     }
     rule(text, Rights::JOIN)
 }
@@ -58,14 +59,13 @@ pub(crate) fn secrets(text: &str) -> Result<Vec<&str>, String> {
     }
 }
 
-/// Builds a rule from a pattern of the command line. It refuses reserved topics, and the commas, braces and quotes that
-/// come from a mistake in an option: such a pattern would silently match nothing.
+/// Builds a rule from a pattern of the command line. It refuses reserved topics, and the commas and quotes that come
+/// from a mistake in an option: such a pattern would silently match nothing.
 fn rule(pattern: &str, rights: Rights) -> Result<TopicRule, String> {
-    let expected = match pattern.replace("{sub}", "").chars().find(|letter| ",{}'\"".contains(*letter)) {
+    let expected = match pattern.chars().find(|letter| ",'\"".contains(*letter)) {
         None if is_reserved(pattern) => "topics that the server does not reserve, such as doc:*",
-        None => return TopicRule::new(pattern, rights),
+        None => return TopicRule::of_server(pattern, rights),
         Some(',') => "spaces between patterns, such as news:* prices:*",
-        Some('{' | '}') => "no other placeholder than {sub}, as in inbox:{sub}",
         Some(_) => "a pattern without quotes, such as doc:*",
     };
     Err(format!("expected {expected}, found {pattern:?}"))
