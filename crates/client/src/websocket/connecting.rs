@@ -1,9 +1,10 @@
 //! Opens a WebSocket from a URL: connects to the server, then runs the opening handshake. An optional callback is
 //! called before each step.
 
-use std::fmt;
+use std::{fmt, io};
 
 use http::HeaderValue;
+use http::header::HOST;
 use tokio::time::Instant;
 use wingbeat_base::grace::{deadline_after, timeout_at};
 use wingbeat_websocket::handshake::{ClientHandshake, WebSocketUri};
@@ -78,7 +79,7 @@ impl WebSocket {
         observer: &(dyn Fn(ConnectEvent<'_>) + Send + Sync),
     ) -> Result<Self, ConnectError> {
         // Build the handshake first, so that invalid options fail before the client connects.
-        let handshake = options.socket.handshake(uri, authorization)?;
+        let handshake = handshake(uri, authorization, &options.socket)?;
         let dialed = dial(uri, &options.dial, &[HTTP_11], &|step| observer(ConnectEvent::Step(step))).await?;
         observer(ConnectEvent::Step(Step::Handshake));
         observer(ConnectEvent::Request(handshake.request()));
@@ -99,7 +100,7 @@ impl WebSocket {
     /// The same as [`connect`](Self::connect), except errors of the steps before the handshake.
     pub async fn open(stream: impl Io, url: &str, options: &WebSocketOptions) -> Result<Self, ConnectError> {
         let (uri, authorization) = parse_uri(url)?;
-        let handshake = options.handshake(&uri, authorization.as_ref())?;
+        let handshake = handshake(&uri, authorization.as_ref(), options)?;
         Self::perform_handshake(Box::new(stream), &handshake, options).await
     }
 
@@ -118,4 +119,24 @@ impl WebSocket {
             }
         }
     }
+}
+
+/// The opening handshake for `uri`. A `Host` header in the options replaces the host in the request.
+fn handshake(
+    uri: &WebSocketUri,
+    authorization: Option<&HeaderValue>,
+    options: &WebSocketOptions,
+) -> Result<ClientHandshake, ConnectError> {
+    let mut hosts = options.request.headers.get_all(HOST).iter();
+    let Some(host) = hosts.next() else { return Ok(options.handshake(uri, authorization)?) };
+    let scheme = if uri.is_secure() { "wss" } else { "ws" };
+    let host = host.to_str().ok().filter(|host| hosts.next().is_none() && !host.contains(['/', '?', '#', '@']));
+    let named = host.and_then(|host| WebSocketUri::parse(&format!("{scheme}://{host}{}", uri.resource())).ok());
+    let named = named.ok_or_else(|| ConnectError::Io {
+        step: Step::Handshake,
+        source: io::Error::new(io::ErrorKind::InvalidInput, "expected one Host header of the form HOST or HOST:PORT"),
+    })?;
+    let mut options = options.clone();
+    options.request.headers.remove(HOST);
+    Ok(options.handshake(&named, authorization)?)
 }

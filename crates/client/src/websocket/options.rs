@@ -38,7 +38,8 @@ impl ConnectOptions {
         Self { socket, ..self }
     }
 
-    /// Adds a header to the request.
+    /// Adds a header to the request. `Host` replaces the host in the request, but the client still connects to the host
+    /// of the URL, and expects that host in the certificate.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.socket.request.headers.append(name, value);
