@@ -23,6 +23,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "wingbeat-base", imports: &[], never: &["mio", "http", "hyper", "serde", "serde_json"] },
     CrateRules { name: "wingbeat-websocket", imports: &[], never: &["serde", "serde_json", "axum"] },
     CrateRules { name: "wingbeat-phoenix", imports: &[], never: &["http", "httparse", "axum"] },
+    CrateRules { name: "wingbeat-tls", imports: &["wingbeat-base"], never: RUNTIME },
     CrateRules { name: "wingbeat-token", imports: &["wingbeat-base"], never: &["mio", "http", "hyper", "axum"] },
     CrateRules {
         name: "wingbeat-transport",
@@ -51,27 +52,34 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-engine",
-        imports: &["wingbeat-base", "wingbeat-channels"],
+        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-tls"],
         never: &["mio", "hyper", "axum", "clap", "async-nats", "redis", "tokio-postgres"],
     },
     CrateRules {
         name: "wingbeat-nats",
-        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine"],
+        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-tls"],
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
         name: "wingbeat-redis",
-        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-phoenix", "wingbeat-token"],
+        imports: &[
+            "wingbeat-base",
+            "wingbeat-channels",
+            "wingbeat-engine",
+            "wingbeat-phoenix",
+            "wingbeat-token",
+            "wingbeat-tls",
+        ],
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
         name: "wingbeat-postgres",
-        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine"],
+        imports: &["wingbeat-base", "wingbeat-channels", "wingbeat-engine", "wingbeat-tls"],
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
         name: "wingbeat-client",
-        imports: &["wingbeat-base", "wingbeat-websocket"],
+        imports: &["wingbeat-base", "wingbeat-websocket", "wingbeat-tls"],
         never: &["mio", "serde", "serde_json", "axum", "clap"],
     },
     CrateRules {
@@ -112,7 +120,7 @@ const CRATE_RULES: &[CrateRules] = &[
         never: &["clap"],
     },
     CrateRules { name: "wingbeat-chat", imports: &["wingbeat"], never: &["clap"] },
-    CrateRules { name: "wingbeat-standalone", imports: &["wingbeat"], never: &[] },
+    CrateRules { name: "wingbeat-standalone", imports: &["wingbeat", "wingbeat-base", "wingbeat-tls"], never: &[] },
     CrateRules {
         name: "wingbeat-cli",
         imports: &["wingbeat-base", "wingbeat", "wingbeat-chat", "wingbeat-standalone"],
@@ -220,7 +228,8 @@ fn clients_depend_on_no_server_crate() {
     while let Some(name) = left.pop() {
         for import in dependencies(&name).into_iter().filter(|import| import.starts_with("wingbeat")) {
             let is_allowed =
-                ["wingbeat-base", "wingbeat-client", "wingbeat-phoenix", "wingbeat-websocket"].contains(&&*import);
+                ["wingbeat-base", "wingbeat-client", "wingbeat-phoenix", "wingbeat-tls", "wingbeat-websocket"]
+                    .contains(&&*import);
             assert!(is_allowed, "{name} depends on {import}, so a client would compile server code");
             left.push(import);
         }

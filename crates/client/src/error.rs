@@ -37,7 +37,7 @@ pub enum ConnectError {
         limit: Duration,
     },
     /// The operating system or TLS reported an error. `UnexpectedEof` means that the server closed the connection.
-    #[error("{step}: {source}")]
+    #[error("{step}: {}", wingbeat_tls::explain(source))]
     Io {
         /// The step that failed.
         step: Step,

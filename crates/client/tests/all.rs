@@ -2,6 +2,7 @@
 //! does not run.
 
 mod callback;
+mod certificates;
 mod closing;
 mod compression;
 mod connection;

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use http::header::{AUTHORIZATION, PROXY_AUTHORIZATION};
-use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+use http::header::{AUTHORIZATION, HOST, PROXY_AUTHORIZATION};
 use rustls::{HandshakeKind, ServerConfig};
 use tokio::io::AsyncWriteExt as _;
 use tokio_rustls::TlsAcceptor;
@@ -61,7 +60,7 @@ async fn by_default_a_handshake_does_not_wait_for_others() {
 }
 
 /// Opens a WebSocket to a server with `config`. Returns whether the TLS session was resumed.
-async fn connect(tls: &TlsOptions, config: &Arc<ServerConfig>) -> Result<bool, ConnectError> {
+pub(crate) async fn connect(tls: &TlsOptions, config: &Arc<ServerConfig>) -> Result<bool, ConnectError> {
     let (dial, mut dials) = dials();
     let server = async {
         let stream = TlsAcceptor::from(config.clone()).accept(dials.accept().await).await.ok()?;
@@ -73,7 +72,7 @@ async fn connect(tls: &TlsOptions, config: &Arc<ServerConfig>) -> Result<bool, C
     socket.map(|_| accepted.unwrap().0)
 }
 
-fn trusting(tls: TlsOptions, pem: &str) -> TlsOptions {
+pub(crate) fn trusting(tls: TlsOptions, pem: &str) -> TlsOptions {
     tls.with_authorities_pem(pem.as_bytes()).unwrap()
 }
 
@@ -92,13 +91,27 @@ async fn tls_sessions_are_resumed_but_not_with_other_settings() {
 }
 
 #[tokio::test]
-async fn the_certificate_of_an_authority_as_that_of_a_server_gives_a_hint() {
-    let (mut params, key) = (CertificateParams::new(["server.test".to_owned()]).unwrap(), KeyPair::generate().unwrap());
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let identity = Identity { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() };
-    let tls = trusting(TlsOptions::system(), &identity.certificate);
-    let error = connect(&tls, &identity.server_config()).await.unwrap_err();
-    assert!(error.to_string().contains("CA:FALSE") && !error.is_transient(), "{error}");
+async fn a_host_header_changes_the_request_but_not_the_name_for_tls() {
+    let identity = Identity::new(&["server.test"]);
+    let (dial, mut dials) = dials();
+    let options =
+        ConnectOptions::default().with_dial(dial.with_tls(trusting(TlsOptions::system(), &identity.certificate)));
+    let open = async |hosts: &[&str]| {
+        let options =
+            hosts.iter().fold(options.clone(), |options, host| options.with_header(HOST, host.parse().unwrap()));
+        WebSocket::connect("wss://server.test/chat?a=b", &options).await
+    };
+    for hosts in [["shop.test"], ["shop.test:8443"], ["[::1]:9"]] {
+        let acceptor = TlsAcceptor::from(identity.server_config());
+        let server = async { Peer::accept(acceptor.accept(dials.accept().await).await.unwrap()).await };
+        let (peer, _socket) = tokio::join!(server, async { open(&hosts).await.unwrap() });
+        assert_eq!(Vec::from_iter(peer.request.headers().get_all(HOST)), hosts);
+        assert_eq!(peer.request.uri(), "/chat?a=b");
+    }
+    for hosts in [&[""][..], &["a/b"], &["a?b"], &["a@b"], &["a b"], &["a:port"], &["a", "b"]] {
+        let error = open(hosts).await.unwrap_err();
+        assert!(error.to_string().contains("expected one Host header") && !error.is_transient(), "{hosts:?}: {error}");
+    }
 }
 
 struct Deaf;

@@ -1,13 +1,13 @@
 //! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
 pub use crate::adapter::{Broker, BrokerAdapter, Settings};
-pub use crate::pem_file::PemFile;
 #[cfg(feature = "testing")]
 pub use crate::testing::log::{a_log_appends_together_and_trims, histories_outlive_their_nodes};
 #[cfg(feature = "testing")]
 pub use crate::testing::skip::{find_or_skip, skip};
 #[cfg(feature = "testing")]
 pub use crate::testing::system::HeldPort;
+pub use crate::tls::BrokerTls;
 
 /// How long a connection to a broker may be silent.
 pub mod silence {

@@ -22,13 +22,13 @@ mod ordered_log;
 mod outbox;
 mod packet;
 mod patience;
-mod pem_file;
 mod routing;
 mod session;
 mod silence;
 mod subscriptions;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod tls;
 mod unusable;
 mod urls;
 

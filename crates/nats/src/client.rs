@@ -201,7 +201,7 @@ fn connect_error(error: async_nats::ConnectError) -> ConnectError {
     let is_invalid = source.is_some_and(|source| source.kind() == io::ErrorKind::InvalidData);
     match error.kind() {
         Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
-            ConnectError::Refused(error.into())
+            ConnectError::Refused(wingbeat_tls::explain(&error).into())
         }
         // A server with `handshake_first` waits for the client's TLS handshake, while the client waits for the server's
         // `INFO`, until one of them gives up.
@@ -209,7 +209,7 @@ fn connect_error(error: async_nats::ConnectError) -> ConnectError {
             let hint = "if the server has handshake_first, the URL needs ?handshake_first";
             ConnectError::Unreachable(format!("{error}; {hint}").into())
         }
-        _ if is_invalid => ConnectError::Refused(error.into()),
+        _ if is_invalid => ConnectError::Refused(wingbeat_tls::explain(&error).into()),
         _ => ConnectError::Unreachable(error.into()),
     }
 }

@@ -43,6 +43,7 @@ use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Leases, Log
 pub use wingbeat_engine::Routing;
 use wingbeat_engine::hooks::{Broker, BrokerAdapter, Settings};
 use wingbeat_engine::{Calls, Cluster, Fault, QueueLimits};
+use wingbeat_tls::Policy;
 
 use crate::dial::ServerDirectory;
 use crate::leases::BrokerLeases;
@@ -187,14 +188,23 @@ impl Nats {
     /// Trusts the certificate authorities in this PEM file instead of those of the system. Requires TLS.
     #[must_use]
     pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
-        self.adapter.broker.files.root_certificates = Some(path.into());
+        self.adapter.broker.files.tls.policy = Policy::Private(path.into());
+        self
+    }
+
+    /// Accepts **every** certificate, and logs a warning at the start. Anyone between the node and the broker can then
+    /// read the password, and read and change all messages. It replaces the
+    /// [root certificates](Self::with_root_certificates). Requires TLS.
+    #[must_use]
+    pub fn danger_accept_any_certificate(mut self) -> Self {
+        self.adapter.broker.files.tls.policy = Policy::Unverified;
         self
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. Requires TLS.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.adapter.broker.files.client_certificate = Some((certificate.into(), key.into()));
+        self.adapter.broker.files.tls.client_certificate = Some((certificate.into(), key.into()));
         self
     }
 
@@ -217,6 +227,21 @@ impl Nats {
     pub fn with_routing(mut self, routing: Routing) -> Self {
         self.adapter.settings.routing = routing;
         self
+    }
+
+    /// Checks the settings without connecting, and says how the node verifies the broker.
+    #[doc(hidden)]
+    pub fn tls_policy(&self) -> Result<String, Fault> {
+        Cluster::parse(&self.adapter.settings.cluster)?;
+        let Options { servers, files, .. } = &self.adapter.broker;
+        let is_required = Urls::parse(servers, ConnectOptions::new())?.requires_tls || files.tls.is_set();
+        let policy = &files.tls.policy;
+        Ok(match files.apply(ConnectOptions::new()) {
+            // The node starts without its files, and reads them at each attempt to connect.
+            Err(error) => format!("{policy}; the node cannot connect yet: {error}"),
+            Ok(_) if is_required => policy.to_string(),
+            Ok(_) => "no TLS, unless the server requires it".to_owned(),
+        })
     }
 
     /// Limits the queue of broadcasts to NATS. Beyond either limit, a broadcast returns an error and reaches only this
@@ -276,6 +301,7 @@ impl Broker for Options {
     fn engine(&self, settings: &Settings) -> Result<BrokerEngine, Fault> {
         let cluster = Cluster::parse(&settings.cluster)?;
         let urls = Urls::parse(&self.servers, self.connect.clone())?;
+        self.files.tls.warn_if_unverified("NATS");
         Ok(BrokerEngine {
             directory: Arc::new(ServerDirectory::new(&urls.addresses)),
             urls,

@@ -11,6 +11,7 @@ pub(crate) struct Urls {
     /// The addresses of the servers. They contain no credentials, because the NATS client logs addresses.
     pub(crate) addresses: Vec<ServerAddr>,
     pub(crate) options: ConnectOptions,
+    pub(crate) requires_tls: bool,
     /// The JetStream domain that has the log.
     pub(crate) domain: Option<String>,
 }
@@ -20,6 +21,7 @@ impl Urls {
     pub(crate) fn parse(urls: &str, mut options: ConnectOptions) -> Result<Self, Fault> {
         let parsed = parse_urls(urls, "nats://10.0.0.5:4222", |url| Ok(url.parse::<ServerAddr>()?))?;
         let (mut addresses, mut domain) = (Vec::new(), None);
+        let mut requires_tls = parsed.iter().any(ServerAddr::tls_required);
         for address in parsed {
             let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
             options = match (address.username().map(decode), address.password().map(decode)) {
@@ -30,7 +32,10 @@ impl Urls {
             let mut url = address.into_inner();
             for (name, value) in url.query_pairs() {
                 match (&*name, &*value) {
-                    ("handshake_first", "" | "true") => options = options.tls_first(),
+                    ("handshake_first", "" | "true") => {
+                        options = options.tls_first();
+                        requires_tls = true;
+                    }
                     ("handshake_first", "false") => {}
                     ("domain", name) => domain = Some(parse_domain(name)?),
                     _ => tracing::warn!("ignoring a parameter of a NATS URL: expected handshake_first or domain=NAME"),
@@ -40,10 +45,10 @@ impl Urls {
             url.set_query(None);
             addresses.push(ServerAddr::from_url(url)?);
         }
-        if addresses.iter().any(ServerAddr::tls_required) {
+        if requires_tls {
             options = options.require_tls(true);
         }
-        Ok(Self { addresses, options, domain })
+        Ok(Self { addresses, options, requires_tls, domain })
     }
 }
 

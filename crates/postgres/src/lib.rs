@@ -104,6 +104,13 @@ impl Postgres {
         self
     }
 
+    /// Checks the settings without connecting, and says how the node verifies the broker.
+    #[doc(hidden)]
+    pub fn tls_policy(&self) -> Result<String, Fault> {
+        Schema::of(&self.adapter.settings.cluster)?;
+        Dialer::parse(&self.adapter.broker.connection_string)?.tls_policy()
+    }
+
     /// Limits the queue of broadcasts to PostgreSQL. Beyond either limit, a broadcast returns an error and reaches only
     /// this node. Default: 65,536 broadcasts, and 64 MiB or less if the server is short of memory.
     #[must_use]

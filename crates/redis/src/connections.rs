@@ -4,21 +4,22 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use redis::aio::MultiplexedConnection;
-use redis::{ConnectionInfo, ErrorKind, Pipeline, PushKind, RedisError, RedisResult, Value};
+use redis::{ErrorKind, Pipeline, PushKind, RedisError, RedisResult, Value};
 use tokio::sync::watch;
 use wingbeat_base::grace::timeout;
 use wingbeat_engine::Session;
 use wingbeat_engine::hooks::silence::no_answer;
 
+use crate::address::ServerAddress;
 use crate::dial::listen;
+use crate::server_connection::ServerConnection;
 
 /// The two connections to a shard: one publishes, and one subscribes. They are separate because Valkey 9.1 garbles the
 /// answers on a connection that receives a large message that it has published itself.
 #[derive(Clone, Debug)]
 pub(crate) struct ShardConnections {
-    pub(crate) publisher: MultiplexedConnection,
-    pub(crate) subscriber: MultiplexedConnection,
+    pub(crate) publisher: ServerConnection,
+    pub(crate) subscriber: ServerConnection,
     /// How long the shard (one primary of a Redis Cluster) may leave a request unanswered before these connections
     /// fail.
     patience: Duration,
@@ -26,7 +27,7 @@ pub(crate) struct ShardConnections {
 }
 
 impl ShardConnections {
-    pub(crate) async fn open(address: &ConnectionInfo, session: &Session, patience: Duration) -> RedisResult<Self> {
+    pub(crate) async fn open(address: &ServerAddress, session: &Session, patience: Duration) -> RedisResult<Self> {
         let error = watch::Sender::new(None);
         let open = || {
             let error = error.clone();
@@ -57,7 +58,7 @@ impl ShardConnections {
     /// connection can be lost without an error, and because a server that is cut off from the Redis Cluster keeps its
     /// subscribers while another server takes its slots.
     pub(crate) async fn check(&self) -> RedisResult<bool> {
-        let ask = |mut connection: MultiplexedConnection, subject: &'static str| async move {
+        let ask = |mut connection: ServerConnection, subject: &'static str| async move {
             redis::cmd("CLUSTER").arg(subject).query_async::<String>(&mut connection).await
         };
         let (info, nodes) = (pin!(ask(self.subscriber.clone(), "INFO")), pin!(ask(self.publisher.clone(), "NODES")));

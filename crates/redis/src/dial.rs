@@ -3,25 +3,26 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use redis::aio::{ConnectionLike, MultiplexedConnection};
+use redis::aio::ConnectionLike;
 use redis::{
-    AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, ErrorKind, FromRedisValue as _, PushInfo, PushKind,
-    RedisError, RedisResult, Value,
+    AsyncConnectionConfig, ErrorKind, FromRedisValue as _, PushInfo, PushKind, RedisError, RedisResult, Value,
 };
 use wingbeat_engine::hooks::silence::TIMEOUT;
 use wingbeat_engine::{ConnectError, Session};
 
+use crate::address::ServerAddress;
 use crate::names::key_of;
 use crate::phoenix::PhoenixBridge;
+use crate::server_connection::ServerConnection;
 
 /// Connects to one server, and passes the published messages on: those on the channel of Phoenix to `phoenix`, and all
 /// others to `session`. `observe` is called for each message that the server pushes, and when the connection ends.
 pub(crate) async fn listen(
-    address: &ConnectionInfo,
+    address: &ServerAddress,
     session: &Session,
     phoenix: Option<Arc<PhoenixBridge>>,
     observe: impl Fn(&PushInfo) + Send + Sync + 'static,
-) -> RedisResult<MultiplexedConnection> {
+) -> RedisResult<ServerConnection> {
     let session = session.clone();
     let handle_push = move |push: PushInfo| {
         observe(&push);
@@ -49,12 +50,9 @@ pub(crate) async fn listen(
 
 /// Connects to one server. `handle_push` gets its published messages, and the end of the connection.
 pub(crate) async fn dial(
-    address: &ConnectionInfo,
+    address: &ServerAddress,
     handle_push: impl Fn(PushInfo) + Send + Sync + 'static,
-) -> RedisResult<MultiplexedConnection> {
-    if let ConnectionAddr::TcpTls { .. } = address.addr() {
-        wingbeat_engine::prepare_tls();
-    }
+) -> RedisResult<ServerConnection> {
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(TIMEOUT))
         .set_response_timeout(Some(TIMEOUT))
@@ -62,7 +60,7 @@ pub(crate) async fn dial(
             handle_push(push);
             Ok::<_, ()>(())
         });
-    Client::open(address.clone())?.get_multiplexed_async_connection_with_config(&config).await
+    ServerConnection::open(address, config).await
 }
 
 /// What a server says about itself. Unlike `ROLE` and `INFO`, the command `HELLO` needs no permission.

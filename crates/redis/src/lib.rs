@@ -10,6 +10,7 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
+mod address;
 mod appender;
 mod connections;
 mod dial;
@@ -22,6 +23,7 @@ mod phoenix;
 mod primary;
 mod sentinel;
 mod server;
+mod server_connection;
 mod settings;
 mod shards;
 mod slots;
@@ -32,14 +34,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVersion, TlsCertificates};
+use redis::{ConnectionInfo, IntoConnectionInfo as _, ProtocolVersion};
 use wingbeat_channels::hooks::{AdapterWrapper, Bridge, SharedPresences};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
-use wingbeat_engine::hooks::{Broker, BrokerAdapter, PemFile, Settings};
+use wingbeat_engine::hooks::{Broker, BrokerAdapter, BrokerTls, Settings};
 use wingbeat_engine::{Calls, Cluster, Fault, Link, QueueLimits, parse_urls};
 use wingbeat_phoenix::PayloadRef;
+use wingbeat_tls::Policy;
 
+use crate::address::ServerAddress;
 use crate::leases::BrokerLeases;
 use crate::log::BrokerLog;
 use crate::names::BrokerNames;
@@ -101,8 +105,7 @@ wingbeat_base::unwind_safe!(Redis);
 struct Options {
     servers: String,
     user: Option<(String, String)>,
-    root_certificates: Option<PathBuf>,
-    client_certificate: Option<(PathBuf, PathBuf)>,
+    tls: BrokerTls,
     phoenix: Option<Phoenix>,
 }
 
@@ -154,14 +157,25 @@ impl Redis {
     /// `rediss://`.
     #[must_use]
     pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
-        self.adapter.broker.root_certificates = Some(path.into());
+        self.adapter.broker.tls.policy = Policy::Private(path.into());
+        self
+    }
+
+    /// Accepts **every** certificate, and logs a warning at the start. Anyone between the node and the broker can then
+    /// read the password, and read and change all messages. It replaces the
+    /// [root certificates](Self::with_root_certificates). URLs must begin with `rediss://`.
+    ///
+    /// `#insecure` at the end of a URL does the same for that server, and for those that it names.
+    #[must_use]
+    pub fn danger_accept_any_certificate(mut self) -> Self {
+        self.adapter.broker.tls.policy = Policy::Unverified;
         self
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. URLs must begin with `rediss://`.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.adapter.broker.client_certificate = Some((certificate.into(), key.into()));
+        self.adapter.broker.tls.client_certificate = Some((certificate.into(), key.into()));
         self
     }
 
@@ -195,6 +209,15 @@ impl Redis {
     pub fn with_phoenix(mut self, phoenix: Phoenix) -> Self {
         self.adapter.broker.phoenix = Some(phoenix);
         self
+    }
+
+    /// Checks the settings without connecting, and says how the node verifies the broker.
+    #[doc(hidden)]
+    pub fn tls_policy(&self) -> Result<String, Fault> {
+        Cluster::parse(&self.adapter.settings.cluster)?;
+        let mut policies = Vec::from_iter(self.adapter.broker.addresses()?.iter().map(ServerAddress::tls_policy));
+        policies.dedup();
+        Ok(policies.join("; "))
     }
 
     /// Limits the queue of broadcasts to Redis. Beyond either limit, a broadcast returns an error and reaches only this
@@ -237,8 +260,13 @@ impl Broker for Options {
 
     fn engine(&self, settings: &Settings) -> Result<BrokerEngine, Fault> {
         let Settings { node, max_envelope_bytes, .. } = settings;
-        let (cluster, tls) = (Cluster::parse(&settings.cluster)?, self.certificates()?);
-        let addresses = parse_urls(&self.servers, "redis://10.0.0.5:6379", |url| Ok(self.address(url, tls.clone())?))?;
+        let cluster = Cluster::parse(&settings.cluster)?;
+        let addresses = self.addresses()?;
+        for address in &addresses {
+            if let Some(tls) = &address.tls {
+                tls.settings.warn_if_unverified(&format!("Redis at {}", address.addr()));
+            }
+        }
         let sentinel = self.servers.split(',').find_map(|url| {
             let url = redis::parse_redis_url(url.trim())?;
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
@@ -271,32 +299,19 @@ impl Broker for Options {
 }
 
 impl Options {
-    fn address(&self, url: &str, tls: Option<TlsCertificates>) -> Result<ConnectionInfo, redis::RedisError> {
-        let info = match tls {
-            Some(tls) => redis::Client::build_with_tls(url, tls)?.get_connection_info().clone(),
-            None => url.into_connection_info()?,
-        };
+    fn addresses(&self) -> Result<Vec<ServerAddress>, Fault> {
+        let parsed = parse_urls(&self.servers, "redis://10.0.0.5:6379", |url| Ok(self.parse(url)?))?;
+        parsed.into_iter().map(|info| ServerAddress::new(info, self.tls.clone())).collect()
+    }
+
+    fn parse(&self, url: &str) -> Result<ConnectionInfo, redis::RedisError> {
+        let info = url.into_connection_info()?;
         // With version 3 of the protocol, one connection carries both responses and published messages.
         let mut settings = info.redis_settings().clone().set_protocol(ProtocolVersion::RESP3).set_skip_set_lib_name();
         if let Some((name, password)) = &self.user {
             settings = settings.set_username(name).set_password(password);
         }
         Ok(info.set_redis_settings(settings))
-    }
-
-    /// Reads the certificates. Returns `None` if the program has set none.
-    fn certificates(&self) -> Result<Option<TlsCertificates>, Fault> {
-        let certificates = |path: &PathBuf| PemFile::read(path)?.certificates().map(String::into_bytes);
-        let root_cert = self.root_certificates.as_ref().map(certificates).transpose()?;
-        let client_tls = match &self.client_certificate {
-            Some((chain, key)) => {
-                let client_key = PemFile::read(key)?.private_key()?.into_bytes();
-                Some(ClientTlsConfig { client_cert: certificates(chain)?, client_key })
-            }
-            None => None,
-        };
-        let is_set = root_cert.is_some() || client_tls.is_some();
-        Ok(is_set.then_some(TlsCertificates { client_tls, root_cert }))
     }
 }
 

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use redis::aio::{ConnectionLike, MultiplexedConnection};
-use redis::{Cmd, ConnectionInfo, Pipeline, PushInfo, PushKind, RedisFuture, RedisResult, Value};
+use redis::aio::ConnectionLike;
+use redis::{Cmd, Pipeline, PushInfo, PushKind, RedisFuture, RedisResult, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use wingbeat_base::grace::idle_timeout;
 use wingbeat_engine::Session;
 use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT, no_answer};
 
+use crate::address::ServerAddress;
 use crate::dial::listen;
 use crate::phoenix::PhoenixBridge;
+use crate::server_connection::ServerConnection;
 
 /// The longest wait for the answer to a command, even while other input arrives. By default, Redis closes the
 /// connection of a subscriber that is behind for longer.
@@ -41,7 +43,7 @@ pub(crate) struct PrimaryConnections {
 /// One connection to the primary, which reports a failure when it is silent for too long. Clones share the connection.
 #[derive(Clone, Debug)]
 pub(crate) struct PrimaryConnection {
-    connection: MultiplexedConnection,
+    connection: ServerConnection,
     heard: Arc<Mutex<LastInput>>,
     is_for_leases: bool,
     health: Arc<SessionHealth>,
@@ -67,7 +69,7 @@ impl PrimaryConnections {
     /// Opens the connections to one server. Messages on the channel of Phoenix go to `phoenix`, and all other published
     /// messages to `session`.
     pub(crate) async fn open(
-        address: &ConnectionInfo,
+        address: &ServerAddress,
         session: &Session,
         phoenix: Option<&Arc<PhoenixBridge>>,
     ) -> RedisResult<Self> {

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use redis::aio::MultiplexedConnection;
 use redis::{Cmd, InfoDict, RedisResult, Value};
 use wingbeat_channels::pubsub::{
     AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog,
@@ -18,6 +17,7 @@ use wingbeat_engine::{Calls, Fault};
 
 use crate::appender::LogAppender;
 use crate::server::BrokerEngine;
+use crate::server_connection::ServerConnection;
 
 const BOUNDS: &str = include_str!("bounds.lua");
 const TRIM: &str = include_str!("trim.lua");
@@ -165,7 +165,7 @@ impl SharedLog for BrokerLog {
 /// How many entries after the offset `after`, up to `most`, fit into one read of `MAX_BATCH_BYTES`. `None` if that is
 /// no more than [`BATCH`]. `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
 async fn count_that_fits(
-    connection: &mut MultiplexedConnection,
+    connection: &mut ServerConnection,
     index: &str,
     after: u64,
     most: u64,

@@ -16,13 +16,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
-use redis::{ConnectionInfo, Pipeline, RedisError, RedisResult};
+use redis::{Pipeline, RedisError, RedisResult};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use wingbeat_base::OutageCauses;
 use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, MIN_TIMEOUT, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session, TopicKey};
 
+use crate::address::ServerAddress;
 use crate::connections::{ShardConnections, failure};
 use crate::dial::connect_error;
 use crate::names::{BrokerNames, GROUPS, group};
@@ -51,7 +52,7 @@ pub(crate) struct ShardHandle {
 
 #[derive(Debug)]
 pub(crate) struct ShardServer {
-    pub(crate) address: ConnectionInfo,
+    pub(crate) address: ServerAddress,
     /// The groups of topics that may have subscriptions on this server. After a group has moved to another server, its
     /// subscriptions remain here for a while.
     subscribed: [AtomicBool; GROUPS],
@@ -62,7 +63,7 @@ pub(crate) struct ShardServer {
 type ShardStatus = Option<RedisResult<ShardConnections>>;
 
 impl ShardMap {
-    pub(crate) fn start(primary: ConnectionInfo, names: BrokerNames, session: Session) -> Arc<Self> {
+    pub(crate) fn start(primary: ServerAddress, names: BrokerNames, session: Session) -> Arc<Self> {
         let (primary, state) = ShardHandle::new(primary);
         let of_group = Mutex::new(array::from_fn(|_| primary.clone()));
         let owners = Arc::new(Self { names, session, primary, of_group });
@@ -75,7 +76,7 @@ impl ShardMap {
     }
 
     /// Records that the server at `address` serves this group of topics, and connects to that server if it is new.
-    pub(crate) fn set(self: &Arc<Self>, group: usize, address: ConnectionInfo) {
+    pub(crate) fn set(self: &Arc<Self>, group: usize, address: ServerAddress) {
         let mut of_group = self.lock();
         let known = of_group.iter().chain([&self.primary]).find(|shard| shard.server.address.addr() == address.addr());
         of_group[group] = known.cloned().unwrap_or_else(|| {
@@ -100,7 +101,7 @@ impl ShardMap {
 }
 
 impl ShardHandle {
-    fn new(address: ConnectionInfo) -> (Self, watch::Sender<ShardStatus>) {
+    fn new(address: ServerAddress) -> (Self, watch::Sender<ShardStatus>) {
         let (sender, state) = watch::channel(None);
         let server = Arc::new(ShardServer { address, subscribed: array::from_fn(|_| AtomicBool::new(false)) });
         (Self { server, state }, sender)
@@ -281,7 +282,7 @@ impl ShardSupervisor {
 
 /// Returns the address in a `MOVED` error from the server `from`, or `None` for any other error. An empty host in the
 /// error stands for the host of `from`.
-pub(crate) fn redirect(from: &ConnectionInfo, error: &RedisError) -> Option<ConnectionInfo> {
+pub(crate) fn redirect(from: &ServerAddress, error: &RedisError) -> Option<ServerAddress> {
     let (address, _) = error.redirect_node().filter(|_| error.code() == Some("MOVED"))?;
     let (host, port) = address.rsplit_once(':')?;
     Some(slots::moved(from, host.trim_matches(['[', ']']), port.parse().ok()?))
@@ -295,7 +296,7 @@ mod tests {
 
     #[test]
     fn only_moved_with_an_address_is_a_redirect() {
-        let from = "redis://10.0.0.5".into_connection_info().unwrap();
+        let from = ServerAddress { info: "redis://10.0.0.5".into_connection_info().unwrap(), tls: None };
         for (answer, expected) in [
             ("MOVED 7 10.0.0.6:7000", Some(("10.0.0.6", 7000))),
             ("MOVED 7 :7000", Some(("10.0.0.5", 7000))),

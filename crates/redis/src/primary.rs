@@ -2,25 +2,26 @@
 //! a replica does not reach the other servers.
 
 use parking_lot::Mutex;
-use redis::{ConnectionInfo, RedisError, RedisResult};
+use redis::{RedisError, RedisResult};
 use wingbeat_engine::{ConnectError, Fault};
 
+use crate::address::ServerAddress;
 use crate::dial::{Hello, ServerMode, connect_error, dial};
 use crate::line::{PrimaryConnection, PrimaryConnections};
 use crate::{sentinel, slots};
 
 /// The servers that a node can ask for the primary.
 pub(crate) struct ServerDirectory {
-    pub(crate) addresses: Vec<ConnectionInfo>,
+    pub(crate) addresses: Vec<ServerAddress>,
     /// The name of the primary, if the addresses are those of Sentinels.
     pub(crate) sentinel: Option<String>,
     /// The servers of a Redis Cluster, from the list in the latest answer to `CLUSTER SLOTS`.
-    pub(crate) learnt: Mutex<Vec<ConnectionInfo>>,
+    pub(crate) learnt: Mutex<Vec<ServerAddress>>,
 }
 
 /// The primary, and the connections to it.
 pub(crate) struct Primary {
-    pub(crate) address: ConnectionInfo,
+    pub(crate) address: ServerAddress,
     pub(crate) lines: PrimaryConnections,
     pub(crate) hello: Hello,
 }
@@ -32,7 +33,7 @@ impl ServerDirectory {
     pub(crate) async fn primary(
         &self,
         key: &str,
-        open: impl AsyncFn(&ConnectionInfo) -> RedisResult<PrimaryConnections>,
+        open: impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
         let mut addresses = self.addresses.clone();
         let learnt = self.learnt.lock().clone();
@@ -53,9 +54,9 @@ impl ServerDirectory {
 
     async fn ask(
         &self,
-        address: &ConnectionInfo,
+        address: &ServerAddress,
         key: &str,
-        open: &impl AsyncFn(&ConnectionInfo) -> RedisResult<PrimaryConnections>,
+        open: &impl AsyncFn(&ServerAddress) -> RedisResult<PrimaryConnections>,
     ) -> Result<Primary, ConnectError> {
         let address = self.locate(address, key).await?;
         let mut lines = open(&address).await.map_err(connect_error)?;
@@ -68,7 +69,7 @@ impl ServerDirectory {
     }
 
     /// Asks the server at `address` which server is the primary.
-    async fn locate(&self, address: &ConnectionInfo, key: &str) -> Result<ConnectionInfo, ConnectError> {
+    async fn locate(&self, address: &ServerAddress, key: &str) -> Result<ServerAddress, ConnectError> {
         if let Some(name) = &self.sentinel {
             return sentinel::primary(address, name).await;
         }

@@ -2,18 +2,19 @@
 
 use std::collections::HashMap;
 
-use redis::aio::MultiplexedConnection;
-use redis::{ConnectionAddr, ConnectionInfo, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
+use redis::{ConnectionAddr, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
 use tokio::time::sleep;
 use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Session};
 
+use crate::address::ServerAddress;
 use crate::dial::{connect_error, dial};
+use crate::server_connection::ServerConnection;
 use crate::slots::moved;
 
 /// Returns the primary that the Sentinel at `address` knows by this name. The result has the credentials, the database
 /// and the TLS settings of `address`.
-pub(crate) async fn primary(address: &ConnectionInfo, name: &str) -> Result<ConnectionInfo, ConnectError> {
+pub(crate) async fn primary(address: &ServerAddress, name: &str) -> Result<ServerAddress, ConnectError> {
     let answer = redis::cmd("SENTINEL").arg("MASTERS").query_async(&mut log_in(address, drop).await?).await;
     let primaries: Vec<HashMap<String, String>> = answer.map_err(connect_error)?;
     let found = primaries.iter().find_map(|fields| {
@@ -26,7 +27,7 @@ pub(crate) async fn primary(address: &ConnectionInfo, name: &str) -> Result<Conn
 
 /// Ends the session when the Sentinel announces another primary. The old one may not know that yet, and would accept
 /// messages that the other nodes never get.
-pub(crate) async fn watch(address: ConnectionInfo, name: String, primary: ConnectionAddr, session: Session) {
+pub(crate) async fn watch(address: ServerAddress, name: String, primary: ConnectionAddr, session: Session) {
     let handle_push = move |push: PushInfo| {
         if let [_, Value::BulkString(message)] = &push.data[..]
             && let Some(new) = replacement(&String::from_utf8_lossy(message), &name, &primary)
@@ -60,17 +61,18 @@ fn replacement(message: &str, name: &str, primary: &ConnectionAddr) -> Option<St
 
 /// Connects to a Sentinel without credentials, or else with those for Redis.
 async fn log_in(
-    address: &ConnectionInfo,
+    address: &ServerAddress,
     handle_push: impl Fn(PushInfo) + Clone + Send + Sync + 'static,
-) -> Result<MultiplexedConnection, ConnectError> {
+) -> Result<ServerConnection, ConnectError> {
     let attempt = async |login: RedisConnectionInfo| {
-        dial(&address.clone().set_redis_settings(login), handle_push.clone()).await.map_err(connect_error)
+        let address = ServerAddress { info: address.info.clone().set_redis_settings(login), tls: address.tls.clone() };
+        dial(&address, handle_push.clone()).await.map_err(connect_error)
     };
     let anonymous = RedisConnectionInfo::default().set_protocol(ProtocolVersion::RESP3).set_skip_set_lib_name();
     match attempt(anonymous).await {
         // The second attempt uses the credentials of the URL, but not its database number, because a Sentinel has no
         // databases.
-        Err(ConnectError::Refused(_)) => attempt(address.redis_settings().clone().set_db(0)).await,
+        Err(ConnectError::Refused(_)) => attempt(address.info.redis_settings().clone().set_db(0)).await,
         attempted => attempted,
     }
 }

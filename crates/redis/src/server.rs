@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use redis::aio::MultiplexedConnection;
-use redis::{ConnectionInfo, RedisError, RedisResult};
+use redis::{RedisError, RedisResult};
 use tokio::time::{Instant, sleep};
 use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
+use crate::address::ServerAddress;
 use crate::dial::{ServerMode, connect_error, dial};
 use crate::line::PrimaryConnections;
 use crate::names::BrokerNames;
@@ -21,6 +21,7 @@ use crate::owners::ShardMap;
 use crate::phoenix::PhoenixBridge;
 use crate::primary::{self, Primary, ServerDirectory};
 use crate::sentinel;
+use crate::server_connection::ServerConnection;
 use crate::settings::{ServerWarnings, is_before};
 
 /// The most topics in one command that subscribes or unsubscribes. The limit keeps commands short, because Redis serves
@@ -56,7 +57,7 @@ impl Engine for BrokerEngine {
     async fn connect(&self, session: Session) -> Result<BrokerConnection, ConnectError> {
         let key = self.names.log("state");
         let open =
-            async |address: &ConnectionInfo| PrimaryConnections::open(address, &session, self.phoenix.as_ref()).await;
+            async |address: &ServerAddress| PrimaryConnections::open(address, &session, self.phoenix.as_ref()).await;
         let Primary { address, lines, hello } = self.directory.primary(&key, open).await?;
         let is_sharded = hello.mode == ServerMode::Cluster && self.routing != Routing::AllNodes;
         if is_sharded && is_before(&hello.version, SHARDED_VERSION) {
@@ -195,10 +196,10 @@ pub(crate) struct BrokerConnection {
     pub(crate) reconnected_at: Option<Instant>,
     /// The shards that carry the broadcasts of topics. `Some` only with routing by topic in a Redis Cluster.
     shards: Option<Arc<ShardMap>>,
-    address: ConnectionInfo,
+    address: ServerAddress,
     session: Session,
     /// A further connection, for commands that block. It is `None` while such a command runs.
-    reader: Arc<Mutex<Option<MultiplexedConnection>>>,
+    reader: Arc<Mutex<Option<ServerConnection>>>,
 }
 
 impl BrokerConnection {
@@ -211,7 +212,7 @@ impl BrokerConnection {
     }
 
     /// Returns a connection for a command that blocks.
-    pub(crate) async fn take_reader(&self) -> Result<MultiplexedConnection, Fault> {
+    pub(crate) async fn take_reader(&self) -> Result<ServerConnection, Fault> {
         let reader = self.reader.lock().take();
         match reader {
             Some(reader) => Ok(reader),
@@ -220,7 +221,7 @@ impl BrokerConnection {
     }
 
     /// Stores the connection for the next command that blocks.
-    pub(crate) fn keep_reader(&self, reader: MultiplexedConnection) {
+    pub(crate) fn keep_reader(&self, reader: ServerConnection) {
         *self.reader.lock() = Some(reader);
     }
 }

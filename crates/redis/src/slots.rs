@@ -4,23 +4,24 @@
 
 use std::net::IpAddr;
 
-use redis::aio::MultiplexedConnection;
 use redis::cluster_routing::Slot;
-use redis::{ConnectionAddr, ConnectionInfo, Value};
+use redis::{ConnectionAddr, Value};
 use wingbeat_engine::ConnectError;
 
+use crate::address::ServerAddress;
 use crate::dial::connect_error;
+use crate::server_connection::ServerConnection;
 
 /// Returns the primary that has `key`, and all servers of the Cluster. `connection` is connected to `address`. All
 /// returned addresses get the credentials and TLS settings of `address`.
 pub(crate) async fn owner(
-    connection: &mut MultiplexedConnection,
-    address: &ConnectionInfo,
+    connection: &mut ServerConnection,
+    address: &ServerAddress,
     key: &str,
-) -> Result<(ConnectionInfo, Vec<ConnectionInfo>), ConnectError> {
+) -> Result<(ServerAddress, Vec<ServerAddress>), ConnectError> {
     let command = redis::cmd("CLUSTER").arg("SLOTS").query_async(connection).await;
     let ranges: Vec<Vec<Value>> = command.map_err(connect_error)?;
-    let (slot, mut owner, mut all) = (Some(Slot::for_key(key)), None, Vec::<ConnectionInfo>::new());
+    let (slot, mut owner, mut all) = (Some(Slot::for_key(key)), None, Vec::<ServerAddress>::new());
     for range in &ranges {
         let [Value::Int(first), Value::Int(last), primary, ..] = &range[..] else { continue };
         if (*first..=*last).map_while(|number| number.try_into().ok()).any(|number| Slot::new(number) == slot) {
@@ -38,7 +39,7 @@ pub(crate) async fn owner(
 
 /// Reads the address of one server in the answer of `from` to `CLUSTER SLOTS`. Returns `None` for the host `?`, which
 /// means that the address is unknown.
-fn server(from: &ConnectionInfo, listed: &Value) -> Option<ConnectionInfo> {
+fn server(from: &ServerAddress, listed: &Value) -> Option<ServerAddress> {
     let (host, port) = match listed.as_sequence()? {
         [Value::BulkString(host), Value::Int(port), ..] => (str::from_utf8(host).ok()?, port),
         [Value::Nil, Value::Int(port), ..] => ("", port),
@@ -49,7 +50,7 @@ fn server(from: &ConnectionInfo, listed: &Value) -> Option<ConnectionInfo> {
 
 /// Returns `address` with another host and port. If `new_host` is empty or an unspecified address such as `0.0.0.0`,
 /// the host stays the same.
-pub(crate) fn moved(address: &ConnectionInfo, new_host: &str, new_port: u16) -> ConnectionInfo {
+pub(crate) fn moved(address: &ServerAddress, new_host: &str, new_port: u16) -> ServerAddress {
     let mut moved = address.addr().clone();
     if let ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } = &mut moved {
         if !new_host.is_empty() && !new_host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
@@ -57,7 +58,7 @@ pub(crate) fn moved(address: &ConnectionInfo, new_host: &str, new_port: u16) -> 
         }
         *port = new_port;
     }
-    address.clone().set_addr(moved)
+    ServerAddress { info: address.info.clone().set_addr(moved), tls: address.tls.clone() }
 }
 
 #[cfg(test)]
@@ -69,7 +70,9 @@ mod tests {
     #[test]
     fn a_server_without_a_host_has_that_of_the_one_that_lists_it() {
         let (from, text) =
-            ("redis://10.0.0.5".into_connection_info().unwrap(), |host: &str| Value::BulkString(host.into()));
+            (ServerAddress { info: "redis://10.0.0.5".into_connection_info().unwrap(), tls: None }, |host: &str| {
+                Value::BulkString(host.into())
+            });
         for (host, expected) in [
             (text("10.0.0.6"), Some("10.0.0.6:7000")),
             (text(""), Some("10.0.0.5:7000")),

@@ -5,15 +5,12 @@ use std::fmt;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::ClientConfig;
+use rustls::crypto::ring;
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use wingbeat_base::pem;
+use wingbeat_tls::{ClientTls, Identity, Trust};
 
 use super::stream::Io;
 use super::tls_failure::add_hint;
@@ -49,17 +46,9 @@ pub struct TlsOptions {
 
 #[derive(Clone)]
 enum TrustedAuthorities {
-    System,
-    Private(Arc<RootCertStore>),
-    /// Accepts every certificate.
-    AcceptAny,
+    BuiltIn(Trust),
     /// A rustls configuration of the application.
     Custom(Arc<ClientConfig>),
-}
-
-struct Identity {
-    certificates: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
 }
 
 /// The TLS settings are invalid. Nothing was sent.
@@ -84,20 +73,17 @@ impl TlsOptions {
     /// Trusts the authorities of the operating system. This is the default.
     #[must_use]
     pub const fn system() -> Self {
-        Self { trust: TrustedAuthorities::System, identity: None, server_name: None, config: None }
+        Self { trust: TrustedAuthorities::BuiltIn(Trust::Platform), identity: None, server_name: None, config: None }
     }
 
-    /// Trusts only the authorities in `pem`. It may be UTF-8 or UTF-16, and its line ends may be CRLF, missing, or
-    /// written as `\n`.
+    /// Trusts only the certificates in `pem`, and those that they have issued. It may be UTF-8 or UTF-16, and its line
+    /// ends may be CRLF, missing, or written as `\n`.
     ///
     /// # Errors
     /// `pem` contains no certificate, or an invalid one.
     pub fn with_authorities_pem(self, pem: &[u8]) -> Result<Self, TlsOptionsError> {
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates(pem)? {
-            roots.add(certificate)?;
-        }
-        Ok(Self { trust: TrustedAuthorities::Private(Arc::new(roots)), config: Some(Arc::default()), ..self })
+        let trust = Trust::private(certificates(pem)?)?;
+        Ok(Self { trust: TrustedAuthorities::BuiltIn(trust), config: Some(Arc::default()), ..self })
     }
 
     /// Sets the client certificate for servers that ask for one: the certificate chain, starting with the client's own
@@ -107,7 +93,8 @@ impl TlsOptions {
     /// # Errors
     /// One of the two is not valid PEM. Whether they match is only checked when connecting.
     pub fn with_certificate_pem(self, certificate: &[u8], key: &[u8]) -> Result<Self, TlsOptionsError> {
-        let identity = Identity { key: private_key(key)?, certificates: certificates(certificate)? };
+        let key = wingbeat_tls::private_key(key).map_err(TlsOptionsError::Key)?;
+        let identity = Identity { key, certificates: certificates(certificate)? };
         Ok(Self { identity: Some(Arc::new(identity)), config: Some(Arc::default()), ..self })
     }
 
@@ -130,7 +117,7 @@ impl TlsOptions {
     /// logs a warning. For tests only.
     #[must_use]
     pub fn danger_accept_any_certificate(self) -> Self {
-        Self { trust: TrustedAuthorities::AcceptAny, config: Some(Arc::default()), ..self }
+        Self { trust: TrustedAuthorities::BuiltIn(Trust::Any), config: Some(Arc::default()), ..self }
     }
 
     /// Uses a configuration of rustls, except its ALPN protocols, which this crate sets.
@@ -153,37 +140,29 @@ impl TlsOptions {
             Some(name) => name.clone(),
             None => ServerName::try_from(host.to_owned()).map_err(invalid)?,
         };
-        if matches!(self.trust, TrustedAuthorities::AcceptAny) {
-            tracing::warn!(host, "the server's certificate is not verified, as the application asks");
+        if matches!(self.trust, TrustedAuthorities::BuiltIn(Trust::Any)) {
+            tracing::warn!(host, "the server's certificate is not verified, as the settings ask");
         }
         TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(add_hint)
     }
 
     fn config(&self) -> io::Result<ClientConfig> {
         static DEFAULT: OnceLock<ClientConfig> = OnceLock::new();
-        let provider = || Arc::new(ring::default_provider());
+        let trust = match &self.trust {
+            TrustedAuthorities::Custom(config) => return Ok((**config).clone()),
+            TrustedAuthorities::BuiltIn(trust) => trust.clone(),
+        };
         let cell = self.config.as_deref().unwrap_or(&DEFAULT);
-        match &self.trust {
-            TrustedAuthorities::Custom(config) => Ok((**config).clone()),
-            TrustedAuthorities::System => {
-                keep_success(cell, || self.new_config(system_verifier().map_err(io::Error::other)?))
-            }
-            TrustedAuthorities::Private(roots) => keep_success(cell, || {
-                let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build();
-                self.new_config(verifier.map_err(|error| invalid_options(rustls::Error::General(error.to_string())))?)
-            }),
-            TrustedAuthorities::AcceptAny => {
-                keep_success(cell, || self.new_config(Arc::new(AcceptAnyCertificate(provider()))))
-            }
+        if let Some(config) = cell.get() {
+            return Ok(config.clone());
         }
-    }
-
-    fn new_config(&self, verifier: Arc<dyn ServerCertVerifier>) -> io::Result<ClientConfig> {
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions().map_err(invalid_options)?;
-        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-        let Some(identity) = &self.identity else { return Ok(builder.with_no_client_auth()) };
-        builder.with_client_auth_cert(identity.certificates.clone(), identity.key.clone_key()).map_err(invalid_options)
+        // An error is not stored, so the next connection tries again.
+        let tls = ClientTls { provider: Arc::new(ring::default_provider()), ..ClientTls::new(trust) };
+        let mut config = tls.config().map_err(io::Error::other)?;
+        if let Some(identity) = &self.identity {
+            identity.add_to(&mut config).map_err(|error| io::Error::other(TlsOptionsError::Config(error)))?;
+        }
+        Ok(cell.get_or_init(|| config).clone())
     }
 }
 
@@ -197,9 +176,9 @@ impl Default for TlsOptions {
 impl fmt::Debug for TlsOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let roots = match self.trust {
-            TrustedAuthorities::System => "the system's",
-            TrustedAuthorities::Private(_) => "private",
-            TrustedAuthorities::AcceptAny => "anybody",
+            TrustedAuthorities::BuiltIn(Trust::Platform | Trust::System) => "the system's",
+            TrustedAuthorities::BuiltIn(Trust::Private(_)) => "private",
+            TrustedAuthorities::BuiltIn(Trust::Any) => "anybody",
             TrustedAuthorities::Custom(_) => "as configured",
         };
         let mut options = f.debug_struct("TlsOptions");
@@ -208,75 +187,6 @@ impl fmt::Debug for TlsOptions {
     }
 }
 
-fn invalid_options(error: rustls::Error) -> io::Error {
-    io::Error::other(TlsOptionsError::Config(error))
-}
-
 fn certificates(input: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsOptionsError> {
-    let strict = pem::certificates(input).map_err(|found| TlsOptionsError::Certificates(found.to_string()))?;
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(strict.as_bytes()).collect();
-    certificates.map_err(|error| TlsOptionsError::Certificates(error.to_string()))
-}
-
-fn private_key(input: &[u8]) -> Result<PrivateKeyDer<'static>, TlsOptionsError> {
-    let strict = pem::private_key(input).map_err(|found| TlsOptionsError::Key(found.to_string()))?;
-    PrivateKeyDer::from_pem_slice(strict.as_bytes()).map_err(|error| TlsOptionsError::Key(error.to_string()))
-}
-
-/// The certificates are loaded once: some systems store them in hundreds of files. After a failure, such as too many
-/// open files, the next attempt loads them again.
-fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, rustls::Error> {
-    static VERIFIER: OnceLock<Arc<dyn ServerCertVerifier>> = OnceLock::new();
-    let load = || Ok(Arc::new(rustls_platform_verifier::Verifier::new(Arc::new(ring::default_provider()))?) as _);
-    keep_success(&VERIFIER, load)
-}
-
-/// Returns the value in `cell`. If `cell` is empty, calls `make` and stores a successful result. An error is not
-/// stored, so the next call tries again.
-fn keep_success<T: Clone, E>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-    match cell.get() {
-        Some(value) => Ok(value.clone()),
-        None => make().map(|value| cell.get_or_init(|| value).clone()),
-    }
-}
-
-/// Accepts every certificate, but still checks that the server has the private key for it.
-#[derive(Debug)]
-struct AcceptAnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AcceptAnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls12_signature(message, certificate, signature, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls13_signature(message, certificate, signature, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
+    wingbeat_tls::certificates(input).map_err(TlsOptionsError::Certificates)
 }

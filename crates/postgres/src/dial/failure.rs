@@ -1,14 +1,11 @@
 //! Explains the errors of tokio-postgres, and collects them while a node tries its hosts.
 
 use std::error::Error as _;
-use std::{fmt, io, iter};
+use std::{fmt, io};
 
-use rustls::CertificateError;
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 use wingbeat_engine::{ConnectError, Fault};
-
-use super::verifier::RootOutOfDate;
 
 /// Describes an error in one line: with the server's message and hint, or, if the error is not from the server, with
 /// all its causes. It leaves out the server's field `DETAIL`, which can quote a row.
@@ -16,11 +13,9 @@ pub(crate) fn describe(error: &Error) -> Fault {
     let (mut text, hint) = match error.as_db_error() {
         Some(error) => (error.message().to_owned(), error.hint()),
         None => {
-            let causes = iter::successors(error.source(), |&cause| cause.source());
-            (
-                causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}")),
-                tls_error(error).and_then(advice),
-            )
+            let is_untrusted = matches!(tls_error(error), Some(rustls::Error::InvalidCertificate(_)));
+            let hint = is_untrusted.then_some("the CA file is sslrootcert, by default ~/.postgresql/root.crt");
+            (wingbeat_tls::explain(error), hint)
         }
     };
     if let Some(hint) = hint {
@@ -76,31 +71,4 @@ fn is_refusal(error: &Error) -> bool {
 
 fn tls_error(error: &Error) -> Option<&rustls::Error> {
     error.source()?.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()
-}
-
-fn advice(error: &rustls::Error) -> Option<&'static str> {
-    use CertificateError::{
-        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other, UnknownIssuer,
-    };
-
-    match error {
-        rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
-            Some("connect by the name in the server's certificate, or add this host to its subjectAltName")
-        }
-        rustls::Error::InvalidCertificate(Other(other)) if other.0.is::<RootOutOfDate>() => Some(
-            "the root certificate has expired or is not valid yet; put the authority's current certificate into \
-             sslrootcert, by default ~/.postgresql/root.crt, or correct this machine's clock",
-        ),
-        rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
-            Some("renew the server's certificate or its intermediate authority, or correct this machine's clock")
-        }
-        rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature | Other(_)) => Some(
-            "sslrootcert, by default ~/.postgresql/root.crt, must have the server's certificate or its authority; for \
-             X.509 version 1 also the intermediate authority",
-        ),
-        rustls::Error::AlertReceived(rustls::AlertDescription::HandshakeFailure) => {
-            Some("the server's key must be RSA with at least 2048 bits, P-256, P-384 or Ed25519")
-        }
-        _ => None,
-    }
 }

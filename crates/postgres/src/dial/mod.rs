@@ -12,7 +12,6 @@ mod system;
 #[cfg(test)]
 mod tests;
 mod tls;
-mod verifier;
 
 use std::net::{IpAddr, SocketAddr};
 use std::{env, fmt, fs};
@@ -45,6 +44,11 @@ impl Dialer {
         let settings = ConnectionSettings::new(&parameters, system::default_host())?;
         tls::connector(&settings)?;
         Ok(Self(settings))
+    }
+
+    /// Says how the node verifies the server.
+    pub(crate) fn tls_policy(&self) -> Result<String, Fault> {
+        tls::describe(&self.0)
     }
 
     /// Connects to the first host that is a writable primary. It reads all files again, so renewed certificates and

@@ -222,7 +222,7 @@ pub enum TlsError {
         place: String,
     },
     /// The key does not match the certificate, or one of them is of an unsupported kind.
-    #[error("the certificate cannot be used: {0}")]
+    #[error("the certificate cannot be used: {}", why_unusable(.0))]
     Unusable(#[source] rustls::Error),
     /// A reload has found a certificate that has expired, or is not valid yet.
     #[error("{}: expected a certificate that is valid now, found one that {fault}", name(path))]
@@ -242,6 +242,18 @@ fn explain(error: &PemError) -> String {
         PemError::Io(error) => error.to_string(),
         error => format!("this is no PEM: {error}"),
     }
+}
+
+fn why_unusable(error: &rustls::Error) -> String {
+    let text = error.to_string();
+    // rustls has no variant for this error of webpki.
+    if text.contains("UnsupportedCertVersion") {
+        return "expected X.509 version 3, found an older one; create it with a subjectAltName".to_owned();
+    }
+    if *error == rustls::InconsistentKeys::KeyMismatch.into() {
+        return format!("the key does not belong to the first certificate ({text})");
+    }
+    text
 }
 
 fn name(path: &Path) -> String {

@@ -1,13 +1,11 @@
-//! Checks the server's certificate as `sslmode` demands.
+//! Checks the server's certificate.
 //!
-//! rustls follows the rules of the web, and refuses the certificates that the recipes in PostgreSQL's manual make. So
-//! with roots from a file, and never with those of the system, this module also accepts:
+//! rustls follows the rules of the web, and refuses the certificates that common recipes for `openssl` make. So with
+//! roots from a file, and never with those of the system, this module also accepts:
 //!
 //! - a certificate that is itself in the file;
 //! - a certificate of X.509 version 1 whose direct issuer is in the file;
 //! - the host in the common name, if the certificate has no alternative names.
-//!
-//! rustls ignores the dates of a root. libpq checks them, and so does this module.
 
 use std::sync::Arc;
 use std::{error, fmt};
@@ -25,17 +23,18 @@ use x509_cert::spki::AlgorithmIdentifierOwned;
 use x509_cert::{Certificate, TbsCertificate, Version};
 
 #[derive(Debug)]
-pub(super) struct CertificateVerifier {
+pub(crate) struct CertificateVerifier {
     /// The trusted certificates. With `None`, any certificate is accepted, but the server must still prove that it has
     /// the certificate's key: channel binding relies on that.
-    pub(super) trust: Option<TrustedRoots>,
-    pub(super) checks_name: bool,
-    pub(super) algorithms: WebPkiSupportedAlgorithms,
+    pub(crate) trust: Option<TrustedRoots>,
+    pub(crate) checks_name: bool,
+    pub(crate) checks_root_dates: bool,
+    pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
 /// The certificates that the user trusts.
 #[derive(Debug)]
-pub(super) struct TrustedRoots {
+pub(crate) struct TrustedRoots {
     authorities: Vec<CertificateDer<'static>>,
     /// All certificates in the user's file of roots. Empty if the roots are those of the system.
     file: Vec<CertificateDer<'static>>,
@@ -43,7 +42,7 @@ pub(super) struct TrustedRoots {
 
 /// The error for a server certificate whose only trusted root has expired, or is not valid yet.
 #[derive(Debug)]
-pub(super) struct RootOutOfDate;
+pub(crate) struct RootOutOfDate;
 
 impl fmt::Display for RootOutOfDate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -54,12 +53,12 @@ impl fmt::Display for RootOutOfDate {
 impl error::Error for RootOutOfDate {}
 
 impl TrustedRoots {
-    pub(super) fn public(authorities: Vec<CertificateDer<'static>>) -> Self {
+    pub(crate) fn public(authorities: Vec<CertificateDer<'static>>) -> Self {
         Self { authorities, file: Vec::new() }
     }
 
-    pub(super) fn private(file: Vec<CertificateDer<'static>>) -> Self {
-        Self { authorities: file.iter().filter(|der| may_issue(der)).cloned().collect(), file }
+    pub(crate) fn private(file: Vec<CertificateDer<'static>>, checks_roots: bool) -> Self {
+        Self { authorities: file.iter().filter(|der| !checks_roots || may_issue(der)).cloned().collect(), file }
     }
 }
 
@@ -90,7 +89,7 @@ impl CertificateVerifier {
         let Ok(signed) = certificate.tbs_certificate.to_der() else { return false };
         let mut algorithms = self.algorithms.all.to_vec();
         algorithms.retain(|it| is_algorithm(&certificate.signature_algorithm, &it.signature_alg_id()));
-        let roots = roots.iter().filter(|der| is_unconstrained(der)).flat_map(parse);
+        let roots = roots.iter().filter(|der| may_issue(der) && is_unconstrained(der)).flat_map(parse);
         roots.map(|root| root.tbs_certificate).any(|root| {
             root.subject == certificate.tbs_certificate.issuer
                 && has_signed(&root, &algorithms, &signed, certificate.signature.raw_bytes())
@@ -108,8 +107,12 @@ impl ServerCertVerifier for CertificateVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(TrustedRoots { authorities, file }) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
-        if file.contains(der) {
-            check_dates(&parse(der)?.tbs_certificate, now)?;
+        if file.contains(der)
+            && let Ok(certificate) = parse(der)
+        {
+            check_dates(&certificate.tbs_certificate, now)?;
+        } else if !self.checks_root_dates {
+            self.check_chain(authorities, der, intermediates, now)?;
         } else {
             let current = Vec::from_iter(authorities.iter().filter(|root| !is_out_of_date(root, now)).cloned());
             if let Err(error) = self.check_chain(&current, der, intermediates, now) {
@@ -121,7 +124,7 @@ impl ServerCertVerifier for CertificateVerifier {
         if self.checks_name {
             // The host may be in the common name only if no root or intermediate has name constraints, because rustls
             // does not apply them to the common name.
-            let allows_common_name = !file.is_empty() && file.iter().chain(intermediates).all(is_unconstrained);
+            let allows_common_name = || !file.is_empty() && file.iter().chain(intermediates).all(is_unconstrained);
             check_name(der, name, allows_common_name)?;
         }
         Ok(ServerCertVerified::assertion())
@@ -192,7 +195,11 @@ fn check_dates(TbsCertificate { validity, .. }: &TbsCertificate, now: UnixTime) 
     }
 }
 
-fn check_name(der: &CertificateDer<'_>, name: &ServerName<'_>, allows_common_name: bool) -> Result<(), Error> {
+fn check_name(
+    der: &CertificateDer<'_>,
+    name: &ServerName<'_>,
+    allows_common_name: impl Fn() -> bool,
+) -> Result<(), Error> {
     let server = parse(der).ok().map(|it| it.tbs_certificate);
     let Some(server) = server.filter(|it| it.get::<SubjectAltName>() == Ok(None)) else {
         return verify_server_name(&ParsedCertificate::try_from(der)?, name);
@@ -202,7 +209,7 @@ fn check_name(der: &CertificateDer<'_>, name: &ServerName<'_>, allows_common_nam
     let wildcard =
         host.split_once('.').filter(|_| matches!(name, ServerName::DnsName(_))).map(|it| format!("*.{}", it.1));
     let is_named = |text: &str| common_name.is_some_and(|it| it.value.value().eq_ignore_ascii_case(text.as_bytes()));
-    if allows_common_name && (is_named(&host) || wildcard.as_deref().is_some_and(is_named)) {
+    if allows_common_name() && (is_named(&host) || wildcard.as_deref().is_some_and(is_named)) {
         return Ok(());
     }
     Err(CertificateError::NotValidForName.into())

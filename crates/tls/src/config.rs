@@ -1,0 +1,121 @@
+//! Builds the rustls configuration of an outgoing connection.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, SupportedProtocolVersion};
+
+use crate::pem_file::PemFile;
+use crate::system;
+use crate::verifier::{CertificateVerifier, TrustedRoots};
+
+/// Which certificates a server may show.
+#[derive(Clone)]
+pub enum Trust {
+    /// Those from the system's list of authorities.
+    System,
+    /// Those that the system's own verifier accepts. Clients need it, because phones have no list.
+    Platform,
+    /// These certificates, and those that they have issued.
+    Private(Arc<[CertificateDer<'static>]>),
+    /// All certificates. The server must still have the certificate's key.
+    Any,
+}
+
+impl Trust {
+    /// Trusts only these certificates, and those that they have issued.
+    ///
+    /// # Errors
+    /// A certificate is malformed.
+    pub fn private(certificates: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
+        certificates.iter().try_for_each(|root| RootCertStore::empty().add(root.clone()))?;
+        Ok(Self::Private(certificates.into()))
+    }
+}
+
+/// A client certificate.
+pub struct Identity {
+    /// The chain, which begins with the client's own certificate.
+    pub certificates: Vec<CertificateDer<'static>>,
+    /// The key of the first certificate.
+    pub key: PrivateKeyDer<'static>,
+}
+
+impl Identity {
+    /// Reads two PEM files.
+    ///
+    /// # Errors
+    /// A file cannot be read, or lacks its part.
+    pub fn read(certificates: &Path, key: &Path) -> Result<Self, String> {
+        let key = PemFile::read(key)?.private_key()?;
+        Ok(Self { certificates: PemFile::read(certificates)?.certificates()?, key })
+    }
+
+    /// Makes `config` show this certificate to servers that ask for one.
+    ///
+    /// # Errors
+    /// The key is of an unsupported kind, or does not belong to the certificate.
+    pub fn add_to(&self, config: &mut ClientConfig) -> Result<(), Error> {
+        let key = config.crypto_provider().key_provider.load_private_key(self.key.clone_key())?;
+        let certified = CertifiedKey::new(self.certificates.clone(), key);
+        // Only a mismatch is an error. The other errors of `keys_match` mean that rustls cannot parse the certificate,
+        // as with X.509 version 1, but the server may parse it.
+        if let Err(error @ Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) = certified.keys_match() {
+            return Err(error);
+        }
+        config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified));
+        Ok(())
+    }
+}
+
+/// The settings from which a configuration is built.
+pub struct ClientTls {
+    /// Which certificates the server may show.
+    pub trust: Trust,
+    /// Whether the certificate must name the host. Only PostgreSQL's `sslmode` turns this off.
+    pub checks_name: bool,
+    /// Whether a root counts only if it is valid now and may issue certificates, as in libpq. Default: no, as in rustls.
+    pub checks_roots: bool,
+    /// Default: TLS 1.2 and 1.3.
+    pub versions: &'static [&'static SupportedProtocolVersion],
+    /// Default: the provider that the process has selected, or else ring.
+    pub provider: Arc<CryptoProvider>,
+}
+
+impl ClientTls {
+    /// Creates the default settings.
+    #[must_use]
+    pub fn new(trust: Trust) -> Self {
+        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
+        Self { trust, checks_name: true, checks_roots: false, versions: rustls::DEFAULT_VERSIONS, provider }
+    }
+
+    /// Builds the configuration, without a client certificate.
+    ///
+    /// # Errors
+    /// The system's verifier cannot be loaded, or the provider has none of the versions.
+    pub fn config(&self) -> Result<ClientConfig, Error> {
+        let builder =
+            ClientConfig::builder_with_provider(self.provider.clone()).with_protocol_versions(self.versions)?;
+        Ok(builder.dangerous().with_custom_certificate_verifier(self.verifier()?).with_no_client_auth())
+    }
+
+    fn verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+        let trust = match &self.trust {
+            Trust::Platform => return system::verifier(),
+            Trust::System => Some(TrustedRoots::public(system::roots())),
+            Trust::Private(file) => Some(TrustedRoots::private(file.to_vec(), self.checks_roots)),
+            Trust::Any => None,
+        };
+        Ok(Arc::new(CertificateVerifier {
+            trust,
+            checks_name: self.checks_name,
+            checks_root_dates: self.checks_roots,
+            algorithms: self.provider.signature_verification_algorithms,
+        }))
+    }
+}
