@@ -47,7 +47,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, conflicts_with = "ca")]
     insecure: bool,
     /// Sends a Ping after the server has sent nothing for this long; 0 sends no Pings
-    #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = timeout_seconds)]
+    #[arg(long, value_name = "TIME", default_value = "30", value_parser = timeout_seconds)]
     ping: Duration,
 }
 

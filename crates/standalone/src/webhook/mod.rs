@@ -19,8 +19,8 @@ use time::format_description::well_known::Rfc3339;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 use window::ConcurrencyLimit;
-use wingbeat::client::Bytes;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
+use wingbeat::client::{Bytes, TlsOptions};
 use wingbeat::online::{Change, Reporter, Retry};
 
 /// How long the backend may take to answer, and the shortest key in bytes. Standard Webhooks recommends both values.
@@ -41,6 +41,7 @@ pub(crate) struct Webhook {
     /// The path and the query.
     target: String,
     keys: Vec<WebhookKey>,
+    tls: TlsOptions,
     /// The connections that no request uses at the moment.
     idle: Mutex<Vec<Connection>>,
     window: Mutex<ConcurrencyLimit>,
@@ -108,9 +109,15 @@ impl Webhook {
             origin: format!("{scheme}://{authority}"),
             target,
             keys,
+            tls: TlsOptions::system(),
             idle: Mutex::default(),
             window: Mutex::new(ConcurrencyLimit::new()),
         })
+    }
+
+    /// Sets which certificates the backend may show.
+    pub(crate) fn with_tls(self, tls: TlsOptions) -> Self {
+        Self { tls, ..self }
     }
 
     fn request(&self, change: &Change) -> Result<Request<Bytes>, WebhookError> {
@@ -156,6 +163,7 @@ impl Webhook {
             return Ok((response, true));
         }
         let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
+        options.dial.tls = self.tls.clone();
         options.max_body_bytes = MAX_BODY_BYTES;
         let (connection, _) = Connection::open(&self.origin, options)?;
         Ok((self.post_on(connection, change).await?, false))

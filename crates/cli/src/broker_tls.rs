@@ -1,0 +1,49 @@
+//! The options that say how a node verifies NATS or Redis.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::exit::Failure;
+
+#[derive(Args, Debug)]
+pub(crate) struct BrokerTlsArgs {
+    /// Trusts only the certificate authorities (CAs) in this PEM file for NATS or Redis
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", hide_env_values = true, requires = "broker")]
+    broker_ca: Option<PathBuf>,
+    /// Does not verify the certificate of NATS or Redis
+    #[arg(long, env = "WINGBEAT_BROKER_INSECURE")]
+    broker_insecure: bool,
+}
+
+impl BrokerTlsArgs {
+    /// Refuses a switch that cannot apply. The rules of clap would also refuse a variable with the value `false`.
+    pub(crate) fn check(&self, has_nats_or_redis: bool) -> Result<(), Failure> {
+        let why = match (self.broker_insecure, &self.broker_ca) {
+            (true, Some(_)) => "expected either this or --broker-ca, found both",
+            (true, None) if !has_nats_or_redis => {
+                "expected --nats or --redis beside it, found neither; for PostgreSQL, use sslmode=require"
+            }
+            _ => return Ok(()),
+        };
+        Err(Failure::usage(format!("--broker-insecure or WINGBEAT_BROKER_INSECURE: {why}")))
+    }
+
+    #[cfg(feature = "nats")]
+    pub(crate) fn nats(&self, nats: wingbeat::nats::Nats) -> wingbeat::nats::Nats {
+        match &self.broker_ca {
+            Some(path) => nats.with_root_certificates(path),
+            None if self.broker_insecure => nats.danger_accept_any_certificate(),
+            None => nats,
+        }
+    }
+
+    #[cfg(feature = "redis")]
+    pub(crate) fn redis(&self, redis: wingbeat::redis::Redis) -> wingbeat::redis::Redis {
+        match &self.broker_ca {
+            Some(path) => redis.with_root_certificates(path),
+            None if self.broker_insecure => redis.danger_accept_any_certificate(),
+            None => redis,
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The options that say how the server verifies the identity provider and the webhook.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use wingbeat::client::{DialOptions, TlsOptions};
+use wingbeat::jwt::Jwks;
+use wingbeat_tls::{PemFile, Policy};
+
+#[derive(Args, Default, PartialEq)]
+pub(crate) struct JwksTlsArgs {
+    /// Trusts only the certificate authorities (CAs) in this PEM file for --jwks
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_JWKS_CA", hide_env_values = true)]
+    jwks_ca: Option<PathBuf>,
+    /// Does not verify the certificate of --jwks; anyone on the network can then log in as any user
+    #[arg(long, env = "WINGBEAT_JWKS_INSECURE")]
+    jwks_insecure: bool,
+    /// Allows --jwks without TLS for another host than this machine; anyone on the network can then log in as any user
+    #[arg(long, env = "WINGBEAT_JWKS_ALLOW_HTTP")]
+    jwks_allow_http: bool,
+}
+
+#[derive(Args, Default, PartialEq)]
+pub(crate) struct WebhookTlsArgs {
+    /// Trusts only the certificate authorities (CAs) in this PEM file for --webhook
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_WEBHOOK_CA", hide_env_values = true)]
+    webhook_ca: Option<PathBuf>,
+    /// Does not verify the certificate of --webhook
+    #[arg(long, env = "WINGBEAT_WEBHOOK_INSECURE")]
+    webhook_insecure: bool,
+}
+
+impl JwksTlsArgs {
+    /// Returns the address of the provider's keys, with these options.
+    pub(crate) fn jwks(&self, url: &str) -> Result<Jwks, String> {
+        let destination = self.destination();
+        let jwks = Jwks::danger_allow_http(url).map_err(|error| destination.error("", &error.to_string()))?;
+        if Jwks::new(url).is_err() {
+            if !self.jwks_allow_http {
+                let why = "expected https://, found http:// with another host than this machine; in a network that you \
+                           trust, add --jwks-allow-http or WINGBEAT_JWKS_ALLOW_HTTP=true";
+                return Err(destination.error("", why));
+            }
+            tracing::warn!("--jwks has no TLS, so anyone on the network can {}", destination.risk);
+        }
+        Ok(jwks.with_dial(DialOptions::default().with_tls(destination.options()?)))
+    }
+
+    /// Says how the server verifies the provider at `url`.
+    pub(crate) fn policy(&self, url: Option<&str>) -> Result<Option<String>, String> {
+        self.destination().describe(url)
+    }
+
+    fn destination(&self) -> Destination<'_> {
+        let risk = "log in as any user";
+        Destination { flag: "jwks", ca: self.jwks_ca.as_deref(), is_insecure: self.jwks_insecure, risk }
+    }
+}
+
+impl WebhookTlsArgs {
+    pub(crate) fn options(&self) -> Result<TlsOptions, String> {
+        self.destination().options()
+    }
+
+    /// Says how the server verifies the backend at `url`.
+    pub(crate) fn policy(&self, url: Option<&str>) -> Result<Option<String>, String> {
+        self.destination().describe(url)
+    }
+
+    fn destination(&self) -> Destination<'_> {
+        let risk = "read and drop its events";
+        Destination { flag: "webhook", ca: self.webhook_ca.as_deref(), is_insecure: self.webhook_insecure, risk }
+    }
+}
+
+/// The options `--FLAG-ca` and `--FLAG-insecure` for the URL in `--FLAG`.
+struct Destination<'a> {
+    flag: &'static str,
+    ca: Option<&'a Path>,
+    is_insecure: bool,
+    /// The harm that somebody can do who poses as this destination.
+    risk: &'static str,
+}
+
+impl Destination<'_> {
+    fn policy(&self) -> Result<Policy, String> {
+        match (self.ca, self.is_insecure) {
+            (None, false) => Ok(Policy::System),
+            (None, true) => Ok(Policy::Unverified),
+            (Some(path), false) => Ok(Policy::Private(path.into())),
+            (Some(_), true) => {
+                Err(self.error("-insecure", &format!("expected either this or --{}-ca, found both", self.flag)))
+            }
+        }
+    }
+
+    fn options(&self) -> Result<TlsOptions, String> {
+        let tls = TlsOptions::system();
+        match self.policy()? {
+            Policy::System => Ok(tls),
+            Policy::Private(path) => {
+                let file = PemFile::read(&path).map_err(|why| self.error("-ca", &why))?;
+                tls.with_authorities_pem(file.as_bytes()).map_err(|error| self.error("-ca", &error.to_string()))
+            }
+            Policy::Unverified => {
+                let Self { flag, risk, .. } = self;
+                tracing::warn!("the certificate of --{flag} is not verified, so anyone on the network can {risk}");
+                Ok(tls.danger_accept_any_certificate())
+            }
+        }
+    }
+
+    /// Fails if an option has no `https://` URL to apply to, because its user expects a connection with TLS.
+    fn describe(&self, url: Option<&str>) -> Result<Option<String>, String> {
+        let policy = self.policy()?;
+        if url.is_some_and(|url| url.trim().to_ascii_lowercase().starts_with("https://")) {
+            return Ok(Some(policy.to_string()));
+        }
+        if policy == Policy::System {
+            return Ok(url.map(|_| "no TLS".to_owned()));
+        }
+        let found = if url.is_some() { "a URL without TLS" } else { "none" };
+        let why = format!("expected --{} with https:// beside it, found {found}", self.flag);
+        Err(self.error(if self.is_insecure { "-insecure" } else { "-ca" }, &why))
+    }
+
+    fn error(&self, suffix: &str, why: &str) -> String {
+        let flag = format!("{}{suffix}", self.flag);
+        format!("--{flag} or WINGBEAT_{}: {why}", flag.to_uppercase().replace('-', "_"))
+    }
+}
