@@ -24,6 +24,7 @@ mod rights;
 mod rooms;
 mod roundtrip;
 mod serializer;
+mod setting;
 mod stream;
 mod terms;
 
@@ -107,6 +108,7 @@ pub use rights::rights;
 pub use rooms::rooms;
 pub use roundtrip::roundtrip;
 pub use serializer::serializer;
+pub use setting::setting;
 pub use terms::terms;
 
 /// A function that runs one target with an input.
@@ -134,5 +136,6 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("rooms", rooms),
     ("roundtrip", roundtrip),
     ("serializer", serializer),
+    ("setting", setting),
     ("terms", terms),
 ];

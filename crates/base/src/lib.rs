@@ -29,6 +29,8 @@ mod random;
 mod seeded_random;
 mod sentence;
 #[cfg(feature = "runtime")]
+pub mod setting;
+#[cfg(feature = "runtime")]
 pub mod text;
 mod unwind_safe;
 

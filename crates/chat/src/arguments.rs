@@ -7,11 +7,15 @@ use std::net::SocketAddr;
 const WINGBEAT: &str = "cargo run --release -p wingbeat-cli";
 
 /// The settings that only a node with a broker has.
-const BROKER_VARIABLES: [&str; 7] = [
+const BROKER_VARIABLES: [&str; 11] = [
     "WINGBEAT_NATS",
     "WINGBEAT_REDIS",
     "WINGBEAT_POSTGRES",
+    "WINGBEAT_NATS_FILE",
+    "WINGBEAT_REDIS_FILE",
+    "WINGBEAT_POSTGRES_FILE",
     "WINGBEAT_ROUTING",
+    "WINGBEAT_BROKER_INSECURE",
     "WINGBEAT_BROKER_CA",
     "WINGBEAT_NATS_CREDENTIALS",
     "WINGBEAT_NATS_REPLICAS",

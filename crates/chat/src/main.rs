@@ -35,11 +35,7 @@ async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::
     if let Some(listen) = listen {
         config = config.with_listen(listen);
     }
-    let api_keys = std::env::var_os("WINGBEAT_API_KEY").unwrap_or_default();
-    let api_keys = api_keys.to_string_lossy();
-    let api_keys: Vec<&str> = api_keys.split(',').collect();
-
-    let mut server = Server::start(wingbeat_chat::endpoint(config), &api_keys).map_err(|error| match error {
+    let mut server = Server::start_from_env(wingbeat_chat::endpoint(config)).map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),
         Error::ApiKey(why) => format!("WINGBEAT_API_KEY: {why}"),
         error => error.to_string(),

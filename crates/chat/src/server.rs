@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Router;
 use wingbeat::prelude::*;
 use wingbeat::transport::{self, Signal, Signals};
-use wingbeat::{CloseCode, Drain, Running};
+use wingbeat::{ApiOptions, CloseCode, Drain, Running};
 
 use crate::{api, login, page, typing};
 
@@ -27,8 +27,20 @@ impl Server {
     /// # Errors
     /// The secret or a key is invalid, or the server cannot listen.
     pub fn start(endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
+        Self::start_chat(endpoint, api::with_keys(api_keys))
+    }
+
+    /// As [`start`](Self::start), with the keys that [`ApiOptions::from_env`] reads.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub fn start_from_env(endpoint: Endpoint) -> Result<Self, Error> {
+        Self::start_chat(endpoint, api::from_env())
+    }
+
+    fn start_chat(endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Self, Error> {
         let handle = endpoint.handle();
-        let server = Self::start_with(page::router().merge(login::router(handle.clone())), endpoint, api_keys)?;
+        let server = Self::start_app(page::router().merge(login::router(handle.clone())), endpoint, api)?;
         tokio::spawn(typing::relay(handle));
         Ok(server)
     }
@@ -38,11 +50,15 @@ impl Server {
     /// # Errors
     /// As [`start`](Self::start).
     pub fn start_with(app: Router, endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
+        Self::start_app(app, endpoint, api::with_keys(api_keys))
+    }
+
+    fn start_app(app: Router, endpoint: Endpoint, api: Option<ApiOptions>) -> Result<Self, Error> {
         // Install the signal handlers before the first client can connect, so that a signal always closes the
         // connections in an orderly way.
         let signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)?;
         let app = app.merge(endpoint.handle().probes());
-        let (endpoint, app) = api::mount(api_keys, endpoint, app);
+        let (endpoint, app) = api::mount(api, endpoint, app);
         let running = endpoint.start(app)?;
         Ok(Self { running, signals })
     }

@@ -53,6 +53,15 @@ fn a_key_turns_the_api_on() {
 }
 
 #[test]
+fn a_key_can_come_from_a_file() {
+    let folder = wingbeat_testkit::Folder::new("chat-key");
+    folder.write("key", format!("{KEY}\n"));
+    let path = folder.join("key").display().to_string();
+    let chat = start(&[], &[("PORT", "0"), ("WINGBEAT_API_KEY_FILE", &path)]);
+    assert_eq!(status(&chat, "POST /api/broadcast", r#"{"topic":"chat:a","event":"e","payload":{}}"#), "200");
+}
+
+#[test]
 fn a_signal_ends_it_without_an_error() {
     for signal in ["INT", "TERM"] {
         let mut chat = start(&[], &[("PORT", "0")]);
@@ -103,6 +112,7 @@ fn wrong_settings_are_named() {
         (&[], ("PORT", "many"), "PORT is \"many\""),
         (&[], ("WINGBEAT_SECRET", "short"), "WINGBEAT_SECRET: "),
         (&[], ("WINGBEAT_API_KEY", "short"), "WINGBEAT_API_KEY: "),
+        (&[], ("WINGBEAT_API_KEY", "/run/secrets/wingbeat_api_key"), "found the path of a file"),
         (&[], ("WINGBEAT_THREDS", "1"), "WINGBEAT_THREDS"),
     ] {
         let line = refusal(arguments, &[variable]);

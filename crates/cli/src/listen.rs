@@ -6,57 +6,55 @@ use std::path::PathBuf;
 use clap::Args;
 use wingbeat::transport::{Listener, Network, TlsConfig};
 use wingbeat::{Config, Running};
+use wingbeat_base::setting;
 
 use crate::exit::BoxError;
+use crate::variables;
 
 /// Options for listeners and trusted proxies.
 #[derive(Args, Debug)]
 pub(crate) struct Listen {
-    /// Listens on this address and port [default: 127.0.0.1:4000, or none if --unix is given]
+    /// Listens on this address and port [default: 127.0.0.1:4000, or none if --unix is given] [env: WINGBEAT_LISTEN]
     // A string and not a `SocketAddr`, so that `apply` parses it and reports an error in a single line.
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
     /// Lets a second server listen on all the same addresses (SO_REUSEPORT), for a restart without downtime
-    #[arg(long)]
+    #[arg(long, env = "WINGBEAT_SHARED_PORT")]
     shared_port: bool,
     /// Also listens on a Unix socket; the server creates this file, and removes it when it stops
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", env = "WINGBEAT_UNIX")]
     unix: Option<PathBuf>,
     /// Enables TLS with the certificate chain in this PEM file; the server reads it again on SIGHUP
-    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_TLS_CERT", hide_env_values = true, requires = "tls_key")]
     tls_cert: Option<PathBuf>,
     /// PEM file with the certificate's private key; may be the file of --tls-cert
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_TLS_KEY", hide_env_values = true, requires = "tls_cert")]
     tls_key: Option<PathBuf>,
     /// Enables TLS with a new self-signed certificate for localhost, 127.0.0.1 and ::1
-    #[arg(long, conflicts_with = "tls_cert")]
+    #[arg(long, env = "WINGBEAT_DEV_CERT", conflicts_with = "tls_cert")]
     dev_cert: bool,
     /// Offers no WebSockets over HTTP/2 (RFC 8441), so browsers open a TCP connection for each; other requests still
     /// use HTTP/2
-    #[arg(long, env = "WINGBEAT_NO_HTTP2_WEBSOCKETS", value_parser = switch)]
+    #[arg(long, env = "WINGBEAT_NO_HTTP2_WEBSOCKETS")]
     no_http2_websockets: bool,
     /// Requires a PROXY protocol header (v1 or v2) on each connection; only proxies given with --trusted-proxy can
     /// connect, or only those on this machine if none is given
-    #[arg(long)]
+    #[arg(long, env = "WINGBEAT_PROXY_PROTOCOL")]
     proxy_protocol: bool,
     /// Trusts X-Forwarded-For, -Proto and -Host from proxies in this network, such as 10.0.0.0/8; may be given more
     /// than once
-    #[arg(long, value_name = "NET")]
+    #[arg(long, value_name = "NET", env = "WINGBEAT_TRUSTED_PROXY")]
     trusted_proxy: Vec<String>,
     /// Maximum number of open connections from one IP address, or from one /64 for IPv6 [default: 10,000, without a
-    /// limit for private addresses]
+    /// limit for private addresses] [env: WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS]
     #[arg(long, value_name = "N")]
     max_connections_per_address: Option<usize>,
 }
 
 impl Listen {
-    /// Adds the listeners to `config`.
-    pub(crate) fn apply(self, mut config: Config) -> Result<Config, BoxError> {
-        let networks = self.trusted_proxy.iter().map(|text| {
-            let network: Result<Network, _> = text.parse();
-            network.map_err(|error| format!("--trusted-proxy: {error}"))
-        });
-        let networks = networks.collect::<Result<Vec<_>, _>>()?;
+    /// Adds the listeners to `config`, and describes them in `rules`.
+    pub(crate) fn apply(&self, mut config: Config, rules: &mut Vec<String>) -> Result<Config, BoxError> {
+        let networks = self.networks().map_err(|why| format!("--trusted-proxy or WINGBEAT_TRUSTED_PROXY: {why}"))?;
         let believing = |listener: Listener| {
             let believed = match (&networks[..], self.proxy_protocol) {
                 ([], false) => return listener,
@@ -70,7 +68,7 @@ impl Listen {
             Some(listen) => Some(listen.parse::<SocketAddr>().map_err(|_| {
                 format!("--listen is {listen:?}, expected an address and a port such as 127.0.0.1:4000")
             })?),
-            None => self.unix.is_none().then_some(config.transport.listen),
+            None => (self.unix.is_none() || self.has_both_in_variables()).then_some(config.transport.listen),
         };
         if let Some(address) = address {
             config.transport.listen = address;
@@ -79,19 +77,39 @@ impl Listen {
                 Some(tls) => listener.with_tls(tls),
                 None => listener,
             };
+            rules.push(format!("address: {address}, {}", if listener.has_tls() { "TLS" } else { "no TLS" }));
             config.transport = config.transport.with_listener(listener);
         } else if self.dev_cert || self.tls_cert.is_some() {
             return Err("--tls-cert and --dev-cert need a TCP address: please add --listen ADDR".into());
         }
         if let Some(path) = &self.unix {
             config.transport = config.transport.with_listener(believing(Listener::unix(path)));
+            rules.push(format!("address: unix:{}", path.display()));
         }
+        let proxies = match &networks[..] {
+            [] if self.proxy_protocol => "this machine".into(),
+            [] => "none".into(),
+            networks => Vec::from_iter(networks.iter().map(Network::to_string)).join(" "),
+        };
+        let protocol = if self.proxy_protocol { ", with the PROXY protocol" } else { "" };
+        rules.push(format!("trusted proxies: {proxies}{protocol}"));
         config.transport = config.transport.with_shared_port(self.shared_port);
         config.transport.http2.has_websockets = !self.no_http2_websockets;
         Ok(match self.max_connections_per_address {
             Some(most) => config.with_max_connections_per_address(Some(most)),
             None => config,
         })
+    }
+
+    fn networks(&self) -> Result<Vec<Network>, BoxError> {
+        let lists = self.trusted_proxy.iter().map(|text| setting::list(text)).collect::<Result<Vec<_>, _>>()?;
+        Ok(lists.into_iter().flatten().map(str::parse).collect::<Result<_, _>>()?)
+    }
+
+    /// Whether variables ask for a Unix socket and a port. An address without a port, as the image sets, asks for none.
+    fn has_both_in_variables(&self) -> bool {
+        variables::value("WINGBEAT_UNIX").map(PathBuf::from) == self.unix
+            && variables::value("WINGBEAT_LISTEN").is_some_and(|text| text.trim().parse::<SocketAddr>().is_ok())
     }
 
     fn tls(&self) -> Result<Option<TlsConfig>, BoxError> {
@@ -101,11 +119,6 @@ impl Listen {
             _ => Ok(None),
         }
     }
-}
-
-/// Reads the variable of a flag. An empty variable counts as not set.
-fn switch(text: &str) -> Result<bool, &'static str> {
-    if text.is_empty() { Ok(false) } else { text.parse().map_err(|_| "expected true or false") }
 }
 
 /// Creates a self-signed certificate. Its key is only kept in memory.

@@ -5,6 +5,7 @@
 
 mod allocator;
 mod bench;
+mod broker_tls;
 mod client;
 mod completions;
 mod connect;
@@ -12,7 +13,6 @@ mod connection_args;
 mod console;
 mod exit;
 mod features;
-mod files;
 mod form;
 #[cfg(feature = "inspector")]
 mod inspect;
@@ -28,16 +28,19 @@ mod notation;
 mod output;
 mod postgres;
 mod record;
+mod rules;
 mod seconds;
 mod secret;
 mod serve;
 mod supabase;
 mod system;
 mod token;
+mod variables;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use wingbeat_base::setting::files;
 
 /// WebSockets and real-time channels.
 #[derive(Debug, Parser)]
@@ -75,16 +78,22 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let matches = without_empty_variables(Cli::command()).try_get_matches();
-    let cli =
-        matches.and_then(|matches| Cli::from_arg_matches(&matches)).unwrap_or_else(|error| secret::mask(error).exit());
+    let matches = variables::prepare(Cli::command()).try_get_matches();
+    let matches = matches.unwrap_or_else(|error| secret::mask(error).exit());
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| secret::mask(error).exit());
+    let warnings = variables::leaks(&Cli::command(), &matches);
+    let command = cli.command.unwrap_or(Command::Serve(cli.serve));
+    if matches!(command, Command::Serve(_)) {
+        allocator::keep_small();
+        wingbeat::log::init();
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    } else {
+        warnings.iter().for_each(|warning| output::remark(format_args!("wingbeat: {warning}")));
+    }
     // If the limit on open files cannot be raised, the server logs a warning when it nears the limit.
     let _ = wingbeat::transport::raise_open_files_limit();
-    let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {
-        Command::Serve(serve) => {
-            allocator::keep_small();
-            serve.run().map(|()| ExitCode::SUCCESS)
-        }
+    let outcome = match command {
+        Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),
         Command::Connect(connect) => connect.run(),
         Command::Join(join) => join.run(),
         Command::Inspect(inspect) => inspect.run(),
@@ -98,13 +107,5 @@ fn main() -> ExitCode {
     outcome.unwrap_or_else(|error| {
         output::remark(format_args!("wingbeat: {error}"));
         error.downcast_ref().map_or(ExitCode::FAILURE, exit::Failure::status)
-    })
-}
-
-/// Makes empty environment variables count as not set. Templates of deployments often leave unused ones empty.
-fn without_empty_variables(command: clap::Command) -> clap::Command {
-    command.mut_subcommands(without_empty_variables).mut_args(|option| {
-        let is_empty = option.get_env().and_then(std::env::var_os).is_some_and(|value| value.is_empty());
-        if is_empty { option.env(None) } else { option }
     })
 }

@@ -9,6 +9,7 @@ use wingbeat::prelude::*;
 #[cfg(all(feature = "redis", not(feature = "nats")))]
 use wingbeat::redis::Routing;
 
+use crate::broker_tls::BrokerTlsArgs;
 use crate::exit::Failure;
 use crate::secret::Secret;
 
@@ -41,9 +42,8 @@ pub(crate) struct BrokerArgs {
     /// [default: all-nodes]
     #[arg(long, value_name = "MODE", env = "WINGBEAT_ROUTING", requires = "broker")]
     routing: Option<Routing>,
-    /// Trusts only the certificate authorities (CAs) in this PEM file for NATS or Redis
-    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", hide_env_values = true, requires = "broker")]
-    broker_ca: Option<PathBuf>,
+    #[command(flatten)]
+    tls: BrokerTlsArgs,
     /// Logs in to NATS with this credentials file
     #[arg(long, value_name = "FILE", env = "WINGBEAT_NATS_CREDENTIALS", hide_env_values = true)]
     #[arg(requires = "nats", conflicts_with_all = ["redis", "postgres"])]
@@ -56,25 +56,39 @@ pub(crate) struct BrokerArgs {
 
 impl BrokerArgs {
     /// Gives `endpoint` the adapter for the configured broker, if there is one. Fails if this build lacks the cargo
-    /// feature for that broker.
-    pub(crate) fn connect(self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
+    /// feature for that broker. It describes the broker in `rules`, and does not connect yet.
+    pub(crate) fn attach(&self, endpoint: Endpoint, rules: &mut Vec<String>) -> Result<Endpoint, Failure> {
         self.warn_of_empty_variables();
+        self.tls.check(self.nats.is_some() || self.redis.is_some())?;
         match (&self.nats, &self.redis, &self.postgres) {
             #[cfg(feature = "nats")]
-            (Some(Secret(servers)), ..) => Ok(endpoint.with_adapter(self.nats(servers)?)),
+            (Some(Secret(servers)), ..) => {
+                let adapter = self.tls.nats(self.nats(servers)?);
+                rules.push(self.rule("NATS", adapter.tls_policy())?);
+                Ok(endpoint.with_adapter(adapter))
+            }
             #[cfg(not(feature = "nats"))]
             (Some(_), ..) => Err(crate::features::missing("--nats or WINGBEAT_NATS", "nats")),
             #[cfg(feature = "redis")]
-            (None, Some(Secret(servers)), _) => Ok(endpoint.with_adapter(self.redis(servers))),
+            (None, Some(Secret(servers)), _) => {
+                let adapter = self.tls.redis(self.redis(servers));
+                rules.push(self.rule("Redis", adapter.tls_policy())?);
+                Ok(endpoint.with_adapter(adapter))
+            }
             #[cfg(not(feature = "redis"))]
             (None, Some(_), _) => Err(crate::features::missing("--redis or WINGBEAT_REDIS", "redis")),
             #[cfg(feature = "postgres")]
             (None, None, Some(Secret(url))) => {
-                Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url).with_cluster(self.cluster())))
+                let adapter = wingbeat::postgres::Postgres::connect(url).with_cluster(self.cluster());
+                rules.push(self.rule("PostgreSQL", adapter.tls_policy())?);
+                Ok(endpoint.with_adapter(adapter))
             }
             #[cfg(not(feature = "postgres"))]
             (None, None, Some(_)) => Err(crate::features::missing("--postgres or WINGBEAT_POSTGRES", "postgres")),
-            (None, None, None) => Ok(endpoint),
+            (None, None, None) => {
+                rules.push("broker: none".into());
+                Ok(endpoint)
+            }
         }
     }
 
@@ -82,9 +96,6 @@ impl BrokerArgs {
     fn nats(&self, servers: &str) -> Result<wingbeat::nats::Nats, Failure> {
         let routing = self.routing.unwrap_or_default();
         let mut nats = wingbeat::nats::Nats::connect(servers).with_cluster(self.cluster()).with_routing(routing);
-        if let Some(path) = &self.broker_ca {
-            nats = nats.with_root_certificates(path);
-        }
         if let Some(replicas) = self.nats_replicas {
             nats = nats.with_log_replicas(replicas.into());
         }
@@ -102,11 +113,14 @@ impl BrokerArgs {
     #[cfg(feature = "redis")]
     fn redis(&self, servers: &str) -> wingbeat::redis::Redis {
         let routing = self.routing.unwrap_or_default();
-        let redis = wingbeat::redis::Redis::connect(servers).with_cluster(self.cluster()).with_routing(routing);
-        match &self.broker_ca {
-            Some(path) => redis.with_root_certificates(path),
-            None => redis,
-        }
+        wingbeat::redis::Redis::connect(servers).with_cluster(self.cluster()).with_routing(routing)
+    }
+
+    /// The URL is left out, because it may have a password in many places.
+    #[cfg(any(feature = "nats", feature = "redis", feature = "postgres"))]
+    fn rule(&self, broker: &str, tls_policy: Result<String, impl std::fmt::Display>) -> Result<String, Failure> {
+        let tls_policy = tls_policy.map_err(|why| Failure::input(format!("cannot use {broker}: {why}")))?;
+        Ok(format!("broker: {broker}, cluster {:?}, {tls_policy}", self.cluster()))
     }
 
     #[cfg(any(feature = "nats", feature = "redis", feature = "postgres"))]
@@ -117,12 +131,14 @@ impl BrokerArgs {
     /// Logs a warning if the variable for the broker or the cluster is set but empty. Otherwise a deployment template
     /// that has lost the value would silently split or merge clusters.
     fn warn_of_empty_variables(&self) {
-        let is_empty = |name: &&str| std::env::var_os(name).is_some_and(|value| value.is_empty());
+        let is_empty = |name: &str| std::env::var_os(name).is_some_and(|value| value.is_empty());
         if self.nats.is_none() && self.redis.is_none() && self.postgres.is_none() {
-            if let Some(name) = ["WINGBEAT_NATS", "WINGBEAT_REDIS", "WINGBEAT_POSTGRES"].into_iter().find(is_empty) {
+            let names = ["WINGBEAT_NATS", "WINGBEAT_REDIS", "WINGBEAT_POSTGRES"];
+            let mut names = names.into_iter().flat_map(|name| [name.to_owned(), format!("{name}_FILE")]);
+            if let Some(name) = names.find(|name| is_empty(name)) {
                 tracing::warn!("{name} is empty, so this server runs without other nodes");
             }
-        } else if self.cluster.is_none() && is_empty(&"WINGBEAT_CLUSTER") {
+        } else if self.cluster.is_none() && is_empty("WINGBEAT_CLUSTER") {
             tracing::warn!("WINGBEAT_CLUSTER is empty, so this server joins the cluster \"default\"");
         }
     }

@@ -1,28 +1,24 @@
-//! Parses durations on the command line, and waits for deadlines.
+//! Checks the ranges of times on the command line, and waits for deadlines.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
+use wingbeat_base::setting;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Parses a number of seconds, with or without a fraction.
+/// Parses a time of any length.
 pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
-    // Whole seconds are parsed as an integer, because a float would round large ones.
-    if let Ok(seconds) = text.parse() {
-        return Ok(Duration::from_secs(seconds));
-    }
-    let seconds: f64 = text.parse().map_err(|_| "expected a number of seconds".to_owned())?;
-    Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
+    setting::duration(text).ok_or_else(|| "expected a number of seconds, or a time such as 500ms, 5m, 2h or 1d".into())
 }
 
-/// Parses a timeout in seconds. The maximum is a year, so that adding it to the current time cannot overflow.
+/// Parses a timeout. The maximum is a year, so that adding it to the current time cannot overflow.
 pub(crate) fn timeout_seconds(text: &str) -> Result<Duration, String> {
     let timeout = seconds(text)?;
     if timeout <= YEAR { Ok(timeout) } else { Err("expected at most a year (31536000 seconds)".to_owned()) }
 }
 
-/// Parses a number of seconds, or `infinity` as the longest duration.
+/// Parses a time, or `infinity` as the longest duration.
 pub(crate) fn seconds_or_infinity(text: &str) -> Result<Duration, String> {
     if text == "infinity" { Ok(Duration::MAX) } else { seconds(text) }
 }

@@ -1,9 +1,8 @@
-//! Creates random secrets. Also keeps secrets from the command line out of `Debug` output, and out of clap's errors,
-//! which quote arguments.
-
-use std::fmt;
+//! Creates random secrets. Also keeps secrets from the command line out of clap's errors, which quote arguments.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+pub(crate) use wingbeat_base::setting::secret::Secret;
+use wingbeat_base::setting::secret::list;
 
 /// The options whose values may hold a password or a token.
 const SECRET_OPTIONS: [&str; 7] = ["--header", "--inspect", "--param", "--params", "--proxy", "--set", "--token"];
@@ -11,20 +10,9 @@ const SECRET_OPTIONS: [&str; 7] = ["--header", "--inspect", "--param", "--params
 /// An unexpected argument of at least this many bytes may be a secret. No command accepts a shorter secret.
 const SECRET_BYTES: usize = 16;
 
-/// The value of an option that is, or may hold, a secret.
-#[derive(Clone)]
-pub(crate) struct Secret(pub(crate) String);
-
-impl From<String> for Secret {
-    fn from(value: String) -> Self {
-        Self(value)
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("***")
-    }
+/// The keys of an option that takes a list, and may be repeated.
+pub(crate) fn all_keys(given: &[Secret]) -> Result<Vec<&str>, String> {
+    Ok(given.iter().map(|text| list(text)).collect::<Result<Vec<_>, _>>()?.concat())
 }
 
 /// Creates a secret of 32 random bytes, as hexadecimal digits.

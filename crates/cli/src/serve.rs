@@ -5,28 +5,37 @@ use std::net::SocketAddr;
 
 use axum::Router;
 use clap::Args;
+use wingbeat::ApiOptions;
 use wingbeat::prelude::*;
+use wingbeat::token::Tokens;
 use wingbeat::transport::{Signal, Signals};
+use wingbeat_base::setting::{self, secret};
 use wingbeat_chat::Server;
-use wingbeat_standalone::Options as Standalone;
+use wingbeat_standalone::{CheckedOptions, Options as Standalone};
 
+use crate::exit::BoxError;
 use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
 use crate::metrics::{self, Exporter};
 use crate::nodes::BrokerArgs;
-use crate::output;
-use crate::secret::Secret;
+use crate::secret::{Secret, all_keys};
 use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
+use crate::{output, rules};
 
 /// Serves the chat or the standalone server.
 #[derive(Args, Debug)]
 #[command(after_help = "Environment:
-  PORT              port to listen on at 127.0.0.1, unless --listen is given
+  PORT              port to listen on, unless --listen or its variable has one
   WINGBEAT_SECRET   secret that signs tokens, at least 20 bytes; if it is not
                     set, the server creates a random one at each start
   WINGBEAT_THREADS  number of worker threads [default: one per core]
-  WINGBEAT_MAX_CONNECTIONS, WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS
-                    maximum numbers of open connections
+  WINGBEAT_MEMORY   memory that the process may use, such as 512MiB
+  WINGBEAT_SHARED_LOG_SIZE
+                    space for histories in the broker, such as 25MiB
+  WINGBEAT_LOG_FORMAT
+                    text or json
+  WINGBEAT_MAX_CONNECTIONS
+                    maximum number of open connections
   WINGBEAT_CONNECT_RATE, WINGBEAT_JOIN_RATE, WINGBEAT_MESSAGE_RATE,
   WINGBEAT_REFUSAL_RATE, WINGBEAT_API_RATE
                     rate limits: off, or a rate such as 20/s:100, which is 20
@@ -35,25 +44,30 @@ use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
                     turns these rate limits on or off, but not those of the
                     chat's topics; with dry_run the server logs what exceeds a
                     limit, but does not refuse it
-  SUPABASE_JWT_SECRET, SUPABASE_ANON_KEY, SUPABASE_SECRET_KEY
-                    like --supabase-jwt-secret, --supabase-anon-key and
-                    --supabase-secret-key")]
+
+A secret or the URL of a broker can come from a file: add _FILE to the name of
+its variable. A TIME is in seconds, or has a unit: 500ms, 10s, 5m, 2h, 1d.")]
 pub(crate) struct Serve {
+    /// Checks the settings, prints the rules in force, and exits; opens no port and contacts no other server
+    #[arg(long, env = "WINGBEAT_CHECK")]
+    check: bool,
     #[command(flatten)]
     listen: Listen,
     /// Leaves out the chat, which is open to everybody: its page, its login and its socket
-    #[arg(long)]
+    #[arg(long, env = "WINGBEAT_NO_CHAT")]
     no_chat: bool,
     /// Serves Prometheus metrics at /metrics, and /ready and /live, on this address or local port; without ADDR on
     /// 127.0.0.1:9464
-    #[arg(long, value_name = "ADDR", num_args = 0..=1, default_missing_value = metrics::DEFAULT)]
+    #[arg(long, value_name = "ADDR", env = "WINGBEAT_METRICS")]
+    #[arg(num_args = 0..=1, default_missing_value = metrics::DEFAULT)]
     metrics: Option<String>,
     /// Shows every frame on a page at /inspector; without TOKEN only browsers on this machine can open it
     #[arg(long, value_name = "TOKEN", num_args = 0..=1, default_missing_value = "", require_equals = true)]
+    #[arg(env = "WINGBEAT_INSPECT", hide_env_values = true)]
     inspect: Option<Secret>,
     /// Serves an HTTP API at /api, with which programs that have this key broadcast; at least 16 characters; several
     /// keys with commas between them
-    #[arg(long, value_name = "KEY", env = "WINGBEAT_API_KEY", hide_env_values = true, value_delimiter = ',')]
+    #[arg(long, value_name = "KEY", env = "WINGBEAT_API_KEY", hide_env_values = true)]
     api_key: Vec<Secret>,
     #[command(flatten)]
     nodes: BrokerArgs,
@@ -67,42 +81,105 @@ pub(crate) struct Serve {
 /// The application at `/socket`.
 enum ServedApplication {
     Chat,
-    Standalone(Box<Standalone>),
+    Standalone(Box<CheckedOptions>),
     None,
+}
+
+/// A server whose settings are valid, and that has neither opened a port for clients nor contacted anybody.
+struct CheckedServer<'a> {
+    endpoint: Endpoint,
+    transport: wingbeat::transport::Config,
+    application: ServedApplication,
+    api_keys: Vec<&'a str>,
+    has_api_listener: bool,
+    realtime: Option<Realtime>,
+    inspect: Option<Access>,
+    rules: Vec<String>,
 }
 
 impl Serve {
     /// Runs the server until a signal stops it. An error message has one line.
-    pub(crate) fn run(self) -> Result<(), Box<dyn std::error::Error>> {
-        wingbeat::log::init();
-        let metrics = self.metrics.as_deref().map(metrics::parse).transpose()?;
-        let realtime = self.supabase.realtime()?;
-        let inspect = self.inspect.as_ref().map(|Secret(token)| inspect::access(token)).transpose()?;
-        let api_keys: Vec<&str> = self.api_key.iter().map(|Secret(key)| key.as_str()).collect();
-        let config = self.listen.apply(Config::from_env()?)?;
-        let (config, application) = match self.standalone {
-            options if options.are_given() => (options.configure(config)?, ServedApplication::Standalone(options)),
-            _ if self.no_chat => (config, ServedApplication::None),
-            _ => (config, ServedApplication::Chat),
-        };
+    pub(crate) fn run(self) -> Result<(), BoxError> {
+        let mut rules = Vec::new();
+        let config = self.listen.apply(Config::from_env()?, &mut rules)?;
+        let metrics = self.metrics_address()?;
+        rules.extend(metrics.map(|address| format!("metrics: {address}")));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(serve(config, application, self.nodes, &api_keys, metrics, realtime, inspect))
+        runtime.block_on(async {
+            if self.check {
+                return Ok(rules::lines(&self.checked(config, rules)?.rules).try_for_each(output::print)?);
+            }
+            // The exporter comes first, because the parts of the server register their metrics when they are created.
+            let exporter = metrics.map(|address| Exporter::bind(address, config.transport.shared_port)).transpose()?;
+            serve(self.checked(config, rules)?, exporter).await
+        })
+    }
+
+    fn checked(&self, config: Config, mut rules: Vec<String>) -> Result<CheckedServer<'_>, BoxError> {
+        let realtime = self.supabase.realtime()?;
+        rules.extend(realtime.as_ref().map(|_| "clients of Supabase: served".into()));
+        let inspect = self.inspector_access(&mut rules)?;
+        config.secret_key_base.clone().map(Tokens::new).transpose().map_err(|why| format!("WINGBEAT_SECRET: {why}"))?;
+        let api_keys = self.api_keys(&mut rules).map_err(|why| format!("--api-key or WINGBEAT_API_KEY: {why}"))?;
+        rules.extend(rules::limits(&config));
+        let is_standalone = self.standalone.are_given();
+        let config = if is_standalone { self.standalone.configure(config)? } else { config };
+        let transport = config.transport.clone();
+        let has_chat = !is_standalone && !self.no_chat;
+        let endpoint = if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) };
+        let endpoint = self.nodes.attach(endpoint, &mut rules)?;
+        let application = if is_standalone {
+            let mut options = self.standalone.check(&api_keys)?;
+            rules.append(&mut options.rules);
+            ServedApplication::Standalone(Box::new(options))
+        } else if has_chat {
+            rules.push("open to everybody: the chat".into());
+            ServedApplication::Chat
+        } else {
+            ServedApplication::None
+        };
+        let has_api_listener = self.standalone.has_api_listener();
+        Ok(CheckedServer { endpoint, transport, application, api_keys, has_api_listener, realtime, inspect, rules })
+    }
+
+    /// The variable can be a switch, for the flag without a value. But `0` and `1` are ports.
+    fn metrics_address(&self) -> Result<Option<SocketAddr>, String> {
+        let Some(text) = &self.metrics else { return Ok(None) };
+        match (metrics::parse(text.trim()), setting::switch(text)) {
+            (Err(_), Some(is_on)) => is_on.then(|| metrics::parse(metrics::DEFAULT)).transpose(),
+            (address, _) => address.map(Some),
+        }
+    }
+
+    fn inspector_access(&self, rules: &mut Vec<String>) -> Result<Option<Access>, BoxError> {
+        let text = self.inspect.as_deref().unwrap_or("false");
+        let token = match setting::switch(text) {
+            Some(false) => return Ok(None),
+            Some(true) => "",
+            None => text,
+        };
+        secret::check(token).map_err(|why| format!("--inspect or WINGBEAT_INSPECT: {why}"))?;
+        rules.push(format!("inspector: {}", if token.is_empty() { "for this machine" } else { "with a token" }));
+        Ok(Some(inspect::access(token)?))
+    }
+
+    fn api_keys(&self, rules: &mut Vec<String>) -> Result<Vec<&str>, String> {
+        let keys = all_keys(&self.api_key)?;
+        let port = if self.standalone.has_api_listener() { "a port of its own" } else { "the port for clients" };
+        rules.push(match keys.iter().fold(ApiOptions::new(), ApiOptions::with_key).check_keys()? {
+            0 => "HTTP API: off".into(),
+            1 => format!("HTTP API: 1 key, on {port}"),
+            count => format!("HTTP API: {count} keys, on {port}"),
+        });
+        Ok(keys)
     }
 }
 
-async fn serve(
-    config: Config,
-    application: ServedApplication,
-    nodes: BrokerArgs,
-    api_keys: &[&str],
-    metrics: Option<SocketAddr>,
-    realtime: Option<Realtime>,
-    inspect: Option<Access>,
-) -> Result<(), Box<dyn std::error::Error>> {
+async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result<(), BoxError> {
+    let CheckedServer { endpoint, transport, application, api_keys, has_api_listener, realtime, inspect, rules } =
+        checked;
     let mut reload = Signals::new([Signal::Hangup])?;
-    let exporter = metrics.map(|address| Exporter::bind(address, config.transport.shared_port)).transpose()?;
-    let (transport, has_chat) = (config.transport.clone(), matches!(application, ServedApplication::Chat));
-    let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) })?;
+    let has_chat = matches!(application, ServedApplication::Chat);
     let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
         None => (endpoint, None, None),
@@ -112,19 +189,13 @@ async fn serve(
         None => endpoint,
     };
     let readiness = endpoint.handle().probes();
-    let has_api_listener = matches!(&application, ServedApplication::Standalone(options) if options.has_api_listener());
-    let started = match application {
-        ServedApplication::Chat => Server::start(endpoint, api_keys),
+    let mut server = match application {
+        ServedApplication::Chat => Server::start(endpoint, &api_keys)?,
         ServedApplication::Standalone(options) => {
-            Server::start_with(wingbeat_standalone::router(), options.mount(endpoint, api_keys)?, &[])
+            Server::start_with(wingbeat_standalone::router(), options.mount(endpoint)?, &[])?
         }
-        ServedApplication::None => Server::start_with(Router::new(), endpoint, api_keys),
+        ServedApplication::None => Server::start_with(Router::new(), endpoint, &api_keys)?,
     };
-    let mut server = started.map_err(|error| match error {
-        Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),
-        Error::ApiKey(why) => format!("--api-key or WINGBEAT_API_KEY: {why}"),
-        error => error.to_string(),
-    })?;
     let mut places = listen::places(server.running(), &transport);
     let api_place = places.pop_if(|_| has_api_listener);
     let mut lines = Vec::from_iter(places.iter().map(|place| format!("listening on {place}")));
@@ -137,6 +208,7 @@ async fn serve(
     }
     lines.extend(exporter.as_ref().map(|exporter| format!("metrics at http://{}/metrics", exporter.address())));
     let exporting = exporter.map(|exporter| exporter.serve(readiness, server.running().local_addrs())).transpose()?;
+    lines.extend(rules::lines(&rules));
     announce(lines);
     loop {
         tokio::select! {

@@ -7,9 +7,10 @@ use clap::Args;
 use serde_json::json;
 use wingbeat::Endpoint;
 use wingbeat::supabase::{Grants, KeyError, Keys, SharedKeys, Supabase as Dialect, policy_fn, sign};
+use wingbeat_base::setting::secret;
 
 use crate::files;
-use crate::secret::{Secret, random_secret};
+use crate::secret::{Secret, all_keys, random_secret};
 
 /// How long the API key is valid that the server creates for development.
 const DEVELOPMENT_KEY_AGE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -21,7 +22,7 @@ const SERVICE_ROLE: &str = "service_role";
 #[derive(Args, Debug)]
 pub(crate) struct SupabaseArgs {
     /// Also serves Supabase Realtime clients, at /realtime/v1: broadcast and presence in public channels
-    #[arg(long)]
+    #[arg(long, env = "WINGBEAT_SUPABASE")]
     supabase: bool,
     /// Secret that signs the tokens of Supabase clients, at least 32 bytes; if it is not set, the server creates a
     /// random one and prints an API key
@@ -29,14 +30,14 @@ pub(crate) struct SupabaseArgs {
     supabase_jwt_secret: Option<Secret>,
     /// Also accepts tokens signed with the keys in this JWKS file, which a project serves at
     /// /auth/v1/.well-known/jwks.json; the server reads it again on SIGHUP
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_SUPABASE_JWKS", hide_env_values = true)]
     supabase_jwks: Option<PathBuf>,
     /// Accepts anonymous clients with this API key, which does not have to be a token
     #[arg(long, value_name = "KEY", env = "SUPABASE_ANON_KEY", hide_env_values = true)]
     supabase_anon_key: Option<Secret>,
     /// Accepts backends with this API key (sb_secret_..) as the service role, which may use every private channel;
     /// several keys with commas between them
-    #[arg(long, value_name = "KEY", env = "SUPABASE_SECRET_KEY", hide_env_values = true, value_delimiter = ',')]
+    #[arg(long, value_name = "KEY", env = "SUPABASE_SECRET_KEY", hide_env_values = true)]
     supabase_secret_key: Vec<Secret>,
 }
 
@@ -76,6 +77,7 @@ impl SupabaseArgs {
                 (secret, Some(key))
             }
         };
+        secret::check(&secret).map_err(|why| format!("--supabase-jwt-secret: {why}"))?;
         let keys = Keys::new().with_secret(secret).map_err(|error| format!("--supabase-jwt-secret: {error}"))?;
         let given_key = given(&self.supabase_anon_key).map(|key| key.trim().to_owned());
         let others = self.with_api_keys(keys, given_key.as_deref().unwrap_or_default())?;
@@ -91,16 +93,19 @@ impl SupabaseArgs {
 
     /// Adds the API keys to `keys`. Fails if the anonymous key and a secret key are swapped, because the anonymous key
     /// is public: the server prints it, and every web page contains it.
-    fn with_api_keys(&self, keys: Keys, anon_key: &str) -> Result<Keys, &'static str> {
+    fn with_api_keys(&self, keys: Keys, anon_key: &str) -> Result<Keys, String> {
         if anon_key.starts_with("sb_secret_") {
             return Err(
-                "--supabase-anon-key: expected a publishable key, found a secret key; use --supabase-secret-key",
+                "--supabase-anon-key: expected a publishable key, found a secret key; use --supabase-secret-key".into(),
             );
         }
-        self.supabase_secret_key.iter().try_fold(keys.with_api_key(anon_key, "anon"), |keys, Secret(key)| {
+        secret::check(anon_key).map_err(|why| format!("--supabase-anon-key: {why}"))?;
+        let secret_keys = all_keys(&self.supabase_secret_key).map_err(|why| format!("--supabase-secret-key: {why}"))?;
+        secret_keys.into_iter().try_fold(keys.with_api_key(anon_key, "anon"), |keys, key| {
             if key.trim().starts_with("sb_publishable_") {
                 return Err(
-                    "--supabase-secret-key: expected a secret key, found a publishable key; use --supabase-anon-key",
+                    "--supabase-secret-key: expected a secret key, found a publishable key; use --supabase-anon-key"
+                        .into(),
                 );
             }
             Ok(keys.with_api_key(key, SERVICE_ROLE))

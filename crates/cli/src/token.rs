@@ -13,11 +13,12 @@ use clap::{Args, Subcommand};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use wingbeat::token::{Dated, MAX_TOKEN_BYTES, MaxAge, SignOptions, TokenError, Tokens, VerifyOptions};
+use wingbeat_base::setting::{Leak, secret};
 
 use crate::exit::BoxError;
 use crate::seconds::seconds;
 use crate::secret::Secret;
-use crate::{files, output};
+use crate::{files, output, variables};
 use jwt::Jwt;
 
 /// Prefixes of encrypted tokens: the current one, and that of plug_crypto 1.
@@ -71,7 +72,7 @@ struct Sign {
     #[command(flatten)]
     key: SecretArgs,
     /// How long the token is valid
-    #[arg(long, value_name = "SECONDS|infinity", default_value = "86400", value_parser = max_age, allow_negative_numbers = true)]
+    #[arg(long, value_name = "TIME|infinity", default_value = "86400", value_parser = max_age, allow_negative_numbers = true)]
     max_age: MaxAge,
     /// Time of signing, in seconds since 1970 [default: now]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
@@ -92,11 +93,11 @@ struct Verify {
     #[command(flatten)]
     key: SecretArgs,
     /// Maximum age of the token [default: the age that was set when it was signed]
-    #[arg(long, value_name = "SECONDS|infinity", value_parser = max_age, allow_negative_numbers = true)]
+    #[arg(long, value_name = "TIME|infinity", value_parser = max_age, allow_negative_numbers = true)]
     max_age: Option<MaxAge>,
     /// Allowed difference between the signer's clock and the clock of this machine; the signer's may always be 60 s
     /// ahead
-    #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = seconds)]
+    #[arg(long, value_name = "TIME", default_value = "0", value_parser = seconds)]
     leeway: Duration,
     /// Prints {"data": ..., "signed_at_ms": ..., "expires_at_ms": ...}, or {"error": ...}
     #[arg(long)]
@@ -121,12 +122,12 @@ impl SecretArgs {
         let (source, secret) = match (&self.secret, &self.secret_file) {
             (Some(Secret(secret)), _) => ("--secret".to_owned(), secret.clone()),
             (None, Some(path)) => (format!("--secret-file {}", path.display()), read(path)?),
-            (None, None) => {
-                let secret = std::env::var("WINGBEAT_SECRET")
-                    .map_err(|_| "there is no secret: please set WINGBEAT_SECRET, or give --secret or --secret-file")?;
-                ("WINGBEAT_SECRET".to_owned(), secret)
-            }
+            (None, None) => ("WINGBEAT_SECRET".to_owned(), secret_of_environment()?),
         };
+        secret::check(&secret).map_err(|why| format!("{source}: {why}"))?;
+        if let Some(leak) = Leak::find(&secret) {
+            output::remark(format_args!("wingbeat: {source}: {leak}"));
+        }
         Ok(Tokens::new(secret).map_err(|error| format!("{source}: {error}"))?)
     }
 
@@ -139,6 +140,16 @@ impl SecretArgs {
             "-" => read("-".as_ref()),
             _ => Ok(argument),
         }
+    }
+}
+
+fn secret_of_environment() -> Result<String, String> {
+    let value = std::env::var("WINGBEAT_SECRET").ok().filter(|value| !value.is_empty());
+    match variables::value("WINGBEAT_SECRET_FILE") {
+        Some(path) => {
+            secret::from_file(path.as_ref(), value.is_some()).map_err(|why| format!("WINGBEAT_SECRET_FILE: {why}"))
+        }
+        None => Ok(value.ok_or("there is no secret: please set WINGBEAT_SECRET, or give --secret or --secret-file")?),
     }
 }
 
@@ -268,16 +279,13 @@ fn is_64_bits(number: &str) -> bool {
 /// Reads a file, or standard input for `-`, without line breaks at the end.
 fn read(path: &std::path::Path) -> Result<String, BoxError> {
     let read = match path.to_str() {
-        Some("-") => files::read(io::stdin(), MAX_INPUT_BYTES),
-        _ => fs::File::open(path).and_then(|file| files::read(file, MAX_INPUT_BYTES)),
+        Some("-") => files::read_value(io::stdin(), MAX_INPUT_BYTES),
+        _ => fs::File::open(path).and_then(|file| files::read_value(file, MAX_INPUT_BYTES)),
     };
-    let text = read.and_then(|bytes| files::decode(&bytes));
-    let mut text = text.map_err(|error| format!("{} cannot be read: {error}", path.display()))?;
-    text.truncate(text.trim_end_matches(['\r', '\n']).len());
-    Ok(text)
+    Ok(read.map_err(|error| format!("{} cannot be read: {error}", path.display()))?)
 }
 
-/// Parses a number of seconds, or `infinity`.
+/// Parses a time, or `infinity`.
 fn max_age(text: &str) -> Result<MaxAge, String> {
     if text == "infinity" { Ok(MaxAge::Infinite) } else { seconds(text).map(MaxAge::Within) }
 }

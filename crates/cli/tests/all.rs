@@ -15,6 +15,7 @@ mod memory;
 mod metrics;
 mod new;
 mod nodes;
+mod outgoing_tls;
 mod output;
 mod rolling;
 mod secrets;

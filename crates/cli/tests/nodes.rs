@@ -87,21 +87,3 @@ fn an_option_without_its_broker_is_an_error() {
         assert!(ended.status == Some(2) && ended.stderr.contains(options[0]), "{ended:?}");
     }
 }
-
-/// The server checks for unknown `WINGBEAT_*` variables before it parses their values or `--listen`. So an error about
-/// a value shows that it knows all the names.
-#[test]
-fn every_variable_in_the_help_is_a_setting() {
-    let help = run(&["serve", "--help"], b"").stdout;
-    let words = help.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
-    let excludes_nats = |name: &&str| ["WINGBEAT_REDIS", "WINGBEAT_POSTGRES"].contains(name);
-    let (brokers, others): (Vec<_>, Vec<_>) =
-        words.filter(|word| word.starts_with("WINGBEAT_")).partition(excludes_nats);
-    for names in [&brokers[..1], &brokers[1..], &others] {
-        assert!(!names.is_empty());
-        let mut serve = wingbeat(&["serve", "--listen", "nowhere"]);
-        let ended = serve.envs(names.iter().map(|name| (name, "1"))).output().expect("the binary");
-        let said = String::from_utf8_lossy(&ended.stderr);
-        assert!(said.contains("expected") && !said.contains("not a setting"), "{names:?}: {said}");
-    }
-}

@@ -32,6 +32,7 @@ pub(crate) struct AccessRules {
     pub(crate) public: Vec<TopicRule>,
     /// The rules for each valid token.
     pub(crate) allowed: Vec<TopicRule>,
+    pub(crate) max_push_bytes: usize,
 }
 
 impl AccessRules {

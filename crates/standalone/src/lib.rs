@@ -9,6 +9,7 @@ mod client;
 mod gate;
 mod member;
 mod options;
+mod outgoing;
 mod rules;
 mod webhook;
 
@@ -16,6 +17,8 @@ use axum::http::StatusCode;
 use axum::{Json, Router};
 use serde_json::json;
 
+#[doc(hidden)]
+pub use options::CheckedOptions;
 pub use options::Options;
 
 /// Answers the requests that the endpoint does not serve, with a 404 that names the right paths.

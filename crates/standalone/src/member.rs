@@ -152,7 +152,7 @@ impl Member {
 
 /// Sends a push to the other members.
 fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Refusal> {
-    let payload = check_push(event, payload).map_err(Refusal::reason)?;
+    let payload = check_push(event, payload, cx.state().max_push_bytes).map_err(Refusal::reason)?;
     let from = sub(cx);
     admit_relay(cx, CLIENT_EVENT, from.len() + event.len() + payload.get().len())?;
     // The client gets only a general error. The cause stays in the log, because it may reveal how the server is set up.
@@ -161,14 +161,14 @@ fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), Ref
 }
 
 /// Returns the JSON of a push that may be relayed.
-fn check_push<'a>(event: &str, payload: &'a Payload) -> Result<&'a RawValue, String> {
+fn check_push<'a>(event: &str, payload: &'a Payload, max_bytes: usize) -> Result<&'a RawValue, String> {
     if events::is_reserved(event) {
         return Err(format!("the event {:?} is reserved by the protocol", shorten(event)));
     }
     let Payload::Json(payload) = payload else { return Err("expected JSON as the payload, found bytes".into()) };
     let bytes = event.len() + payload.get().len();
-    if bytes > MAX_PUSH_BYTES {
-        return Err(format!("expected at most {MAX_PUSH_BYTES} bytes in event and payload, found {bytes}"));
+    if bytes > max_bytes {
+        return Err(format!("expected at most {max_bytes} bytes in event and payload, found {bytes}"));
     }
     check_readable(payload.get())?;
     Ok(payload)

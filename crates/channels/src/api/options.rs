@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::keys::ApiKeys;
+
 /// The environment variable with the keys.
 pub(crate) const KEY_VARIABLE: &str = "WINGBEAT_API_KEY";
 
@@ -9,7 +11,8 @@ pub(crate) const KEY_VARIABLE: &str = "WINGBEAT_API_KEY";
 /// [`RateLimits::api_calls`](crate::RateLimits::api_calls).
 #[derive(Clone)]
 pub struct ApiOptions {
-    pub(super) keys: Vec<String>,
+    /// An error says why the environment has no usable key. The endpoint's start reports it.
+    pub(super) keys: Vec<Result<String, String>>,
     pub(super) path: String,
     pub(super) max_body_bytes: usize,
     /// How long a revocation lasts; `None` if the API has no route `/revoke`.
@@ -30,12 +33,15 @@ impl ApiOptions {
         }
     }
 
-    /// The defaults, with the keys in `WINGBEAT_API_KEY`: one, or several with commas between them.
-    #[must_use]
-    pub fn from_env() -> Self {
-        // Bytes that are not UTF-8 make the key invalid, and the endpoint reports that.
-        let keys = std::env::var_os(KEY_VARIABLE).unwrap_or_default();
-        keys.to_string_lossy().split(',').fold(Self::new(), Self::with_key)
+    /// Options with which the endpoint does not start.
+    pub(crate) fn with_unusable_key(why: String) -> Self {
+        Self { keys: vec![Err(why)], ..Self::new() }
+    }
+
+    /// For `wingbeat serve --check`: the number of keys, or why the start would refuse one.
+    #[doc(hidden)]
+    pub fn check_keys(&self) -> Result<usize, String> {
+        ApiKeys::new(&self.keys).map(|_| self.keys.len())
     }
 
     /// Adds a key: at least 16 visible ASCII characters, such as the output of `openssl rand -hex 32`. To replace a
@@ -43,7 +49,7 @@ impl ApiOptions {
     /// key.
     #[must_use]
     pub fn with_key(mut self, key: impl AsRef<str>) -> Self {
-        self.keys.extend(Some(key.as_ref().trim()).filter(|key| !key.is_empty()).map(str::to_owned));
+        self.keys.extend(Some(key.as_ref().trim()).filter(|key| !key.is_empty()).map(|key| Ok(key.to_owned())));
         self
     }
 

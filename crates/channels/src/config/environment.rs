@@ -3,8 +3,11 @@
 use std::ffi::OsString;
 use std::str::FromStr;
 
+use wingbeat_base::setting::{self, Leak, secret};
+
 use super::names::check_name;
 use super::{Config, ConfigError, MIN_SHARED_LOG_BYTES};
+use crate::api::{ApiOptions, KEY_VARIABLE};
 use crate::limits::{Rate, RateError, RateLimits};
 
 impl Config {
@@ -12,18 +15,18 @@ impl Config {
     ///
     /// | variable | value |
     /// |---|---|
-    /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000` |
-    /// | `PORT` | the port to listen on at `127.0.0.1`; `WINGBEAT_LISTEN` overrides it |
+    /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000`, or `0.0.0.0` with the port of `PORT` |
+    /// | `PORT` | the port to listen on, unless `WINGBEAT_LISTEN` has one |
     /// | `WINGBEAT_THREADS` | the number of workers |
     /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::memory_bytes) that the process may use, such as `512MiB` |
     /// | `WINGBEAT_SHARED_LOG_SIZE` | the [space](Self::with_shared_log_bytes) for histories in the broker, such as `25MiB` |
-    /// | `WINGBEAT_SECRET` | the secret that signs tokens |
+    /// | `WINGBEAT_SECRET`, `WINGBEAT_SECRET_FILE` | the secret that signs tokens, or the path of a file that has it |
     /// | `WINGBEAT_MAX_CONNECTIONS`, `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` | a number |
     /// | `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE` | a [`Rate`] such as `20/s:100`, or `off` |
     /// | `WINGBEAT_MESSAGE_RATE`, `WINGBEAT_REFUSAL_RATE`, `WINGBEAT_API_RATE` | a rate, or `off` |
     /// | `WINGBEAT_RATE_LIMITS` | `on`, `dry_run`, or `off`, which leaves only the limits of routes |
     ///
-    /// [`ApiOptions::from_env`](crate::ApiOptions::from_env) reads `WINGBEAT_API_KEY`.
+    /// [`ApiOptions::from_env`] reads `WINGBEAT_API_KEY`.
     ///
     /// ```no_run
     /// # use wingbeat_channels::*;
@@ -35,8 +38,11 @@ impl Config {
     /// A variable has an invalid value, or an unknown name that begins with `WINGBEAT_`. Unknown names are refused so
     /// that you notice a misspelt setting. The error names the variable.
     ///
-    /// Two kinds of unknown variables are ignored: those that Kubernetes or Docker set for a service such as
-    /// `wingbeat-redis`, and the settings of `wingbeat serve`, such as `WINGBEAT_NATS`.
+    /// A secret is invalid if it is a path, a comment, or a placeholder such as `${NAME}`.
+    ///
+    /// Three kinds of unknown variables are ignored: those that Kubernetes or Docker set for a service such as
+    /// `wingbeat-redis`, the settings of `wingbeat serve`, such as `WINGBEAT_NATS`, and a few that a backend would use,
+    /// such as `WINGBEAT_URL`.
     pub fn from_env() -> Result<Self, ConfigError> {
         let mut variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
         variables.try_for_each(|(name, value)| check_name(&name, &value.to_string_lossy()))?;
@@ -48,8 +54,10 @@ impl Config {
         if let Some(port) = read(&variable, "PORT")? {
             config.transport.listen.set_port(port);
         }
-        if let Some(listen) = read(&variable, "WINGBEAT_LISTEN")? {
-            config.transport.listen = listen;
+        if let Some(value) = text(&variable, "WINGBEAT_LISTEN")? {
+            let with_port = format!("{}:{}", value.trim(), config.transport.listen.port());
+            let listen = value.trim().parse().or_else(|_| with_port.parse());
+            config.transport.listen = listen.map_err(|_| ConfigError::Value { name: "WINGBEAT_LISTEN", value })?;
         }
         if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
             config.transport.threads = threads.get();
@@ -67,9 +75,46 @@ impl Config {
             config = config.with_max_connections_per_address(Some(most.get()));
         }
         config.rate_limits = rate_limits(&variable)?;
-        config.secret_key_base = text(&variable, "WINGBEAT_SECRET")?;
+        config.secret_key_base = secret_text(&variable, "WINGBEAT_SECRET", "WINGBEAT_SECRET_FILE")?;
+        if let Some(text) = &config.secret_key_base {
+            secret::check(text).map_err(|reason| ConfigError::Secret { name: "WINGBEAT_SECRET", reason })?;
+        }
         Ok(config)
     }
+}
+
+impl ApiOptions {
+    /// The defaults, with the keys in `WINGBEAT_API_KEY`: one, or several with commas between them.
+    /// `WINGBEAT_API_KEY_FILE` can name a file that has them instead.
+    ///
+    /// The endpoint does not start if that file cannot be read, or if a key is a path or a placeholder such as
+    /// `${NAME}`.
+    #[must_use]
+    pub fn from_env() -> Self {
+        let read = || -> Result<Self, String> {
+            let text = secret_text(std::env::var_os, KEY_VARIABLE, "WINGBEAT_API_KEY_FILE");
+            let text = text.map_err(|error| error.to_string())?.unwrap_or_default();
+            Ok(secret::list(&text)?.into_iter().fold(Self::new(), Self::with_key))
+        };
+        read().unwrap_or_else(Self::with_unusable_key)
+    }
+}
+
+/// Reads the variable `name`, or the file that the variable `file_name` names.
+fn secret_text(
+    variable: impl Fn(&'static str) -> Option<OsString>,
+    name: &'static str,
+    file_name: &'static str,
+) -> Result<Option<String>, ConfigError> {
+    let mut value = text(&variable, name)?;
+    if let Some(path) = text(&variable, file_name)? {
+        let read = secret::from_file(path.as_ref(), value.is_some());
+        value = Some(read.map_err(|reason| ConfigError::Secret { name: file_name, reason })?);
+    }
+    if let Some(leak) = value.as_deref().and_then(Leak::find) {
+        tracing::warn!("{name}: {leak}");
+    }
+    Ok(value)
 }
 
 fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<RateLimits, ConfigError> {
@@ -95,23 +140,15 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
     Ok(limits)
 }
 
-/// A size in bytes, or with a binary unit as Kubernetes writes it.
+/// A size of at least `MIN_BYTES`.
 struct MemorySize<const MIN_BYTES: usize>(usize);
 
 impl<const MIN_BYTES: usize> FromStr for MemorySize<MIN_BYTES> {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let (number, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len()));
-        let factor: usize = match unit.trim_start() {
-            "" => 1,
-            "Mi" | "MiB" => 1 << 20,
-            "Gi" | "GiB" => 1 << 30,
-            _ => return Err(()),
-        };
         // A small size is refused, because it is most likely a number that lacks its unit.
-        let bytes = number.parse().ok().and_then(|number| factor.checked_mul(number));
-        bytes.filter(|bytes| *bytes >= MIN_BYTES).map(Self).ok_or(())
+        setting::size::<usize>(text).filter(|bytes| *bytes >= MIN_BYTES).map(Self).ok_or(())
     }
 }
 
@@ -155,6 +192,8 @@ mod tests {
         assert_eq!(read(&[]).unwrap(), ("127.0.0.1:4000".into(), None));
         assert_eq!(read(&[("PORT", "80")]).unwrap().0, "127.0.0.1:80");
         assert_eq!(read(&[("PORT", "80"), ("WINGBEAT_LISTEN", "[::1]:0")]).unwrap().0, "[::1]:0");
+        assert_eq!(read(&[("PORT", "80"), ("WINGBEAT_LISTEN", "0.0.0.0")]).unwrap().0, "0.0.0.0:80");
+        assert_eq!(read(&[("WINGBEAT_LISTEN", "[::]")]).unwrap().0, "[::]:4000");
         assert_eq!(read(&[("WINGBEAT_SECRET", "s")]).unwrap().1.as_deref(), Some("s"));
         for variables in [&[("PORT", "x")][..], &[("WINGBEAT_LISTEN", "4000")], &[("WINGBEAT_THREADS", "0")]] {
             let error = Config::from_variables(|name| {
@@ -165,15 +204,15 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_is_a_size_with_a_binary_unit() {
+    fn the_memory_is_a_size() {
         let read = |value: &str| {
             let config = Config::from_variables(|name| (name == "WINGBEAT_MEMORY").then(|| value.into()));
             config.map(|config| config.transport.memory_bytes >> 20)
         };
-        for (value, mib) in [("512MiB", 512), ("512Mi", 512), ("2 GiB", 2048), ("536870912", 512)] {
+        for (value, mib) in [("512MiB", 512), ("512Mi", 512), ("2 GiB", 2048), ("536870912", 512), ("512M", 488)] {
             assert_eq!(read(value), Ok(mib), "{value}");
         }
-        for value in ["512", "512M", "1.5GiB", "GiB", "-1", "0GiB", "99999999999999GiB"] {
+        for value in ["512", "1.5", "GiB", "-1", "0GiB", "99999999999999GiB"] {
             assert!(read(value).unwrap_err().to_string().contains("expected a size of at least 16MiB"), "{value}");
         }
     }

@@ -1,11 +1,13 @@
 //! The error for an invalid environment variable.
 
+use wingbeat_base::setting::Leak;
+
 /// An environment variable is invalid.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
     /// A variable has an invalid value.
-    #[error("{name} is {value:?}, expected {}", expected(name))]
+    #[error("{name} is {value:?}, expected {}{}", expected(name), Leak::hint(value))]
     Value {
         /// The variable.
         name: &'static str,
@@ -19,16 +21,32 @@ pub enum ConfigError {
         name: &'static str,
     },
     /// The name of a variable begins with `WINGBEAT_`, but there is no such setting.
-    #[error("{name} is not a setting, did you mean {nearest}?")]
+    #[error("{name} is not a setting{}", advice(nearest))]
     Unknown {
         /// The variable.
         name: String,
-        /// The setting with the most similar name.
+        /// The setting that was probably meant; empty if no name is similar.
         nearest: &'static str,
+    },
+    /// A secret, or the file that should have it, cannot be used.
+    #[error("{name}: {reason}")]
+    #[non_exhaustive]
+    Secret {
+        /// The variable.
+        name: &'static str,
+        /// The cause, without the secret.
+        reason: String,
     },
 }
 
 wingbeat_base::debug_as_sentence!(ConfigError);
+
+fn advice(nearest: &str) -> String {
+    match nearest {
+        "" => "; remove it, or give your own variable another prefix than WINGBEAT_".into(),
+        _ => format!(", did you mean {nearest}?"),
+    }
+}
 
 fn expected(name: &str) -> &'static str {
     match name {

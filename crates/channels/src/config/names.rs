@@ -1,15 +1,15 @@
 //! The names of all environment variables. Other names that begin with `WINGBEAT_` are refused as misspelt.
 
 use super::error::ConfigError;
-use crate::api::KEY_VARIABLE;
 
 /// The variables that `Config::from_env` reads, except `PORT`.
-pub(super) const NAMES: [&str; 13] = [
+pub(super) const NAMES: [&str; 14] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
     "WINGBEAT_MEMORY",
     "WINGBEAT_SHARED_LOG_SIZE",
     "WINGBEAT_SECRET",
+    "WINGBEAT_SECRET_FILE",
     "WINGBEAT_MAX_CONNECTIONS",
     "WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS",
     "WINGBEAT_RATE_LIMITS",
@@ -20,27 +20,38 @@ pub(super) const NAMES: [&str; 13] = [
     "WINGBEAT_API_RATE",
 ];
 
-/// The setting that `wingbeat::log::init` reads.
-const LOG_NAME: &str = "WINGBEAT_LOG_FORMAT";
+/// The variables that `ApiOptions::from_env` and `wingbeat::log::init` read.
+const LIBRARY_NAMES: &[&str] = &["WINGBEAT_API_KEY", "WINGBEAT_API_KEY_FILE", "WINGBEAT_LOG_FORMAT"];
 
-/// The settings of `wingbeat serve` for HTTP/2, its broker and the standalone server. The program reads them itself.
-const PROGRAM_NAMES: [&str; 25] = [
+/// The settings of `wingbeat serve`, except those for files. The program reads them itself.
+const PROGRAM_NAMES: &[&str] = &[
+    "WINGBEAT_CHECK",
+    "WINGBEAT_SHARED_PORT",
+    "WINGBEAT_UNIX",
+    "WINGBEAT_DEV_CERT",
+    "WINGBEAT_PROXY_PROTOCOL",
+    "WINGBEAT_TRUSTED_PROXY",
+    "WINGBEAT_NO_CHAT",
+    "WINGBEAT_METRICS",
+    "WINGBEAT_INSPECT",
+    "WINGBEAT_SUPABASE",
     "WINGBEAT_NO_HTTP2_WEBSOCKETS",
     "WINGBEAT_NATS",
     "WINGBEAT_REDIS",
     "WINGBEAT_POSTGRES",
     "WINGBEAT_CLUSTER",
     "WINGBEAT_ROUTING",
-    "WINGBEAT_BROKER_CA",
-    "WINGBEAT_NATS_CREDENTIALS",
+    "WINGBEAT_BROKER_INSECURE",
     "WINGBEAT_NATS_REPLICAS",
     "WINGBEAT_STANDALONE",
     "WINGBEAT_JWT_SECRET",
-    "WINGBEAT_JWT_KEY",
     "WINGBEAT_JWKS",
+    "WINGBEAT_JWKS_INSECURE",
+    "WINGBEAT_JWKS_ALLOW_HTTP",
     "WINGBEAT_ISSUER",
     "WINGBEAT_AUDIENCE",
     "WINGBEAT_AUDIENCE_CLAIM",
+    "WINGBEAT_USER_CLAIM",
     "WINGBEAT_ALLOW",
     "WINGBEAT_PUBLIC",
     "WINGBEAT_HISTORY",
@@ -49,21 +60,86 @@ const PROGRAM_NAMES: [&str; 25] = [
     "WINGBEAT_REVOKE_FOR",
     "WINGBEAT_WEBHOOK",
     "WINGBEAT_WEBHOOK_SECRET",
+    "WINGBEAT_WEBHOOK_INSECURE",
     "WINGBEAT_OFFLINE_AFTER",
+    "WINGBEAT_MAX_CHANNELS",
+    "WINGBEAT_MAX_PUSH_SIZE",
+    "WINGBEAT_IDLE_TIMEOUT",
+    "WINGBEAT_COMPRESS",
 ];
 
-/// Refuses unknown names that begin with `WINGBEAT_`, unless they are empty or a platform has set them.
+/// The settings of `wingbeat serve` whose value is the path of a file.
+const PROGRAM_FILE_NAMES: &[&str] = &[
+    "WINGBEAT_TLS_CERT",
+    "WINGBEAT_TLS_KEY",
+    "WINGBEAT_INSPECT_FILE",
+    "WINGBEAT_NATS_FILE",
+    "WINGBEAT_REDIS_FILE",
+    "WINGBEAT_POSTGRES_FILE",
+    "WINGBEAT_BROKER_CA",
+    "WINGBEAT_NATS_CREDENTIALS",
+    "WINGBEAT_SUPABASE_JWKS",
+    "WINGBEAT_JWT_SECRET_FILE",
+    "WINGBEAT_JWT_KEY",
+    "WINGBEAT_JWKS_CA",
+    "WINGBEAT_WEBHOOK_FILE",
+    "WINGBEAT_WEBHOOK_SECRET_FILE",
+    "WINGBEAT_WEBHOOK_CA",
+];
+
+/// A backend or a deployment that shares its env file with the server may use these names. None becomes a setting.
+const BACKEND_NAMES: &[&str] = &[
+    "WINGBEAT_URL",
+    "WINGBEAT_API_URL",
+    "WINGBEAT_PUBLIC_URL",
+    "WINGBEAT_SOCKET_URL",
+    "WINGBEAT_WS_URL",
+    "WINGBEAT_IMAGE",
+    "WINGBEAT_VERSION",
+];
+
+/// People add these words to the name of a setting, and still mean that setting.
+const FILLERS: [&str; 7] = ["JWT_", "ALLOWED_", "_URL", "_URI", "_ADDRESS", "_ADDR", "_NAME"];
+
+/// Refuses unknown names that begin with `WINGBEAT_`, unless they are empty or belong to a platform or a backend.
 pub(super) fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(rest) = name.strip_prefix("WINGBEAT_") else { return Ok(()) };
-    let known = || NAMES.into_iter().chain([KEY_VARIABLE, LOG_NAME]).chain(PROGRAM_NAMES);
-    if value.is_empty() || known().any(|known| known == name) || is_service_link(rest, value) {
+    let is_foreign = BACKEND_NAMES.contains(&name) || is_service_link(rest, value);
+    if value.is_empty() || is_foreign || settings().any(|setting| setting == name) {
         return Ok(());
     }
-    let nearest = match rest {
-        "PORT" => "PORT",
-        _ => known().min_by_key(|known| distance(known, &name.to_ascii_uppercase())).unwrap_or_default(),
+    Err(ConfigError::Unknown { name: name.to_owned(), nearest: meant(&name.to_ascii_uppercase()).unwrap_or_default() })
+}
+
+fn settings() -> impl Iterator<Item = &'static str> {
+    NAMES.into_iter().chain([LIBRARY_NAMES, PROGRAM_NAMES, PROGRAM_FILE_NAMES].concat())
+}
+
+/// The setting that differs from `name` only by a slip or a filler. For the name of a file, this is a setting that
+/// takes a file: otherwise the advice would turn a path into a key.
+fn meant(name: &str) -> Option<&'static str> {
+    match name {
+        "WINGBEAT_PORT" => return Some("PORT"),
+        "WINGBEAT_SECRET_KEY" | "WINGBEAT_SECRET_KEY_BASE" => return Some("WINGBEAT_SECRET"),
+        _ => {}
+    }
+    let stem = name.strip_suffix("_FILE").or_else(|| name.strip_suffix("_PATH"));
+    let takes_file = |setting: &str| setting.ends_with("_FILE") || PROGRAM_FILE_NAMES.contains(&setting);
+    let slips = |setting: &str| {
+        let (name, setting) = stem.map_or((name, setting), |stem| (stem, setting.trim_end_matches("_FILE")));
+        let without_fillers = FILLERS.iter().map(|filler| distance(&name.replacen(filler, "", 1), setting));
+        let whole = distance(name, setting);
+        let fewest = without_fillers.fold(whole, usize::min);
+        // A longer name may have more wrong letters.
+        let allowed = match setting.len() - "WINGBEAT_".len() {
+            ..6 => 1,
+            6..13 => 2,
+            _ => 3,
+        };
+        (fewest <= allowed).then_some((fewest, whole))
     };
-    Err(ConfigError::Unknown { name: name.to_owned(), nearest })
+    let fitting = settings().filter(|setting| stem.is_none() || takes_file(setting));
+    fitting.filter_map(|setting| Some((slips(setting)?, setting))).min().map(|(_, setting)| setting)
 }
 
 /// Whether this is a variable that Kubernetes or Docker's `--link` sets for a service called `wingbeat` or
@@ -118,6 +194,16 @@ mod tests {
     }
 
     #[test]
+    fn a_name_that_does_not_fit_is_not_suggested() {
+        for name in
+            ["REDIS_PORT", "TOKEN", "HOST", "DEBUG", "PUBLIC_FILE", "PUBLIC_KEY", "JWT_PUBLIC_KEY", "API_SECRET"]
+        {
+            let error = check_name(&format!("WINGBEAT_{name}"), "1").unwrap_err().to_string();
+            assert!(error.contains("is not a setting; remove it"), "{error}");
+        }
+    }
+
+    #[test]
     fn ch_c36_a_misspelt_setting_is_refused() {
         for (name, nearest) in [
             ("WINGBEAT_LISTENS", "WINGBEAT_LISTEN"),
@@ -127,14 +213,18 @@ mod tests {
             ("WINGBEAT_PORT", "PORT"),
             ("WINGBEAT_API_KEYS", "WINGBEAT_API_KEY"),
             ("WINGBEAT_REDIS_URL", "WINGBEAT_REDIS"),
-            ("WINGBEAT_REDIS_PORT", "WINGBEAT_REDIS"),
+            ("WINGBEAT_JWT_ISSUER", "WINGBEAT_ISSUER"),
+            ("WINGBEAT_JWT_SECRETS", "WINGBEAT_JWT_SECRET"),
+            ("WINGBEAT_TRUSTED_PROXIES", "WINGBEAT_TRUSTED_PROXY"),
+            ("WINGBEAT_API_KEY_PATH", "WINGBEAT_API_KEY_FILE"),
+            ("WINGBEAT_TLS_KEY_FILE", "WINGBEAT_TLS_KEY"),
             ("WINGBEAT_CLUSTER_NAME", "WINGBEAT_CLUSTER"),
         ] {
             let error = check_name(name, "8080").unwrap_err().to_string();
             assert_eq!(error, format!("{name} is not a setting, did you mean {nearest}?"));
         }
         for name in
-            NAMES.into_iter().chain([KEY_VARIABLE, "PORT", "PATH", "WINGBEAT_SERVICE_HOST", "WINGBEAT_PORT_4000_TCP"])
+            NAMES.into_iter().chain(["WINGBEAT_URL", "PORT", "PATH", "WINGBEAT_SERVICE_HOST", "WINGBEAT_PORT_4000_TCP"])
         {
             assert_eq!(check_name(name, "8080"), Ok(()), "{name}");
         }

@@ -62,10 +62,10 @@ pub(crate) struct Bench {
     #[arg(short, long, value_name = "N", value_parser = rate)]
     rate: Option<f64>,
     /// Size of each message, at least 8; with --topic, size of each payload
-    #[arg(short, long, value_name = "BYTES", default_value = "64")]
+    #[arg(short, long, value_name = "SIZE", default_value = "64", value_parser = size)]
     size: usize,
     /// How long to send messages
-    #[arg(short, long, value_name = "SECONDS", default_value = "10", value_parser = duration)]
+    #[arg(short, long, value_name = "TIME", default_value = "10", value_parser = duration)]
     duration: Duration,
     /// Joins a Phoenix channel and pushes to it; {} in the topic stands for the connection's number
     #[arg(short, long)]
@@ -174,6 +174,10 @@ impl Bench {
 fn duration(text: &str) -> Result<Duration, String> {
     timeout_seconds(text)
         .and_then(|time| if time.is_zero() { Err("expected more than 0".to_owned()) } else { Ok(time) })
+}
+
+fn size(text: &str) -> Result<usize, &'static str> {
+    wingbeat_base::setting::size(text).ok_or("expected a number of bytes, or a size such as 16KiB")
 }
 
 fn rate(text: &str) -> Result<f64, String> {

@@ -59,7 +59,7 @@ pub(crate) struct Connect {
     #[arg(long)]
     base64: bool,
     /// Waits this long for answers after the end of the input
-    #[arg(long, value_name = "SECONDS|infinity", default_value = "0", value_parser = seconds_or_infinity)]
+    #[arg(long, value_name = "TIME|infinity", default_value = "0", value_parser = seconds_or_infinity)]
     linger: Duration,
     /// Reconnects when the connection is lost or fails, with a longer delay after each attempt
     #[arg(short, long)]

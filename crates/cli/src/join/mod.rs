@@ -83,14 +83,14 @@ pub(crate) struct Join {
     #[arg(long, value_name = "POSITION")]
     since: Option<String>,
     /// How long to wait for the reply to a push
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = timeout_seconds)]
+    #[arg(long, value_name = "TIME", default_value = "10", value_parser = timeout_seconds)]
     timeout: Duration,
     /// Gives up if a lost channel cannot be joined again within this time [default: in a pipe, --timeout while input
     /// waits or the server refuses; otherwise infinity]
-    #[arg(long, value_name = "SECONDS|infinity", value_parser = seconds_or_infinity)]
+    #[arg(long, value_name = "TIME|infinity", value_parser = seconds_or_infinity)]
     rejoin_timeout: Option<Duration>,
     /// Waits this long for events after the end of the input
-    #[arg(long, value_name = "SECONDS|infinity", default_value = "0", value_parser = seconds_or_infinity)]
+    #[arg(long, value_name = "TIME|infinity", default_value = "0", value_parser = seconds_or_infinity)]
     linger: Duration,
     /// Prints each event, sent or received, as a line of JSON with direction, time, kind, event and data; replies also
     /// have status and rtt_ms, and events of a topic with history their position

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use serde_json::Value;
+use wingbeat_base::setting::secret;
 
 use super::{BoxError, parse, read};
 use crate::output;
@@ -17,21 +18,30 @@ pub(super) struct Jwt {
     #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET", hide_env_values = true)]
     jwt_secret: Option<Secret>,
     /// How long the token is valid, unless the claims have an `exp`
-    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = timeout_seconds)]
+    #[arg(long, value_name = "TIME", default_value = "3600", value_parser = timeout_seconds)]
     max_age: Duration,
+    /// The claim that has the id of the user
+    #[arg(long, value_name = "CLAIM", env = "WINGBEAT_USER_CLAIM", default_value = "sub")]
+    user_claim: String,
     /// The claims as JSON, such as '{"sub": "7"}'; the command adds `iat` and `exp`; `-` reads them from standard input
     claims: String,
 }
 
 impl Jwt {
     pub(super) fn run(self) -> Result<ExitCode, BoxError> {
-        let secret = self.jwt_secret.as_ref().and_then(|Secret(all)| all.rsplit(',').find(|secret| !secret.is_empty()));
+        let secrets = secret::list(self.jwt_secret.as_deref().unwrap_or_default());
+        let secret = secrets.map_err(|why| format!("--jwt-secret or WINGBEAT_JWT_SECRET: {why}"))?.pop();
         let secret = secret.ok_or("there is no secret: please set WINGBEAT_JWT_SECRET, or give --jwt-secret")?;
         let text = if self.claims == "-" { read("-".as_ref())? } else { self.claims };
+        let user = self.user_claim;
+        // A dot leads into a nested object.
+        let has_user = |key: &String| *key == user || user.starts_with(&format!("{key}."));
         let mut claims = match parse(&text)? {
-            Value::Object(claims) if claims.contains_key("sub") => claims,
+            Value::Object(claims) if claims.keys().any(has_user) => claims,
             other => {
-                return Err(format!(r#"expected claims with a sub, such as '{{"sub": "7"}}', found {other}"#).into());
+                return Err(
+                    format!(r#"expected claims with a {user}, such as '{{"{user}": "7"}}', found {other}"#).into()
+                );
             }
         };
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use regex::bytes::{Regex, RegexBuilder};
+use wingbeat_base::setting;
 use wingbeat_websocket::{CloseCode, Opcode};
 
 use super::rule::{Conditions, MESSAGES, Rule, RuleAction, bit};
@@ -15,7 +16,7 @@ const MAX_REGEX_BYTES: usize = 512 << 10;
 /// The default time of `hold`.
 const DEFAULT_HOLD: Duration = Duration::from_secs(30);
 /// The longest time in a rule: one day.
-const MAX_SECONDS: f64 = 86_400.0;
+const MAX_TIME: Duration = Duration::from_secs(86_400);
 
 const ACTION: &str =
     "drop, delay, duplicate, reorder, replace, inject, fragment, throttle, hold, close, cut or half-open";
@@ -235,27 +236,15 @@ fn condition(word: &str, conditions: &mut Conditions) -> Option<()> {
     Some(())
 }
 
+/// A time needs its unit here, because `delay 200` hardly means seconds.
 fn time(text: &str) -> Option<Duration> {
-    let digits = text.find(|char: char| !char.is_ascii_digit() && char != '.')?;
-    let (number, unit) = text.split_at(digits);
-    let factor = match unit {
-        "ms" => 1e-3,
-        "s" => 1.0,
-        "m" => 60.0,
-        _ => return None,
-    };
-    let seconds = number.parse::<f64>().ok()? * factor;
-    (0.0..=MAX_SECONDS).contains(&seconds).then(|| Duration::from_secs_f64(seconds))
+    setting::duration(text).filter(|time| *time <= MAX_TIME && text.ends_with(char::is_alphabetic))
 }
 
+/// In a rule, `k` and `M` stand for `Ki` and `Mi`.
 fn size(text: &str) -> Option<usize> {
-    let (number, shift) = match text.as_bytes().last()? {
-        b'k' => (&text[..text.len() - 1], 10),
-        b'M' => (&text[..text.len() - 1], 20),
-        _ => (text, 0),
-    };
-    let number: u32 = number.parse().ok()?;
-    usize::try_from(u64::from(number) << shift).ok().filter(|size| *size > 0)
+    let binary = if text.ends_with(['k', 'M']) { "i" } else { "" };
+    setting::size(&format!("{text}{binary}")).filter(|size| *size > 0)
 }
 
 #[cfg(test)]
@@ -284,6 +273,7 @@ mod tests {
             let rule: Rule = text.parse().unwrap_or_else(|error| panic!("{text}: {error}"));
             assert_eq!(rule.to_string(), text);
         }
+        assert_eq!(["10k", "10KiB", "1M", "1MB"].map(size), [10_240, 10_240, 1 << 20, 1_000_000].map(Some));
         let rule: Rule = "delay 1.5s..100ms 50% close".parse().unwrap();
         assert!(
             matches!(rule.action, RuleAction::Delay(from, to) if from.as_millis() == 100 && to.as_millis() == 1500)

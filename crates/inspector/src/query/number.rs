@@ -1,5 +1,7 @@
 //! Numbers in filters: their units, and comparisons.
 
+use wingbeat_base::setting;
+
 /// A comparison of two numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operator {
@@ -67,54 +69,19 @@ impl Unit {
         }
     }
 
-    const fn scales(self) -> &'static [(&'static str, u64)] {
-        match self {
-            Self::Count => &[("", 1)],
-            Self::Bytes => &[
-                ("", 1),
-                ("b", 1),
-                ("k", 1_000),
-                ("kb", 1_000),
-                ("ki", 1 << 10),
-                ("kib", 1 << 10),
-                ("m", 1_000_000),
-                ("mb", 1_000_000),
-                ("mi", 1 << 20),
-                ("mib", 1 << 20),
-                ("g", 1_000_000_000),
-                ("gb", 1_000_000_000),
-                ("gi", 1 << 30),
-                ("gib", 1 << 30),
-            ],
-            Self::Time => &[
-                ("", 1_000_000),
-                ("us", 1),
-                ("µs", 1),
-                ("ms", 1_000),
-                ("s", 1_000_000),
-                ("m", 60_000_000),
-                ("min", 60_000_000),
-                ("h", 3_600_000_000),
-            ],
-        }
-    }
-
     /// Parses a number with or without a unit.
     pub(super) fn parse(self, text: &str) -> Option<u64> {
-        if let (Self::Count, Some(digits)) = (self, text.strip_prefix("0x")) {
-            return digits
-                .bytes()
-                .all(|digit| digit.is_ascii_hexdigit())
-                .then(|| u64::from_str_radix(digits, 16).ok())?;
+        match self {
+            Self::Count => {
+                let (digits, radix) = text.strip_prefix("0x").map_or((text, 10), |digits| (digits, 16));
+                u64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))
+            }
+            Self::Bytes => setting::size(text),
+            Self::Time => {
+                let nanoseconds = setting::duration(&text.to_ascii_lowercase())?.as_nanos();
+                ((nanoseconds + 500) / 1_000).try_into().ok()
+            }
         }
-        let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-        let (digits, unit) = text.split_at(end);
-        let (_, scale) = self.scales().iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
-        if digits.contains('.') {
-            let value = digits.parse::<f64>().ok()? * *scale as f64;
-            return (*scale > 1 && value < u64::MAX as f64).then_some(value.round() as u64);
-        }
-        digits.parse::<u64>().ok()?.checked_mul(*scale)
     }
 
     /// Formats a number so that [`parse`](Self::parse) reads it.

@@ -1,27 +1,34 @@
 //! The options that say how tokens are verified.
 
 use std::fs::File;
-use std::io::Read as _;
 
 use clap::Args;
 use wingbeat::jwt::{Jwks, Verifier};
+use wingbeat_base::setting::files;
+use wingbeat_base::setting::secret::Secret;
 
 use super::{named, values};
+use crate::outgoing::JwksTlsArgs;
 
 /// The limit for the file of `--jwt-key`, in bytes.
-const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
+
+const NO_KEY: &str = "expected a key for tokens, found none or an empty one: set WINGBEAT_JWT_SECRET, or give \
+                      --jwt-key FILE or --jwks URL. A server needs no key if --public is its only rule";
 
 #[derive(Args, Default, PartialEq)]
 pub(super) struct VerifierOptions {
     /// Accepts tokens that are signed with this secret of at least 32 bytes; OLD,NEW accepts two secrets
     #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET", hide_env_values = true)]
-    jwt_secret: Option<String>,
+    jwt_secret: Option<Secret>,
     /// Accepts tokens that match a public key in this PEM file
     #[arg(long, value_name = "FILE", env = "WINGBEAT_JWT_KEY", hide_env_values = true)]
     jwt_key: Option<String>,
     /// Accepts the tokens of the identity provider whose keys are at this URL; needs --issuer and --audience
     #[arg(long, value_name = "URL", env = "WINGBEAT_JWKS", hide_env_values = true)]
     jwks: Option<String>,
+    #[command(flatten)]
+    jwks_tls: JwksTlsArgs,
     /// Accepts only tokens with this `iss`; repeat it or give a JSON list for several, which must share their user ids
     #[arg(long, value_name = "ISSUER", env = "WINGBEAT_ISSUER")]
     pub(super) issuer: Vec<String>,
@@ -36,27 +43,70 @@ pub(super) struct VerifierOptions {
     user_claim: Option<String>,
 }
 
-impl VerifierOptions {
+/// The parts of a verifier. Unlike a verifier with a provider, they fetch nothing.
+pub(super) struct VerifierParts {
+    /// The verifiers of `--jwt-key` and `--jwt-secret`.
+    own: Vec<Verifier>,
+    provider: Option<Jwks>,
+    issuers: Vec<String>,
+    audiences: Vec<String>,
+    audience_claim: Option<String>,
+}
+
+impl VerifierParts {
     /// One rule holds for all tokens: one of the keys, one of the issuers, and one of the audiences.
-    pub(super) fn verifier(&self) -> Result<Verifier, String> {
-        let mut issuers = names("issuer", &self.issuer)?.into_iter();
-        let mut audiences = names("audience", &self.audience)?.into_iter();
-        if self.audience_claim.is_some() && self.audience.is_empty() {
+    pub(super) fn start(self) -> Result<Verifier, String> {
+        let mut issuers = self.issuers.into_iter();
+        let mut audiences = self.audiences.into_iter();
+        let provider =
+            self.provider.and_then(|jwks| Some(Verifier::from_jwks(jwks, issuers.next()?, audiences.next()?)));
+        let provider = provider.transpose().map_err(|error| named("jwks")(error.to_string()))?;
+        let verifier = provider.into_iter().chain(self.own).reduce(|first, other| first.with_keys_of(&other));
+        let verifier = issuers.fold(verifier.ok_or(NO_KEY)?, Verifier::with_issuer);
+        let verifier = audiences.fold(verifier, Verifier::with_audience);
+        Ok(self.audience_claim.iter().fold(verifier, Verifier::with_audience_claim))
+    }
+}
+
+impl VerifierOptions {
+    /// Reads the options, and describes them in `rules`.
+    pub(super) fn check(&self, rules: &mut Vec<String>) -> Result<VerifierParts, String> {
+        let issuers = names("issuer", &self.issuer)?;
+        let audiences = names("audience", &self.audience)?;
+        if self.audience_claim.is_some() && audiences.is_empty() {
             return Err(named("audience-claim")("expected --audience AUDIENCE beside it, found none".into()));
+        }
+        if self.jwks.is_some() && (issuers.is_empty() || audiences.is_empty()) {
+            let why = "expected --issuer ISSUER and --audience AUDIENCE beside it, because a provider signs the tokens \
+                       of other applications with the same keys";
+            return Err(named("jwks")(why.into()));
         }
         if issuers.len() > 1 {
             tracing::warn!("all issuers share one set of user ids: the same id from two issuers is the same user");
         }
-        let of_secrets = self.jwt_secret.as_deref().map(from_secrets).transpose().map_err(named("jwt-secret"))?;
-        let of_file = self.jwt_key.as_deref().map(from_file).transpose().map_err(named("jwt-key"))?;
-        let of_provider = self.jwks.as_deref().map(|url| from_provider(url, issuers.next(), audiences.next()));
-        let verifiers = [of_provider.transpose().map_err(named("jwks"))?, of_file, of_secrets];
-        let verifier = verifiers.into_iter().flatten().reduce(|first, other| first.with_keys_of(&other)).ok_or(
-            "expected a key for tokens, found none or an empty one: set WINGBEAT_JWT_SECRET, or give --jwt-key FILE or \
-             --jwks URL. A server needs no key if --public is its only rule",
-        )?;
-        let verifier = audiences.fold(issuers.fold(verifier, Verifier::with_issuer), Verifier::with_audience);
-        Ok(self.audience_claim.iter().fold(verifier, Verifier::with_audience_claim))
+        let mut own = Vec::new();
+        if let Some(path) = &self.jwt_key {
+            own.push(from_file(path).map_err(named("jwt-key"))?);
+            rules.push(format!("public keys for tokens: in {path:?}"));
+        }
+        if let Some(text) = &self.jwt_secret {
+            own.push(from_secrets(text).map_err(named("jwt-secret"))?);
+            rules.push(format!("shared keys for tokens: {}", values::secrets(text)?.len()));
+        }
+        let url = self.jwks.as_deref();
+        let provider = url.map(|url| self.jwks_tls.jwks(url)).transpose()?;
+        if let Some((url, policy)) = url.zip(self.jwks_tls.policy(url)?) {
+            rules.push(format!("provider: {}, {policy}", values::host(url)));
+        }
+        if own.is_empty() && provider.is_none() {
+            return Err(NO_KEY.into());
+        }
+        let or = |names: &[String], none: &str| if names.is_empty() { none.to_owned() } else { format!("{names:?}") };
+        let claim = self.audience_claim.as_deref().unwrap_or("aud");
+        rules.push(format!("issuer: {}", or(&issuers, "any")));
+        rules.push(format!("audience: {} in the claim {claim:?}", or(&audiences, "none")));
+        rules.push(format!("user id: in the claim {:?}", self.user_claim()?));
+        Ok(VerifierParts { own, provider, issuers, audiences, audience_claim: self.audience_claim.clone() })
     }
 
     pub(super) fn user_claim(&self) -> Result<&str, String> {
@@ -85,16 +135,6 @@ fn names(flag: &str, given: &[String]) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-fn from_provider(url: &str, issuer: Option<String>, audience: Option<String>) -> Result<Verifier, String> {
-    let (issuer, audience) = issuer.zip(audience).ok_or(
-        "expected --issuer ISSUER and --audience AUDIENCE beside it, because a provider signs the tokens of other \
-         applications with the same keys",
-    )?;
-    Jwks::danger_allow_http(url).map_err(|error| error.to_string())?;
-    let jwks = Jwks::new(url).map_err(|_| "expected https://, found http:// with another host than this machine")?;
-    Verifier::from_jwks(jwks, issuer, audience).map_err(|error| error.to_string())
-}
-
 fn from_secrets(text: &str) -> Result<Verifier, String> {
     if text.contains("-----BEGIN") {
         return Err("expected a secret, found PEM; use --jwt-key FILE".into());
@@ -107,13 +147,8 @@ fn from_file(path: &str) -> Result<Verifier, String> {
     if path.contains("-----BEGIN") {
         return Err("expected the name of a file, found PEM; write it into a file".into());
     }
-    let mut pem = Vec::new();
-    match File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut pem)) {
-        // The value is not shown, because it may be a secret in the wrong variable.
-        Err(error) => Err(format!("expected the name of a PEM file, but cannot read it: {error}")),
-        Ok(bytes) if bytes as u64 > MAX_FILE_BYTES => {
-            Err(format!("expected at most {MAX_FILE_BYTES} bytes in {path:?}, found more"))
-        }
-        Ok(_) => Verifier::from_pem(pem).map_err(|error| format!("{path:?}: {error}")),
-    }
+    // The value is not shown, because it may be a secret in the wrong variable.
+    let pem = File::open(path).and_then(|file| files::read(file, MAX_FILE_BYTES));
+    let pem = pem.map_err(|error| format!("expected the name of a PEM file, but cannot read it: {error}"))?;
+    Verifier::from_pem(pem).map_err(|error| format!("{path:?}: {error}"))
 }

@@ -2,6 +2,7 @@
 //! own errors would not name the variable that the value may come from.
 
 mod keys;
+mod limits;
 mod values;
 
 use std::error::Error;
@@ -10,19 +11,23 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
+use wingbeat::ApiOptions;
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
 use wingbeat::transport::Listener;
-use wingbeat::{ApiOptions, History};
+use wingbeat_base::setting::secret::Secret;
+use wingbeat_base::setting::{self, format_duration};
 
 use crate::claims::ClaimNames;
 use crate::client::Client;
 use crate::gate::AccessRules;
 use crate::member::CLIENT_EVENT;
-use crate::rules::TopicRule;
+use crate::outgoing::WebhookTlsArgs;
 use crate::webhook::{self, Webhook};
-use keys::VerifierOptions;
+use keys::{VerifierOptions, VerifierParts};
+use limits::ConnectionOptions;
+use values::KeptTopics;
 
 /// How long a user stays in a list of presences after the connection has ended, so that other members do not see the
 /// user leave during a page reload.
@@ -33,7 +38,7 @@ const LINGER: Duration = Duration::from_secs(5);
 #[command(next_help_heading = "Standalone server (any of these options replaces the chat)")]
 pub struct Options {
     /// Never serves the chat, so that a missing key stops the start
-    #[arg(long, env = "WINGBEAT_STANDALONE", value_parser = switch)]
+    #[arg(long, env = "WINGBEAT_STANDALONE")]
     standalone: bool,
     #[command(flatten)]
     keys: VerifierOptions,
@@ -59,13 +64,53 @@ pub struct Options {
     revoke_for: Option<String>,
     /// Posts to this URL when a user comes online or goes offline
     #[arg(long, value_name = "URL", env = "WINGBEAT_WEBHOOK", hide_env_values = true)]
-    webhook: Option<String>,
+    webhook: Option<Secret>,
     /// Signs the requests of the webhook: whsec_ and base64; OLD,NEW signs with two secrets
     #[arg(long, value_name = "SECRET", env = "WINGBEAT_WEBHOOK_SECRET", hide_env_values = true)]
-    webhook_secret: Option<String>,
+    webhook_secret: Option<Secret>,
+    #[command(flatten)]
+    webhook_tls: WebhookTlsArgs,
     /// How long a user must have no connection before the webhook reports it [default: 10s]
     #[arg(long, value_name = "TIME", env = "WINGBEAT_OFFLINE_AFTER")]
     offline_after: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Valid options, of which nothing has started yet. This type is for `wingbeat serve`, and may change in any release.
+pub struct CheckedOptions {
+    /// The rules in force, as lines for people. They show no secret.
+    pub rules: Vec<String>,
+    keys: Option<VerifierParts>,
+    /// The rules still lack their verifier.
+    gate: AccessRules,
+    socket: MountOptions,
+    api: ApiOptions,
+    histories: Vec<KeptTopics>,
+    webhook: Option<(Webhook, Duration)>,
+}
+
+impl CheckedOptions {
+    /// As [`Options::mount`].
+    ///
+    /// # Errors
+    /// The thread that fetches the keys of a provider cannot start.
+    pub fn mount(self, endpoint: Endpoint) -> Result<Endpoint, Box<dyn Error>> {
+        let verifier = self.keys.map(VerifierParts::start).transpose()?;
+        let mut endpoint = endpoint
+            .with_state(AccessRules { verifier: verifier.clone(), ..self.gate })
+            .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
+            .socket_with::<Client>("/socket", self.socket)
+            .with_presence("*", PresenceOptions::new().with_linger(LINGER))
+            .with_api(self.api);
+        for KeptTopics { rule, history, .. } in self.histories {
+            endpoint = endpoint.with_history(rule.pattern(), history.without_events(&[CLIENT_EVENT]));
+        }
+        if let Some((webhook, offline_after)) = self.webhook {
+            endpoint = endpoint.with_online(offline_after, webhook);
+        }
+        Ok(endpoint.with_state(()))
+    }
 }
 
 impl Options {
@@ -76,7 +121,8 @@ impl Options {
     #[must_use]
     pub fn are_given(&self) -> bool {
         let command = Self::augment_args(clap::Command::new(""));
-        *self != Self::default() || command.get_arguments().filter_map(clap::Arg::get_env).any(is_empty)
+        let is_lost = |name: &OsStr| is_empty(name) || is_empty(format!("{}_FILE", name.display()).as_ref());
+        *self != Self::default() || command.get_arguments().filter_map(clap::Arg::get_env).any(is_lost)
     }
 
     /// Whether the last listener serves the HTTP API.
@@ -113,49 +159,52 @@ impl Options {
     /// # Errors
     /// An option is missing or invalid. The error names it, and shows the right form.
     pub fn mount(&self, endpoint: Endpoint, api_keys: &[&str]) -> Result<Endpoint, Box<dyn Error>> {
+        self.check(api_keys)?.mount(endpoint)
+    }
+
+    /// The first half of [`mount`](Self::mount), which contacts nobody.
+    #[doc(hidden)]
+    pub fn check(&self, api_keys: &[&str]) -> Result<CheckedOptions, Box<dyn Error>> {
         if self.api_listen.is_some() && api_keys.iter().all(|key| key.trim().is_empty()) {
             return Err(named("api-listen")("expected a key in WINGBEAT_API_KEY beside it, found none".into()).into());
         }
-        let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| *text != "off");
-        let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
-        let gate = self.gate(revoke_for)?;
+        let mut rules = Vec::new();
+        let gate = self.gate(&mut rules)?;
+        let keys = self.has_users().then(|| self.keys.check(&mut rules)).transpose()?;
         let api = api_keys.iter().fold(ApiOptions::new().with_online_list(), ApiOptions::with_key);
         let api = gate.revoke_for.into_iter().fold(api, ApiOptions::with_revocations);
-        let (origins, webhook) = (self.origins()?, self.webhook()?);
+        let socket = self.connection.apply(Client::mount_options(self.origins(&mut rules)?), &mut rules)?;
+        let webhook = self.webhook(&mut rules)?;
         let histories = self.histories().map_err(named("history"))?;
+        rules.extend(histories.iter().map(|kept| format!("history: {} keeps {}", kept.rule.pattern(), kept.limits)));
         self.warn_of_empty_variables();
-
-        let verifier = gate.verifier.clone();
-        let mut endpoint = endpoint
-            .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
-            .with_state(gate)
-            .socket_with::<Client>("/socket", Client::mount_options(origins))
-            .with_presence("*", PresenceOptions::new().with_linger(LINGER))
-            .with_api(api);
-        for (rule, history) in histories {
-            endpoint = endpoint.with_history(rule.pattern(), history.without_events(&[CLIENT_EVENT]));
-        }
-        if let Some((webhook, offline_after)) = webhook {
-            endpoint = endpoint.with_online(offline_after, webhook);
-        }
-        Ok(endpoint.with_state(()))
+        Ok(CheckedOptions { rules, keys, gate, socket, api, histories, webhook })
     }
 
-    fn gate(&self, revoke_for: Option<Duration>) -> Result<AccessRules, String> {
+    fn has_users(&self) -> bool {
+        self.public.is_empty()
+            || !self.allow.is_empty()
+            || self.webhook.is_some()
+            || self.keys != VerifierOptions::default()
+    }
+
+    fn gate(&self, rules: &mut Vec<String>) -> Result<AccessRules, String> {
+        let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| text.trim() != "off");
+        let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
+        let revoke_for = revoke_for.filter(|_| self.has_users());
         let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
         let public = each(&self.public, values::shared).map_err(named("public"))?;
-        let has_users = public.is_empty()
-            || !allowed.is_empty()
-            || self.webhook.is_some()
-            || self.keys != VerifierOptions::default();
-        let verifier = has_users.then(|| self.keys.verifier()).transpose()?;
         let names = ClaimNames::new(self.keys.user_claim()?, &allowed);
-        Ok(AccessRules { verifier, names, revoke_for: revoke_for.filter(|_| has_users), public, allowed })
+        let max_push_bytes = self.connection.max_push_bytes()?;
+        rules.push(format!("open to everybody: {}", listed(&self.public, "no topic")?));
+        rules.push(format!("open to each token: {}", listed(&self.allow, "no topic")?));
+        rules.push(format!("revocations: {}", revoke_for.map_or_else(|| "off".into(), format_duration)));
+        Ok(AccessRules { verifier: None, names, revoke_for, public, allowed, max_push_bytes })
     }
 
-    fn histories(&self) -> Result<Vec<(TopicRule, History)>, String> {
+    fn histories(&self) -> Result<Vec<KeptTopics>, String> {
         let histories = each(&self.history, values::history)?;
-        let patterns = Vec::from_iter(histories.iter().map(|(rule, _)| rule.pattern()));
+        let patterns = Vec::from_iter(histories.iter().map(|kept| kept.rule.pattern()));
         for (index, pattern) in patterns.iter().enumerate() {
             let hides = |earlier: &&&str| TopicPattern::parse(earlier).is_ok_and(|earlier| earlier.matches(pattern));
             if let Some(earlier) = patterns[..index].iter().find(hides) {
@@ -181,7 +230,7 @@ impl Options {
 
     /// Parses `--origin`. By default, pages of all origins may connect. That is safe because no cookie logs a client
     /// in.
-    fn origins(&self) -> Result<CheckOrigin, String> {
+    fn origins(&self, rules: &mut Vec<String>) -> Result<CheckOrigin, String> {
         let parse = |text: &str| {
             let origin = text.parse().ok().filter(|_| !text.contains(','));
             origin.ok_or_else(|| {
@@ -189,17 +238,24 @@ impl Options {
             })
         };
         let origins = each(&self.origin, parse).map_err(named("origin"))?;
+        rules.push(format!("origins: {}", listed(&self.origin, "all")?));
         Ok(if origins.is_empty() { CheckOrigin::Any } else { CheckOrigin::List(origins) })
     }
 
-    fn webhook(&self) -> Result<Option<(Webhook, Duration)>, String> {
+    fn webhook(&self, rules: &mut Vec<String>) -> Result<Option<(Webhook, Duration)>, String> {
         let offline_after =
             values::duration(self.offline_after.as_deref().unwrap_or("10s")).map_err(named("offline-after"))?;
+        let policy = self.webhook_tls.policy(self.webhook.as_deref())?.unwrap_or_default();
         let Some(url) = &self.webhook else { return Ok(None) };
         let secrets = self.webhook_secret.as_deref().map_or(Ok(vec![""]), values::secrets);
         let keys = secrets.and_then(|secrets| secrets.into_iter().map(webhook::WebhookKey::parse).collect());
         let webhook = Webhook::new(url, keys.map_err(named("webhook-secret"))?).map_err(named("webhook"))?;
-        Ok(Some((webhook, offline_after)))
+        rules.push(format!(
+            "webhook: {}, {policy}, offline after {}",
+            values::host(url),
+            format_duration(offline_after)
+        ));
+        Ok(Some((webhook.with_tls(self.webhook_tls.options()?), offline_after)))
     }
 }
 
@@ -210,19 +266,19 @@ impl fmt::Debug for Options {
     }
 }
 
-/// Parses the values of an option that may be repeated. In an environment variable, white space separates the values.
+/// Parses the values of an option that takes a list, and may be repeated.
 fn each<T>(given: &[String], parse: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
-    // An empty value is parsed, too, so that `--origin "$UNSET"` is an error, and does not allow all origins.
-    let empty = given.iter().map(|text| text.trim()).filter(|text| text.is_empty());
-    given.iter().flat_map(|text| text.split_whitespace()).chain(empty).map(parse).collect()
+    let lists = given.iter().map(|text| setting::list(text)).collect::<Result<Vec<_>, _>>()?;
+    lists.into_iter().flatten().map(parse).collect()
+}
+
+/// The values of such an option with spaces between them, or `none`.
+fn listed(given: &[String], none: &str) -> Result<String, String> {
+    Ok(if given.is_empty() { none.into() } else { each(given, |value| Ok(value.to_owned()))?.join(" ") })
 }
 
 fn is_empty(variable: &OsStr) -> bool {
     std::env::var_os(variable).is_some_and(|value| value.is_empty())
-}
-
-fn switch(text: &str) -> Result<bool, &'static str> {
-    text.parse().map_err(|_| "expected WINGBEAT_STANDALONE=true or WINGBEAT_STANDALONE=false")
 }
 
 /// Returns a function that puts the names of a flag and of its environment variable before an error.

@@ -1,16 +1,26 @@
 //! Parses the values of options. Each error shows the right form.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
+use axum::http::Uri;
 use wingbeat::History;
+use wingbeat_base::setting::{self, format_duration, format_size, secret, unexpected};
 
 use crate::gate::is_reserved;
 use crate::rules::{Rights, TopicRule};
 
 const MAX_TIME: Duration = Duration::from_secs(365 * 86_400);
-const MILLISECONDS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-const BYTES: [(&str, u64); 4] = [("", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30)];
+const MIN_TIME: Duration = Duration::from_millis(1);
+
+/// One value of `--history`.
+pub(crate) struct KeptTopics {
+    pub(crate) rule: TopicRule,
+    pub(crate) history: History,
+    /// The limits in words.
+    pub(crate) limits: String,
+}
 
 /// Reads `PATTERN[=RIGHTS]`.
 pub(crate) fn allowed(text: &str) -> Result<TopicRule, String> {
@@ -30,25 +40,30 @@ pub(crate) fn shared(text: &str) -> Result<TopicRule, String> {
 }
 
 /// Reads `PATTERN[=MESSAGES/AGE[/BYTES]]`.
-pub(crate) fn history(text: &str) -> Result<(TopicRule, History), String> {
-    let Some((pattern, given)) = text.split_once('=') else { return Ok((shared(text)?, History::new())) };
+pub(crate) fn history(text: &str) -> Result<KeptTopics, String> {
+    let (pattern, given) = text.split_once('=').unwrap_or((text, "100/5m"));
     let form = "PATTERN[=MESSAGES/AGE[/BYTES]], such as doc:*=500/10m or doc:*=500/10m/128MiB";
-    Ok((shared(pattern)?, limits(given).ok_or_else(|| format!("expected {form}, found {text:?}"))?))
+    with_limits(shared(pattern)?, given).ok_or_else(|| unexpected(form, text))
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let time = amount(text, &MILLISECONDS).map(Duration::from_millis).filter(|time| *time <= MAX_TIME);
-    time.ok_or_else(|| format!("expected a time such as 10s, 5m, 2h or 1d, from 1ms to 365d, found {text:?}"))
+    let time = setting::duration(text).filter(|time| (MIN_TIME..=MAX_TIME).contains(time));
+    time.ok_or_else(|| unexpected("a time such as 10s, 5m, 2h or 1d, from 1ms to 365d", text))
 }
 
 pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
-    text.parse().map_err(|_| format!("expected an address and a port such as 127.0.0.1:4001, found {text:?}"))
+    text.trim().parse().map_err(|_| unexpected("an address and a port such as 127.0.0.1:4001", text))
+}
+
+/// The host of `url`. Its other parts may hold a password.
+pub(crate) fn host(url: &str) -> String {
+    url.trim().parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)).unwrap_or_default()
 }
 
 /// Splits `OLD,NEW` into its secrets. One of the two may be empty, as from a deployment template. The error does not
 /// show a secret.
 pub(crate) fn secrets(text: &str) -> Result<Vec<&str>, String> {
-    match Vec::from_iter(text.split(',').filter(|secret| !secret.is_empty())) {
+    match secret::list(text)? {
         secrets if secrets.is_empty() => Err("expected SECRET or OLD,NEW, found nothing".into()),
         // White space around a secret is an error, because the server cannot know whether the backend signs with it or
         // without it.
@@ -71,19 +86,18 @@ fn rule(pattern: &str, rights: Rights) -> Result<TopicRule, String> {
     Err(format!("expected {expected}, found {pattern:?}"))
 }
 
-fn limits(text: &str) -> Option<History> {
+fn with_limits(rule: TopicRule, text: &str) -> Option<KeptTopics> {
     let mut parts = text.splitn(3, '/');
-    let messages = amount(parts.next()?, &[("", 1)])?.try_into().ok()?;
-    let history = History::new().with_max_messages(messages).with_max_age(duration(parts.next()?).ok()?);
-    let Some(bytes) = parts.next() else { return Some(history) };
-    Some(history.with_max_bytes(amount(bytes, &BYTES)?.try_into().ok()?))
-}
-
-/// Reads a whole number above 0 with one of `units` behind it.
-fn amount(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let read =
-        |(unit, factor): &(&str, u64)| u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?).checked_mul(*factor);
-    units.iter().find_map(read).filter(|amount| *amount > 0)
+    let messages = parts.next()?.parse::<NonZeroU32>().ok()?.get().try_into().ok()?;
+    let age = duration(parts.next()?).ok()?;
+    let mut history = History::new().with_max_messages(messages).with_max_age(age);
+    let mut limits = format!("{messages} messages for {}", format_duration(age));
+    if let Some(size) = parts.next() {
+        let bytes = setting::size(size).filter(|bytes| *bytes > 0)?;
+        history = history.with_max_bytes(bytes);
+        limits = format!("{limits}, in {}", format_size(bytes));
+    }
+    Some(KeptTopics { rule, history, limits })
 }
 
 #[cfg(test)]
@@ -93,6 +107,11 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn a_history_without_limits_has_those_of_the_library() {
+        assert_eq!(history("doc:*").unwrap().history, History::new());
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(7), ..ProptestConfig::default() })]
 
@@ -100,8 +119,8 @@ mod tests {
         fn a_history_has_the_limits_of_its_text(messages in 1..9_999usize, minutes in 1..9_999u64, mib in 1..999usize) {
             let expected = History::new().with_max_messages(messages).with_max_age(Duration::from_secs(60 * minutes));
             let text = format!("doc:*={messages}/{minutes}m");
-            prop_assert_eq!(history(&text).unwrap().1, expected);
-            prop_assert_eq!(history(&format!("{text}/{mib}MiB")).unwrap().1, expected.with_max_bytes(mib << 20));
+            prop_assert_eq!(history(&text).unwrap().history, expected);
+            prop_assert_eq!(history(&format!("{text}/{mib}MiB")).unwrap().history, expected.with_max_bytes(mib << 20));
         }
 
         #[test]

@@ -1,0 +1,99 @@
+//! Finds syntax of an env file inside a value. Shells, systemd, Compose and Docker each pass on other parts of a line.
+
+use std::format;
+use std::string::String;
+
+const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
+
+/// The brackets of placeholders: those of shells, of Kubernetes, and of templates.
+const BRACKETS: [(&str, &str); 4] = [("${{", "}}"), ("${", "}"), ("$(", ")"), ("{{", "}}")];
+
+/// Syntax of an env file that has arrived as a part of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Leak {
+    /// `value # comment`
+    #[error("a comment is a part of the value: put it on a line of its own")]
+    Comment,
+    /// `${NAME}`
+    #[error("a placeholder such as ${{NAME}} was not replaced: write the value itself")]
+    Placeholder,
+    /// `"value"`
+    #[error("quotes are a part of the value: write it without quotes")]
+    Quotes,
+    /// A carriage return, or a newline at the end.
+    #[error("a line end is a part of the value: remove it, and save env files with Unix line ends")]
+    LineEnd,
+}
+
+impl Leak {
+    /// The first kind of such syntax that `text` has.
+    #[must_use]
+    pub fn find(text: &str) -> Option<Self> {
+        let bare = unquoted(text);
+        // systemd turns `"value" # comment` into `value# comment`.
+        if !split_comment(text).1.is_empty() || text.contains("# ") {
+            Some(Self::Comment)
+        } else if without_placeholders(bare) != bare {
+            Some(Self::Placeholder)
+        } else if bare != text.trim() {
+            Some(Self::Quotes)
+        } else {
+            (text.contains('\r') || text.ends_with('\n')).then_some(Self::LineEnd)
+        }
+    }
+
+    /// The end of an error about `text`: a semicolon and the cause, or nothing.
+    #[must_use]
+    pub fn hint(text: &str) -> String {
+        Self::find(text).map(|leak| format!("; {leak}")).unwrap_or_default()
+    }
+}
+
+/// Splits `text` before the first word that begins with `#`. A number, as in `Shop #1`, begins no comment.
+pub(super) fn split_comment(text: &str) -> (&str, &str) {
+    let begins_comment = |at: &usize| {
+        text[..*at].chars().next_back().is_none_or(char::is_whitespace)
+            && !text[at + 1..].starts_with(|next: char| next.is_ascii_digit())
+    };
+    text.split_at(text.match_indices('#').map(|(at, _)| at).find(begins_comment).unwrap_or(text.len()))
+}
+
+/// Removes white space and a pair of quotes around `text`.
+pub(super) fn unquoted(text: &str) -> &str {
+    let text = text.trim();
+    text.strip_prefix(QUOTES).and_then(|rest| rest.strip_suffix(QUOTES)).unwrap_or(text)
+}
+
+/// Removes the placeholders. Each must begin with a name, because a random key can have `$` and brackets, too.
+pub(super) fn without_placeholders(text: &str) -> String {
+    let (first, path) = text.split_at(text.find('/').unwrap_or(text.len()));
+    let name = first.strip_prefix('$').or_else(|| first.strip_prefix('%')?.strip_suffix('%'));
+    // `$SYS/load` can be a topic.
+    if name.is_some_and(|name| is_variable(name) && (path.is_empty() || name.contains('_') || name == "HOME")) {
+        return path.into();
+    }
+    BRACKETS.iter().fold(text.into(), |text: String, (open, close)| {
+        let mut pieces = text.split(open);
+        let mut kept = String::from(pieces.next().unwrap_or_default());
+        for piece in pieces {
+            match piece.split_once(close).filter(|(inside, _)| begins_with_name(inside)) {
+                Some((_, after)) => kept.push_str(after),
+                None => kept.extend([*open, piece]),
+            }
+        }
+        kept
+    })
+}
+
+fn is_variable(name: &str) -> bool {
+    let is_all = |is_letter: fn(&u8) -> bool| name.bytes().all(|byte| is_letter(&byte) || byte == b'_');
+    name.len() > 2
+        && (is_all(u8::is_ascii_uppercase)
+            || name.contains('_')
+                && (is_all(u8::is_ascii_lowercase) || is_all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9'))))
+}
+
+fn begins_with_name(inside: &str) -> bool {
+    let name = inside.trim_start_matches([' ', '<']).split([' ', ':', '?']).next().unwrap_or_default();
+    name.len() > 1 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-./".contains(&byte))
+}

@@ -1,0 +1,29 @@
+//! The rules in force, which `serve` prints at its start and with `--check`. No line shows a secret.
+
+use wingbeat::prelude::*;
+use wingbeat_base::escaped::Escaped;
+
+/// Describes the limits of `config`.
+pub(crate) fn limits(config: &Config) -> [String; 2] {
+    let transport = &config.transport;
+    let per_address = transport.max_connections_per_address.unwrap_or(transport.max_connections);
+    let address = if transport.exempts_private_addresses { "public address" } else { "address" };
+    let limits = &config.rate_limits;
+    let rates = [
+        ("connects", limits.connects),
+        ("joins", limits.joins),
+        ("messages", limits.messages),
+        ("refusals", limits.refusals),
+        ("API", limits.api_calls),
+    ];
+    let rates = rates.map(|(name, rate)| rate.map_or_else(|| format!("{name} off"), |rate| format!("{name} {rate}")));
+    [
+        format!("connections: {}, and {per_address} from one {address}", transport.max_connections),
+        format!("rates{}: {}", if limits.dry_run { ", only logged" } else { "" }, rates.join(", ")),
+    ]
+}
+
+/// The lines to print. They are indented, so that no program mistakes one for a line such as `listening on`.
+pub(crate) fn lines(rules: &[String]) -> impl Iterator<Item = String> {
+    std::iter::once("rules in force:".into()).chain(rules.iter().map(|rule| format!("  {}", Escaped(rule))))
+}
