@@ -11,16 +11,20 @@ services:
     ports:
       - "127.0.0.1:4000:4000" # clients
       - "127.0.0.1:4001:4001" # the HTTP API, for your backend
+    # Put further settings into .env. They replace those of the first file, but not those below. This needs Compose 2.24.
+    env_file:
+      - path: deploy/compose.env
+      - path: .env
+        required: false
     environment:
+      # The ports above stay right if .env has a PORT for your backend.
+      WINGBEAT_LISTEN: 0.0.0.0:4000
       WINGBEAT_JWT_SECRET: ${WINGBEAT_JWT_SECRET:?expected at least 32 random bytes; see the top of compose.yaml}
       WINGBEAT_API_KEY: ${WINGBEAT_API_KEY:?expected at least 16 random characters; see the top of compose.yaml}
       WINGBEAT_API_LISTEN: 0.0.0.0:4001
       WINGBEAT_POSTGRES: postgres://wingbeat@postgres/wingbeat
       PGPASSWORD: &password ${POSTGRES_PASSWORD:?expected a random password; see the top of compose.yaml}
-      # Each user has an inbox that keeps missed messages. Separate further patterns with spaces.
-      WINGBEAT_ALLOW: "inbox:{sub}"
-      WINGBEAT_HISTORY: "inbox:*"
-      # These are optional, and come from .env or from your shell.
+      # These can also come from your shell.
       WINGBEAT_PUBLIC:
       WINGBEAT_ORIGIN:
       WINGBEAT_WEBHOOK:
