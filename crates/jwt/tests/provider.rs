@@ -36,6 +36,36 @@ async fn a_rotated_key_is_fetched_and_the_old_one_stops_working() {
 }
 
 #[tokio::test]
+async fn own_keys_beside_a_provider_neither_wait_for_it_nor_turn_a_public_key_into_a_secret() {
+    const SECRET: &str = "the secret of the backend, 32 bytes";
+    let (provider, verifier, of_provider) = started().await;
+    let of_backend = Signer::new("backend", ES256);
+    let verifier = verifier
+        .with_keys_of(&Verifier::from_pem(&of_backend.pem).unwrap())
+        .with_keys_of(&Verifier::from_secret(SECRET).unwrap());
+    provider.answer(Answer::Silence);
+    for (token, expected) in [
+        (of_provider.token(), ""),
+        (of_backend.token(), ""),
+        (Signer::secret("any", SECRET).token(), ""),
+        (of_backend.sign(json!({ "kid": null }), &claims(json!({}))), ""),
+        (of_backend.sign(json!({}), &claims(json!({ "exp": 1 }))), "expired"),
+        (of_backend.sign(json!({}), &claims(json!({ "iss": null }))), "wrong issuer"),
+        (Signer::secret("any", SECRET).sign(json!({}), &claims(json!({ "aud": null }))), "wrong audience"),
+        (Signer::secret("old", &of_provider.pem).token(), "signature is wrong"),
+        (Signer::secret("backend", &of_backend.pem).token(), "signature is wrong"),
+    ] {
+        let verified = verify(&verifier, &token).now_or_never().expect("the verifier does not wait");
+        let error = verified.err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{expected}: {error}");
+    }
+    assert_eq!(provider.fetches(), 1);
+    let new = Signer::new("new", ES256);
+    provider.answer(Answer::keys(&[&new]));
+    verify(&verifier, &new.token()).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_rotation_works_without_a_kid() {
     let (provider, verifier, _) = started().await;
     let new = Signer::new("new", ES256);

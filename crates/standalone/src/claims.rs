@@ -158,3 +158,52 @@ fn check_size(text: &str, max_bytes: usize) -> Result<(), String> {
 fn unexpected(expected: &str, json: &str) -> String {
     format!("expected {expected}, found {}", wingbeat::phoenix::shorten(json))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, json};
+
+    use super::*;
+
+    /// Returns the id of the user, or the error.
+    fn read(user_claim: &str, json: &str, expires_at: SystemTime) -> String {
+        let claims = UserClaims::read(json, &ClaimNames::new(user_claim, &[]), expires_at);
+        claims.map_or_else(|why| why, |claims| format!("user {}", claims.sub))
+    }
+
+    #[test]
+    fn only_the_chosen_claim_names_the_user() {
+        for (user_claim, json, expected) in [
+            ("sub", r#"{"sub":"7","user_id":8}"#, "user 7"),
+            ("sub", r#"{"sub":"7","sub":"8"}"#, "only once"),
+            ("user_id", r#"{"sub":7.5,"user_id":8}"#, "user 8"),
+            ("user_id", r#"{"sub":"7"}"#, "claim user_id is invalid: expected the id"),
+            ("user_id", r#"{"sub":"7","user_id":null}"#, "found null"),
+            ("user_id", r#"{"user_id":["7"]}"#, "expected a string"),
+            ("user.id", r#"{"user":{"id":"9"}}"#, "user 9"),
+        ] {
+            assert!(read(user_claim, json, UNIX_EPOCH).contains(expected), "{user_claim} in {json}");
+        }
+    }
+
+    #[test]
+    fn each_claim_has_its_form_and_its_limit() {
+        let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
+        let topics = |count| Map::from_iter((0..count).map(|n| (format!("doc:{n}"), json!(["join"]))));
+        for (claim, good, bad) in [
+            ("sub", json!("x".repeat(255)), json!("x".repeat(256))),
+            ("iat", json!(now + 50), json!(now + 600)),
+            ("info", json!({ "n": "x".repeat(4088) }), json!({ "n": "x".repeat(4089) })),
+            ("info", json!([]), json!([[]])),
+            ("topics", json!([]), json!(["doc:1"])),
+            ("topics", json!(topics(100)), json!(topics(101))),
+            ("topics", json!({ "doc:{": ["join"] }), json!({ "doc:1": ["write"] })),
+        ] {
+            let with = |value| read("sub", &json!({ "sub": "7", claim: value }).to_string(), UNIX_EPOCH);
+            assert!(with(good).starts_with("user "), "{claim}");
+            assert!(with(bad).contains(&format!("claim {claim} is invalid: expected")), "{claim}");
+        }
+        assert_eq!(read("sub", r#"{"sub":7}"#, UNIX_EPOCH + LATEST_EXPIRY), "user 7");
+        assert!(read("sub", r#"{"sub":7}"#, UNIX_EPOCH + 2 * LATEST_EXPIRY).contains("milliseconds"));
+    }
+}

@@ -56,7 +56,8 @@ impl AccessRules {
         rights.fold(Rights::default(), BitOr::bitor)
     }
 
-    /// Builds the refusal that tells a client why it may not join `topic`.
+    /// Builds the refusal that tells a client why it may not join `topic`. `tokens` includes those that are revoked
+    /// for the topic.
     pub(crate) fn refuse_join(&self, topic: &str, tokens: Tokens<'_>) -> Refusal {
         let rules = || self.rules(tokens).filter(|(rule, _)| rule.has_rights());
         let obstacle = rules().find_map(|(rule, placeholders)| rule.obstacle(topic, placeholders));
@@ -93,7 +94,7 @@ async fn check_revocation(claims: &UserClaims, revoke_for: Duration, endpoint: &
         WARNING.call_once(|| tracing::warn!(sub, ?revoke_for, "{text}"));
     }
     endpoint.check_revocation(sub, claims.issued_at).await.inspect_err(|refusal| {
-        if refusal.retry_after().is_some() {
+        if refusal.status().is_server_error() {
             let text = "logins wait for the revocations: if the broker cannot keep a shared log, use --revoke-for off";
             ADVICE.call_once(|| tracing::info!("{text}"));
         }
@@ -107,4 +108,84 @@ pub(crate) fn is_reserved(topic: &str) -> bool {
 fn logged(refusal: Refusal) -> Refusal {
     tracing::info!(why = refusal.to_string(), "refused a JWT");
     refusal
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    fn allowing(pattern: &str) -> AccessRules {
+        let allowed = vec![TopicRule::of_server(pattern, Rights::JOIN).unwrap()];
+        let names = ClaimNames::new("sub", &allowed);
+        AccessRules { verifier: None, names, revoke_for: None, public: Vec::new(), allowed }
+    }
+
+    fn token(rules: &AccessRules, mut claims: Value) -> UserClaims {
+        claims["sub"] = json!("7");
+        UserClaims::read(&claims.to_string(), &rules.names, SystemTime::now()).unwrap()
+    }
+
+    #[test]
+    fn a_claim_in_a_pattern_opens_only_its_own_topics() {
+        let many = Vec::from_iter(0..1_000);
+        let url = "https://example.com/org";
+        for (pattern, claims, open, closed) in [
+            ("org:{org}:*", json!({ "org": "a" }), "org:a: org:a:x:y", "org:a org:ab:x org:b:x org:{org}:x"),
+            ("org:{org}", json!({ "org": 12 }), "org:12", "org:1 org:123 org:12:x org:7"),
+            ("org:{org}", json!({ "org": "*" }), "org:*", "org:a"),
+            ("org:{org}", json!({ "org": "{sub}" }), "org:{sub}", "org:7"),
+            ("org:{org}:*", json!({ "org": "a:b" }), "", "org:a:b:x org:a:x org:b:x"),
+            ("org:{org}", json!({}), "", "org: org:null org:{org}"),
+            ("org:{org}", json!({ "org": ["a", "", 2, ["c"]] }), "org:a org:2", "org: org:c org:a:2"),
+            ("org:{org}", json!({ "org": [true, null, 1.5, -1, {}] }), "", "org:true org:null org:1.5 org:-1 org:{}"),
+            ("org:{o.id}", json!({ "o": { "id": "a" }, "id": "b" }), "org:a", "org:b"),
+            ("org:{o.id}", json!({ "o": { "id": "a" }, "o.id": "b" }), "org:b", "org:a"),
+            ("org:{o.id}", json!({ "o": r#"{"id":"a"}"# }), "", "org:a"),
+            ("org:{o.id}", json!({ "o": "a" }), "", "org:a"),
+            ("org:{https://example.com/org}", json!({ url: "a" }), "org:a", "org:b"),
+            ("org:{https://example.com/org.id}", json!({ url: { "id": "a" } }), "org:a", "org:b"),
+            ("g:{cognito:groups}:{sub}", json!({ "cognito:groups": ["a", "b"] }), "g:a:7 g:b:7", "g:a:8 g:7:a"),
+            ("x:{a}:{b}", json!({ "a": "1", "b": "2" }), "x:1:2", "x:2:1 x:1:1"),
+            ("x:{a}:{b}:{a}:{b}", json!({ "a": many, "b": many }), "x:999:0:5:999", "x:999:999:999:1000"),
+            ("x:{org}", json!({ "org": "a", "topics": { "y:{org}": ["join"] } }), "y:{org}", "y:a"),
+            ("*", json!({ "topics": { "phoenix": ["join"], "a": ["join"] } }), "a a:b", "7 phoenix phx_a:b realtime:a"),
+        ] {
+            let rules = allowing(pattern);
+            let token = token(&rules, claims);
+            for (topics, expected) in [(open, Rights::JOIN), (closed, Rights::default())] {
+                for topic in topics.split_whitespace() {
+                    assert_eq!(rules.rights(topic, [Some(&token), None]), expected, "{pattern} in {topic}");
+                    assert_eq!(rules.rights(topic, [None, None]), Rights::default());
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_rights_of_two_tokens_add_up_but_their_claims_do_not() {
+        let rules = allowing("org:{org}:{role}");
+        let of_socket = token(&rules, json!({ "org": "a", "role": "guest", "topics": { "doc:1": ["send"] } }));
+        let of_join =
+            token(&rules, json!({ "org": "b", "role": "admin", "topics": { "doc:*": ["presence", "join"] } }));
+        let rights = |topic| rules.rights(topic, [Some(&of_socket), Some(&of_join)]);
+        assert_eq!(["org:a:guest", "org:b:admin", "org:a:admin"].map(|topic| rights(topic).join), [true, true, false]);
+        assert_eq!(rights("doc:1"), Rights { join: true, presence: true, send: true });
+        assert_eq!(rights("doc:2"), Rights { join: true, presence: true, send: false });
+    }
+
+    #[test]
+    fn a_refusal_names_its_cause() {
+        for (pattern, topic, expected) in [
+            ("org:{org}", "org:a", "claim org is missing"),
+            ("org:{org}", "doc:1", "none of the client's patterns"),
+            ("*", "lobby", "only topics with a colon"),
+            ("*", "realtime:a", "reserves"),
+        ] {
+            let rules = allowing(pattern);
+            let refusal = rules.refuse_join(topic, [Some(&token(&rules, json!({}))), None]);
+            assert!(refusal.to_string().contains(expected), "{refusal}");
+        }
+    }
 }

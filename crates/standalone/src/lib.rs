@@ -21,8 +21,8 @@ pub use options::Options;
 /// Answers the requests that the endpoint does not serve, with a 404 that names the right paths.
 pub fn router() -> Router {
     let message = "path: expected /socket/websocket, /socket/longpoll, /socket/sse, /wingbeat.js, /ready, /live, \
-                   or /api/ and one of broadcast, batch, disconnect, revoke, kick, presence and online. The API needs \
-                   WINGBEAT_API_KEY, and with --api-listen it is served only at that address";
+                   or /api/ and one of broadcast, batch, disconnect, revoke, kick, presence, online and topic. The API \
+                   needs WINGBEAT_API_KEY, and with --api-listen it is served only at that address";
     let body = json!({ "error": "not_found", "field": "path", "message": message });
     Router::new().fallback((StatusCode::NOT_FOUND, Json(body)))
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::Level;
-use wingbeat::channels::hooks::admit_relay;
+use wingbeat::channels::hooks::{admit_relay, is_revoked_in};
 use wingbeat::phoenix::hooks::check_readable;
 use wingbeat::phoenix::{events, shorten};
 use wingbeat::prelude::*;
@@ -29,6 +29,8 @@ const HIDDEN_WITHOUT_PRESENCE: &[&str] = &[events::DISCONNECT, PRESENCE_STATE, P
 pub(crate) struct Member {
     /// The claims of the token in the join, if it had one.
     claims: Option<Box<UserClaims>>,
+    /// The rights under the current tokens. A later revocation need not update them, because it removes the member.
+    rights: Rights,
     /// The meta with which the user is listed; `None` without the right `presence`.
     meta: Option<Box<RawValue>>,
 }
@@ -52,18 +54,20 @@ impl Channel for Member {
     type In = RawEvent;
 
     const LOG_JOIN: Option<Level> = Some(Level::DEBUG);
+    const ASKS_TO_RENEW: bool = true;
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        let mut member = Self { claims: None, meta: None };
+        let mut member = Self { claims: None, rights: Rights::default(), meta: None };
         if let Some(token) = token_in(&payload)? {
             match Box::pin(member.accept(&token, cx)).await {
                 // Clients send the same token with each rejoin. If that token has expired, the join still succeeds if
                 // the client has the right to join without it.
-                Err(refusal) if is_expiry(&refusal) && member.rights(cx).join => {}
-                accepted => accepted?,
+                Err(refusal) if is_expiry(&refusal) && member.due_rights(cx).join => cx.ask_for_credentials(),
+                accepted => accepted.map_err(|refusal| name_the_right(refusal, topic))?,
             }
         }
-        if !member.rights(cx).join {
+        member.rights = member.due_rights(cx);
+        if !member.rights.join {
             return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
         }
         member.meta = member.due_meta(cx);
@@ -80,7 +84,7 @@ impl Channel for Member {
                 "reauth is reserved for a channel with a token of its own; join again with the token",
             );
         }
-        if !self.rights(cx).send {
+        if !self.rights.send {
             let topic = cx.topic().as_str();
             let reason = format!("missing the right send in {topic}");
             return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
@@ -116,14 +120,17 @@ impl Member {
         Ok(())
     }
 
-    fn rights(&self, cx: &Context<Self>) -> Rights {
-        cx.state().rights(cx.topic(), [cx.socket().claims.lock().as_ref(), self.claims.as_deref()])
+    /// Returns the rights of the tokens that are not revoked for this topic. Each token is judged by its own `iat`.
+    fn due_rights(&self, cx: &Context<Self>) -> Rights {
+        let counts = |claims: &&UserClaims| !is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at);
+        let of_socket = cx.socket().claims.lock();
+        cx.state().rights(cx.topic(), [of_socket.as_ref(), self.claims.as_deref()].map(|claims| claims.filter(counts)))
     }
 
     /// Returns the meta of the user's presence under the current tokens, or `None` without the right `presence`. The
     /// `info` of the join's token takes precedence over that of the socket's token.
     fn due_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
-        self.rights(cx).presence.then(|| {
+        self.rights.presence.then(|| {
             let of_socket = cx.socket().claims.lock();
             let info = self.claims.as_deref().into_iter().chain(&*of_socket).find_map(|claims| claims.info.clone());
             info.unwrap_or_else(|| RawValue::from_string("{}".into()).expect("an empty object"))
@@ -134,8 +141,9 @@ impl Member {
     /// gained or lost the right `presence`. That right needs a new join, because only a join can choose the broadcasts
     /// that a member gets.
     fn follow_claims(&mut self, cx: &mut Context<Self>) -> bool {
+        self.rights = self.due_rights(cx);
         match (&self.meta, self.due_meta(cx)) {
-            (None, None) => self.rights(cx).join,
+            (None, None) => self.rights.join,
             (Some(old), Some(new)) if old.get() == new.get() => true,
             (Some(_), Some(new)) => match cx.update(sub(cx).to_owned(), &new) {
                 Ok(_) => {
@@ -179,6 +187,14 @@ fn token_in(payload: &Payload) -> Result<Option<String>, Refusal> {
     let credentials =
         credentials.map_err(|_| Refusal::reason("expected an object, with a string or nothing as token"))?;
     Ok(credentials.and_then(|credentials| credentials.token).filter(|token| !token.is_empty()))
+}
+
+/// Marks the refusal of a join's token as a missing right, so that clients fetch further tokens less and less often.
+fn name_the_right(refusal: Refusal, topic: &str) -> Refusal {
+    if is_expiry(&refusal) || refusal.retry_after().is_some() {
+        return refusal;
+    }
+    Refusal::with(json!({ "reason": refusal.to_string(), "topic": topic, "right": "join" }))
 }
 
 fn is_expiry(refusal: &Refusal) -> bool {

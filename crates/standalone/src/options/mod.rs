@@ -10,6 +10,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
+use wingbeat::channels::hooks::enforce_topic_revocations;
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
@@ -119,12 +120,13 @@ impl Options {
         let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| *text != "off");
         let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
         let gate = self.gate(revoke_for)?;
-        let api = api_keys.iter().fold(ApiOptions::new().with_online_list(), ApiOptions::with_key);
+        let api = api_keys.iter().fold(ApiOptions::new().with_online_list().with_topic_info(), ApiOptions::with_key);
         let api = gate.revoke_for.into_iter().fold(api, ApiOptions::with_revocations);
         let (origins, webhook) = (self.origins()?, self.webhook()?);
         let histories = self.histories().map_err(named("history"))?;
         self.warn_of_empty_variables();
 
+        enforce_topic_revocations(&endpoint.handle());
         let verifier = gate.verifier.clone();
         let mut endpoint = endpoint
             .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
