@@ -34,6 +34,9 @@ pub mod events {
     /// From the server, on the topic [`PHOENIX`]: the socket expires soon, so the client should send [`REAUTH`]. An
     /// extension of Wingbeat.
     pub const EXPIRING: &str = "phx_expiring";
+    /// From the server, on the topic [`PHOENIX`]: the channel of the payload's `topic` expires soon, so the client should
+    /// send [`REAUTH`] there. An extension of Wingbeat.
+    pub const CHANNEL_EXPIRING: &str = "phx_channel_expiring";
     /// From the server: the client's position in the history of the topic. An extension of Wingbeat, sent only to
     /// clients that ask for it.
     pub const HISTORY: &str = "phx_history";

@@ -34,6 +34,7 @@ impl Client {
             .with_auth_token(true)
             .with_longpoll(LongPollOptions::new())
             .with_sse()
+            .with_refusals_on_request()
             // The frame limit is above the limit of a push, so that a push that is a little too large gets an error
             // reply and does not end the connection.
             .with_max_frame_size(4 * MAX_PUSH_BYTES)

@@ -14,6 +14,23 @@ use wingbeat_transport::{ConnectionHandle, timeout};
 use super::command::ChannelCommand;
 use crate::worker::post;
 
+/// How long before an expiry a client is first asked to renew its credentials. If their lifetime is less than twice
+/// this time, the client is asked after half of the lifetime.
+const LEAD: Duration = Duration::from_secs(150);
+
+/// The shortest time between two notices that ask a client to renew its credentials.
+const MIN_PAUSE: Duration = Duration::from_millis(500);
+
+/// The longest time between two notices for credentials that have already expired.
+const MAX_OVERDUE_PAUSE: Duration = Duration::from_secs(3600);
+
+/// The time until the next notice that asks a client to renew a socket or a channel, or else until the expiry. The client
+/// is asked again each time the remaining time has halved, because the SDKs of identity providers return their cached
+/// token until shortly before it expires.
+pub(crate) fn notice_pause(remaining: Duration) -> Duration {
+    remaining.saturating_sub(LEAD).max(remaining / 2).max(MIN_PAUSE).min(remaining)
+}
+
 /// The timers of one channel. Most channels have none.
 #[derive(Default)]
 pub(crate) struct ChannelAlarms {
@@ -41,6 +58,7 @@ pub(crate) enum AlarmKind {
 }
 
 /// The message that reports a fired timer to the handler of the client's connection.
+#[derive(Clone)]
 pub(crate) struct FiredAlarm {
     pub(crate) instance: u32,
     pub(crate) kind: AlarmKind,
@@ -60,6 +78,39 @@ impl Alarm {
                 AlarmKind::Expiry => sleep(after).await,
             }
             post::report(&connection, ChannelCommand::HandleAlarm(fired));
+        });
+        Self { task: task.abort_handle(), due }
+    }
+
+    /// Sets an expiry, before which the client is asked for new credentials.
+    pub(crate) fn with_notices(connection: ConnectionHandle, instance: u32, after: Duration) -> Self {
+        let start = Instant::now();
+        let due = Arc::new(start.checked_add(after));
+        let fired = FiredAlarm { instance, kind: AlarmKind::Expiry, alive: Arc::downgrade(&due) };
+        let task = tokio::spawn(async move {
+            loop {
+                sleep(notice_pause(after.saturating_sub(start.elapsed()))).await;
+                if start.elapsed() >= after {
+                    break;
+                }
+                post::report(&connection, ChannelCommand::AskToRenew(fired.clone()));
+            }
+            post::report(&connection, ChannelCommand::HandleAlarm(fired));
+        });
+        Self { task: task.abort_handle(), due }
+    }
+
+    /// Sets an expiry that never comes, and asks the client for new credentials with pauses that double.
+    pub(crate) fn overdue(connection: ConnectionHandle, instance: u32) -> Self {
+        let due = Arc::new(None);
+        let fired = FiredAlarm { instance, kind: AlarmKind::Expiry, alive: Arc::downgrade(&due) };
+        let task = tokio::spawn(async move {
+            let mut pause = MIN_PAUSE;
+            loop {
+                sleep(pause).await;
+                post::report(&connection, ChannelCommand::AskToRenew(fired.clone()));
+                pause = (pause * 2).min(MAX_OVERDUE_PAUSE);
+            }
         });
         Self { task: task.abort_handle(), due }
     }

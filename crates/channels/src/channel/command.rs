@@ -17,6 +17,8 @@ pub(crate) enum ChannelCommand {
     HandleInfo(u32, Info),
     /// Reports that a timer has fired.
     HandleAlarm(FiredAlarm),
+    /// Asks the client for new credentials for the channel that has set this alarm.
+    AskToRenew(FiredAlarm),
     /// Reports that the socket's expiry timer has fired: the socket has expired, or must ask its client for new
     /// credentials.
     HandleExpiryAlarm,

@@ -229,7 +229,19 @@ impl<C: Channel> Context<C> {
 
     /// As [`expire_at`](Self::expire_at), counted from now.
     pub fn expire_in(&mut self, after: Duration) {
-        let alarm = self.alarm(AlarmKind::Expiry, after);
+        let alarm = if C::ASKS_TO_RENEW {
+            Alarm::with_notices(self.client.connection.clone(), self.instance, after)
+        } else {
+            self.alarm(AlarmKind::Expiry, after)
+        };
+        self.rare.get_or_insert_default().alarms.expiry = Some(alarm);
+    }
+
+    /// Keeps asking the client for new credentials, until the channel gets an expiry. This is a hook for the standalone
+    /// server, whose channels can go on with fewer rights when their token has expired.
+    #[doc(hidden)]
+    pub fn ask_for_credentials(&mut self) {
+        let alarm = Alarm::overdue(self.client.connection.clone(), self.instance);
         self.rare.get_or_insert_default().alarms.expiry = Some(alarm);
     }
 

@@ -23,7 +23,7 @@ mod task;
 mod tracking;
 
 pub(crate) use actor::{Activation, Actor, CallbackEnd};
-pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm};
+pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm, notice_pause};
 pub use ask::Ask;
 pub(crate) use command::{ChannelCommand, RenewalResult};
 pub use context::{Context, PushError};
@@ -123,6 +123,11 @@ pub trait Channel: Sized + Send + 'static {
     /// broadcasts go directly to the connection, without waking the channel. Default: none.
     const INTERCEPT: &'static [&'static str] = &[];
 
+    /// Whether the server asks the client for new credentials before the channel [expires](Context::expire_at).
+    /// Wingbeat's clients then call the function that makes the payload of their join, and send its result to
+    /// [`reauth`](Self::reauth). Default: no.
+    const ASKS_TO_RENEW: bool = false;
+
     /// At which level joins are logged. Default: info. `None`: not at all. Topics that begin with `phoenix` are never
     /// logged.
     const LOG_JOIN: Option<Level> = Some(Level::INFO);
@@ -214,7 +219,7 @@ pub trait Channel: Sized + Send + 'static {
     /// Lets a client that sends the event `reauth` stay longer: check its new credentials in `payload` and call
     /// [`Context::expire_at`]. The client gets the reply `ok`, or `error` with the refusal; the old expiry then still
     /// applies. The event waits behind a running callback like any other, and is too late if the channel expires
-    /// meanwhile: clients should send it well before.
+    /// meanwhile: clients should send it well before. See [`ASKS_TO_RENEW`](Self::ASKS_TO_RENEW).
     ///
     /// This is called only if the channel has an expiry. Otherwise `reauth` is an event like any other.
     fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> impl Future<Output = Result<(), Refusal>> + Send {

@@ -37,7 +37,7 @@ use crate::telemetry::{ConnectWatch, Histogram, ObservedLimit, PeerIp, Verdict, 
 use refused::RefusalHandler;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
-use subprotocols::{SubprotocolChoice, agree, forget_tokens};
+use subprotocols::{SubprotocolChoice, agree, forget_tokens, offers};
 
 /// A socket that is mounted at a path.
 pub(crate) struct SocketMount<S: Socket>(Arc<MountState>, PhantomData<fn(S)>);
@@ -275,6 +275,14 @@ impl MountState {
     fn refuse(&self, refusal: &Refusal, head: &Parts, subprotocol: Option<&str>) -> Answer {
         if self.options.tells_refusals {
             return accept(head, subprotocol, Box::new(RefusalHandler::new(refusal)), self.socket_options.clone());
+        }
+        if self.options.tells_refusals_on_request && refusal.status() == StatusCode::FORBIDDEN {
+            let offered = offers(&head.headers).find(|offered| *offered == refused::SUBPROTOCOL);
+            let mut pairs = head.uri.query().unwrap_or_default().split('&');
+            if offered.is_some() || pairs.any(|pair| pair == refused::QUERY_PAIR) {
+                let handler = Box::new(RefusalHandler::on_request(refusal));
+                return accept(head, offered.or(subprotocol), handler, self.socket_options.clone());
+            }
         }
         Answer::Respond(match &self.options.error_handler {
             Some(handler) if refusal.payload().is_some() => with_retry_after(handler(refusal), refusal),

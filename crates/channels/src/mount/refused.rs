@@ -6,6 +6,16 @@ use wingbeat_websocket::CloseCode;
 
 use crate::refusal::{Refusal, to_millis};
 
+/// The subprotocol with which a client asks for a Close frame in place of the status 403. The server selects it only for
+/// a refusal, so the client knows at once that the connection is of no use.
+pub(super) const SUBPROTOCOL: &str = "wingbeat.refusal";
+
+/// The pair in the query that asks for the same, for a client that can offer no subprotocol.
+pub(super) const QUERY_PAIR: &str = "_wingbeat_refusal=1";
+
+/// "Forbidden" in IANA's registry of close codes.
+const FORBIDDEN: u16 = 3003;
+
 /// Closes the connection as soon as it is open.
 pub(crate) struct RefusalHandler {
     code: CloseCode,
@@ -23,6 +33,12 @@ impl RefusalHandler {
             None => reason,
         };
         Self { code, reason }
+    }
+
+    /// For a client that has asked. The code is not 4403, at which pages show their login: the client first tries a
+    /// fresh token.
+    pub(super) fn on_request(refusal: &Refusal) -> Self {
+        Self { code: CloseCode::new(FORBIDDEN).unwrap_or(CloseCode::POLICY), ..Self::new(refusal) }
     }
 }
 

@@ -126,7 +126,7 @@ pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions)
 
 /// All offered subprotocols, even those that break the `token` syntax of RFC 9110. An auth token from `btoa` can
 /// contain a slash, which that syntax does not allow.
-fn offers(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+pub(super) fn offers(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let lines = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
     lines.flat_map(|line| header_parts(line, b',')).map(str::trim_ascii).filter(|offered| !offered.is_empty())
 }

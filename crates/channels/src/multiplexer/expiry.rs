@@ -15,19 +15,12 @@ use super::expiry_alarms::ExpiryAlarm;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
-use crate::channel::{ChannelCommand, RenewalResult};
+use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, notice_pause};
 use crate::limits::Rate;
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::KeptRequest;
 use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
-
-/// How long before its expiry a client is first asked to renew its credentials. If the socket's lifetime is less than
-/// twice this time, the client is asked after half of the lifetime.
-const LEAD: Duration = Duration::from_secs(150);
-
-/// The shortest time between two notices that ask a client to renew its credentials.
-const MIN_PAUSE: Duration = Duration::from_millis(500);
 
 /// The longest lifetime of a socket. A later expiry is cut to this time, so that the deadline cannot overflow an
 /// `Instant`.
@@ -106,6 +99,19 @@ impl OpenSocket<'_> {
         }
     }
 
+    /// Sends `phx_channel_expiring`. Its topic is `phoenix`, because a client that does not know the event would pass it
+    /// to the listeners of the channel.
+    pub(super) fn ask_to_renew(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) {
+        let Some(due) = alarm.alive.upgrade().filter(|_| !self.client.is_sse()) else { return };
+        let Some(index) = self.slots.find_instance(alarm.instance) else { return };
+        let remaining = due.map_or(Duration::ZERO, |due| due.saturating_duration_since(Instant::now()));
+        let notice = json!({ "topic": self.slots[index].topic.as_str(), "expires_in_ms": to_millis(remaining) });
+        if let Ok(payload) = &Payload::json(&notice) {
+            let topic = &Topic::from(events::PHOENIX);
+            self.send(&Outgoing::Push { join_ref: Ref::NULL, topic, event: events::CHANNEL_EXPIRING, payload }, cx);
+        }
+    }
+
     /// Begins to check the credentials in a `reauth`. Other messages do not wait for the check.
     #[cold]
     pub(super) fn reauth(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
@@ -163,11 +169,9 @@ fn deadline_of(expires_at: Option<SystemTime>) -> Instant {
     now + lifetime.min(MAX_LIFETIME)
 }
 
-/// Sets the alarm for the next request to renew, or for the deadline. The client is asked again each time the remaining
-/// time has halved, because the SDKs of identity providers return their cached token until shortly before it expires.
+/// Sets the alarm for the next request to renew, or for the deadline.
 fn next_alarm(deadline: Instant, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
     let now = Instant::now();
-    let remaining = deadline.saturating_duration_since(now);
-    let pause = remaining.saturating_sub(LEAD).max(remaining / 2).max(MIN_PAUSE).min(remaining);
+    let pause = notice_pause(deadline.saturating_duration_since(now));
     ExpiryAlarm::set(now + pause, cx)
 }

@@ -262,6 +262,7 @@ impl OpenSocket<'_> {
                         }
                     }
                     ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
+                    ChannelCommand::AskToRenew(alarm) => self.ask_to_renew(&alarm, cx),
                     ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
                     ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
                     ChannelCommand::Ask(question) => self.ask(*question, cx),

@@ -150,6 +150,8 @@ pub struct MountOptions {
     pub drainer: Drainer,
     /// Whether the mount serves server-sent events, see [`with_sse`](Self::with_sse). Default: no.
     pub(crate) sse: bool,
+    /// Whether a client can ask to get the status 403 as a Close frame. Default: no.
+    pub(crate) tells_refusals_on_request: bool,
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
     pub(crate) session: Option<SessionHook>,
     /// Values for all connections of this mount, by type.
@@ -184,6 +186,7 @@ impl Default for MountOptions {
             longpoll: None,
             error_handler: None,
             tells_refusals: false,
+            tells_refusals_on_request: false,
             log: Some(Level::INFO),
             transport_log: None,
             drainer: Drainer::default(),
@@ -392,6 +395,14 @@ impl MountOptions {
     #[must_use]
     pub fn with_told_refusals(self, tells_refusals: bool) -> Self {
         Self { tells_refusals, ..self }
+    }
+
+    /// Lets a client ask to get the status 403 as a Close frame. This is a hook for the standalone server, whose reasons
+    /// are public.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_refusals_on_request(self) -> Self {
+        Self { tells_refusals_on_request: true, ..self }
     }
 
     /// Sets whether a payload of the wrong shape gets an `error` that names the field, instead of ending the channel.
