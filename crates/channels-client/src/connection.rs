@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
-use serde_json::Value;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
 use crate::address::SocketUrl;
@@ -32,7 +31,7 @@ impl Connection {
     pub(crate) fn open(
         address: Arc<SocketUrl>,
         options: Arc<ClientSocketOptions>,
-        ConnectCredentials { params, token }: ConnectCredentials,
+        ConnectCredentials { params, token, asks_for_refusal }: ConnectCredentials,
         by_long_poll: bool,
     ) -> ConnectFuture {
         Box::pin(async move {
@@ -40,7 +39,11 @@ impl Connection {
                 let url = address.long_poll(&params, &options.vsn);
                 LongPoll::connect(&url, token, &options).await.map(|poll| Self::LongPoll(Box::new(poll)))
             } else {
-                open_websocket(&address, &params, token, &options).await
+                let mut url = address.websocket(&params, &options.vsn);
+                if WebSocket::HIDES_STATUS && asks_for_refusal && (token.is_some() || params.get("token").is_some()) {
+                    url.push_str("&_wingbeat_refusal=1");
+                }
+                open_websocket(&url, token, &options).await
             };
             connected.map_err(SocketError::Connect)
         })
@@ -141,14 +144,12 @@ fn encode_token(token: &str) -> String {
 }
 
 async fn open_websocket(
-    address: &SocketUrl,
-    params: &Value,
+    url: &str,
     token: Option<String>,
     options: &ClientSocketOptions,
 ) -> Result<Connection, BoxError> {
-    let url = address.websocket(params, &options.vsn);
     let subprotocols = token.map(|token| vec!["phoenix".to_owned(), format!("{BEARER}{}", encode_token(&token))]);
-    let socket = WebSocket::connect(options.network(), &url, subprotocols.unwrap_or_default()).await?;
+    let socket = WebSocket::connect(options.network(), url, subprotocols.unwrap_or_default()).await?;
     Ok(Connection::WebSocket(Box::new(socket)))
 }
 

@@ -15,27 +15,36 @@ use crate::system::BoxFuture;
 pub(crate) struct ConnectCredentials {
     pub(crate) params: Value,
     pub(crate) token: Option<String>,
+    /// Whether a WebSocket that hides the status 403 asks the server for a Close frame instead.
+    pub(crate) asks_for_refusal: bool,
 }
 
-/// A future that gets fresh credentials from the application, and returns them as the payload of a `reauth` message.
-pub(crate) type RenewalFuture = BoxFuture<'static, Result<Payload, SocketError>>;
+/// A future that gets fresh credentials from the application, and returns them as the payload of a `reauth` message,
+/// with the number of the renewal.
+pub(crate) type RenewalFuture = BoxFuture<'static, (u64, Result<Payload, SocketError>)>;
 
 impl ConnectCredentials {
-    pub(crate) async fn ask(options: &ClientSocketOptions) -> Result<Self, SocketError> {
+    pub(crate) async fn ask(options: &ClientSocketOptions, skip_cache: bool) -> Result<Self, SocketError> {
         let limit = options.function_timeout();
-        let params = options.params.resolve_within(limit).await.map_err(SocketError::Params)?;
+        let params = options.params.resolve_within(limit, skip_cache).await.map_err(SocketError::Params)?;
         let token = match &options.auth_token {
-            Some(token) => Some(token.resolve_within(limit).await.map_err(SocketError::Params)?),
+            Some(token) => Some(token.resolve_within(limit, skip_cache).await.map_err(SocketError::Params)?),
             None => None,
         };
-        Ok(Self { params, token })
+        Ok(Self { params, token, asks_for_refusal: false })
     }
 
-    pub(crate) fn renew(address: Arc<SocketUrl>, options: Arc<ClientSocketOptions>) -> RenewalFuture {
-        Box::pin(async move {
-            let Self { params, token } = Self::ask(&options).await?;
+    pub(crate) fn renew(
+        address: Arc<SocketUrl>,
+        options: Arc<ClientSocketOptions>,
+        round: u64,
+        skip_cache: bool,
+    ) -> RenewalFuture {
+        let payload = async move {
+            let Self { params, token, .. } = Self::ask(&options, skip_cache).await?;
             let payload = json!({ "auth_query": address.query(&params, &options.vsn), "auth_token": token });
             Payload::json(&payload).map_err(|error| SocketError::Params(error.into()))
-        })
+        };
+        Box::pin(async move { (round, payload.await) })
     }
 }

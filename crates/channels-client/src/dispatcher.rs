@@ -13,7 +13,6 @@ use tokio::sync::oneshot;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, events};
 use wingbeat_websocket::Received;
 
-use crate::error::SocketError;
 use crate::inbox::Responder;
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
@@ -74,6 +73,8 @@ pub(crate) struct ChannelEntry {
     pub(crate) payload: ParamSource<Payload>,
     /// Dropping this sender cancels the running call to the application's function that makes the join payload.
     pub(crate) payload_call: Option<oneshot::Sender<()>>,
+    /// Each running call of that function for a renewal holds a clone, so that the calls can be counted.
+    pub(crate) renewal_calls: Arc<()>,
     pub(crate) state: StateCell,
 }
 
@@ -236,13 +237,14 @@ impl Dispatcher {
                 self.with(channel, ChannelListeners::handle_close);
                 self.channels.remove(&channel);
             }
-            SessionAction::ReauthFailed(error) => self.listeners.handle_error(&SocketError::Reauth(error)),
+            SessionAction::Report(error) => self.listeners.handle_error(&error),
             SessionAction::Connect { .. }
             | SessionAction::Close(..)
             | SessionAction::HangUp(..)
             | SessionAction::Release
             | SessionAction::Send(_)
-            | SessionAction::RequestCredentials
+            | SessionAction::RequestCredentials { .. }
+            | SessionAction::RequestRenewal { .. }
             | SessionAction::RequestPayload { .. } => {}
         }
     }

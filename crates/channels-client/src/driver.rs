@@ -34,8 +34,8 @@ use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 /// How many closing connections may still send their output in the background after a new connection has replaced them.
 /// Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
-/// How many renewals of the login may wait for the application's params and token at the same time. At the limit, the
-/// client ignores the server's further requests for a renewal.
+/// How many renewals of the socket, or of one channel, may wait for the application at the same time. At the limit,
+/// the client ignores the server's further requests for a renewal.
 const MAX_RENEWING: usize = 4;
 /// How many bytes may be added to the output after it is full. Pushes fail then, but the client still adds joins,
 /// leaves, fresh credentials, heartbeats and errors for the server's questions. Above this limit the client drops the
@@ -65,6 +65,8 @@ pub(crate) struct SocketDriver {
     /// The running calls that get fresh credentials from the application, to renew the current connection. They run
     /// concurrently, because the driver cannot tell a call that hangs from a call that is slow.
     renewing: FuturesUnordered<RenewalFuture>,
+    /// The same for the tokens of channels.
+    renewing_channels: FuturesUnordered<BoxFuture<'static, ResolvedJoinPayload>>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -109,6 +111,8 @@ impl SocketDriver {
             rejoin: options.rejoin.clone(),
             max_buffered_pushes: options.max_buffered_pushes,
             min_grace: MIN_GRACE,
+            can_renew: options.params.is_function()
+                || options.auth_token.as_ref().is_some_and(ParamSource::is_function),
         };
         let by_long_poll = options.transport == Transport::LongPoll;
         let fallback = options.long_poll_fallback.filter(|_| !by_long_poll);
@@ -128,6 +132,7 @@ impl SocketDriver {
             dispatcher,
             join_payloads: FuturesUnordered::new(),
             renewing: FuturesUnordered::new(),
+            renewing_channels: FuturesUnordered::new(),
             released: FuturesUnordered::new(),
             disconnect_waiters: Vec::new(),
             output: Vec::new(),
@@ -171,7 +176,10 @@ impl SocketDriver {
                 Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
-                Some(payload) = self.renewing.next() => self.handle_renewal(payload),
+                Some((round, payload)) = self.renewing.next() => self.handle_renewal(round, payload),
+                Some((channel, join_ref, payload)) = self.renewing_channels.next() => {
+                    self.dispatcher.session.reauth_channel(channel, join_ref, payload, now());
+                }
                 Some(answer) = self.dispatcher.handlers.next(), if !answers_wait => self.handle_answer(answer),
                 Some(()) = OptionFuture::from(answers_wait.then(|| sleep(SPACE_CHECK_INTERVAL))) => {}
                 Some(()) = self.released.next() => {}
@@ -191,7 +199,8 @@ impl SocketDriver {
         let now = now();
         match progress {
             ConnectionProgress::Received => self.handle_input(now),
-            ConnectionProgress::Asked { credentials, by_long_poll } => {
+            ConnectionProgress::Asked { mut credentials, by_long_poll } => {
+                credentials.asks_for_refusal = self.dispatcher.session.login.asks_for_refusal();
                 let connecting =
                     Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
                 self.connection = DriverConnection::Opening(connecting);
@@ -209,6 +218,7 @@ impl SocketDriver {
                 tracing::debug!(%error, "no connection");
                 self.dispatcher.listeners.handle_error(&error);
                 self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
+                self.dispatcher.session.login.note_failure(&error);
                 self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
             }
             ConnectionProgress::Ended => {
@@ -294,12 +304,15 @@ impl SocketDriver {
 
     /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
     /// connection stays open, and the server asks for a renewal again.
-    fn handle_renewal(&mut self, payload: Result<Payload, SocketError>) {
+    fn handle_renewal(&mut self, round: u64, payload: Result<Payload, SocketError>) {
         match payload {
-            Ok(payload) => self.dispatcher.session.reauth(payload),
+            Ok(payload) => self.dispatcher.session.reauth(round, payload),
             Err(error) => {
                 tracing::warn!(%error, "cannot renew the socket before it expires");
                 self.dispatcher.listeners.handle_error(&error);
+                let session = &mut self.dispatcher.session;
+                session.login.note_failure(&error);
+                session.finish_renewal(round, &Err(PushError::Params(Arc::new(error))), now());
             }
         }
     }
@@ -316,9 +329,11 @@ impl SocketDriver {
             match action {
                 SessionAction::Connect { by_long_poll } => {
                     let options = self.options.clone();
-                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options).await });
+                    let skip_cache = self.dispatcher.session.login.take_skip_cache(now());
+                    let credentials = Box::pin(async move { ConnectCredentials::ask(&options, skip_cache).await });
                     self.connection = DriverConnection::Asking { credentials, by_long_poll };
                     self.renewing.clear();
+                    self.renewing_channels.clear();
                 }
                 SessionAction::Close(code, reason) => {
                     if let DriverConnection::Open(connection) = &mut self.connection {
@@ -351,11 +366,8 @@ impl SocketDriver {
                     }
                 }
                 SessionAction::RequestPayload { channel, join } => self.request_payload(channel, join),
-                SessionAction::RequestCredentials => {
-                    if self.renewing.len() < MAX_RENEWING {
-                        self.renewing.push(ConnectCredentials::renew(self.address.clone(), self.options.clone()));
-                    }
-                }
+                SessionAction::RequestCredentials { round } => self.request_credentials(round),
+                SessionAction::RequestRenewal { channel, join_ref } => self.request_renewal(channel, join_ref),
                 action => self.dispatcher.notify(action),
             }
         }
@@ -407,6 +419,34 @@ impl SocketDriver {
         Ok(())
     }
 
+    fn request_credentials(&mut self, round: u64) {
+        if self.renewing.len() < MAX_RENEWING {
+            let skip_cache = self.dispatcher.session.login.take_skip_cache(now());
+            self.renewing.push(ConnectCredentials::renew(
+                self.address.clone(),
+                self.options.clone(),
+                round,
+                skip_cache,
+            ));
+        }
+    }
+
+    fn request_renewal(&mut self, channel: ChannelId, join_ref: u64) {
+        let Some(entry) = self.dispatcher.channels.get(&channel) else { return };
+        if Arc::strong_count(&entry.renewal_calls) > MAX_RENEWING {
+            return;
+        }
+        let call = entry.renewal_calls.clone();
+        let payload = entry.payload.clone();
+        let limit = self.options.function_timeout();
+        let skip_cache = self.dispatcher.session.has_stale_token(channel);
+        self.renewing_channels.push(Box::pin(async move {
+            let payload = payload.resolve_within(limit, skip_cache).await;
+            drop(call);
+            (channel, join_ref, payload.map_err(|error| PushError::Params(error.into())))
+        }));
+    }
+
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
         let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
         match entry.payload.clone() {
@@ -418,9 +458,10 @@ impl SocketDriver {
                 // would pile up.
                 let (call, cancelled) = oneshot::channel();
                 entry.payload_call = Some(call);
+                let skip_cache = self.dispatcher.session.has_stale_token(channel);
                 self.join_payloads.push(Box::pin(async move {
                     let payload = tokio::select! {
-                        payload = payload.resolve() => payload,
+                        payload = payload.resolve(skip_cache) => payload,
                         _ = cancelled => return None,
                     };
                     Some((channel, join, payload.map_err(|error| PushError::Params(error.into()))))
@@ -434,9 +475,18 @@ impl SocketDriver {
         match command {
             DriverCommand::Add { channel, topic, payload, state } => {
                 session.add(channel, topic);
+                if payload.is_function() {
+                    session.note_payload_function(channel);
+                }
                 self.dispatcher.channels.insert(
                     channel,
-                    ChannelEntry { listeners: ChannelListeners::default(), payload, payload_call: None, state },
+                    ChannelEntry {
+                        listeners: ChannelListeners::default(),
+                        payload,
+                        payload_call: None,
+                        renewal_calls: Arc::default(),
+                        state,
+                    },
                 );
             }
             DriverCommand::RequestHistory { channel, options } => session.request_history(channel, options),
@@ -470,6 +520,7 @@ impl SocketDriver {
                 }
             }
             DriverCommand::Ping(answer) => session.ping(Responder::Ping(answer, now)),
+            DriverCommand::Reauth(answer) => session.renew(answer, now),
             DriverCommand::Connect => {
                 session.connect(now);
                 // Let the waiting calls of `disconnect` return now. They wait until there is no connection, and the

@@ -52,7 +52,7 @@ pub enum PushError {
     #[error("the message cannot be sent: {0}")]
     Encode(#[source] Arc<EncodeError>),
     /// The function for the join payload, which you passed to [`Socket::channel_with`](crate::Socket::channel_with),
-    /// failed.
+    /// failed. In [`Socket::reauth`](crate::Socket::reauth), the function for the params or the token failed.
     #[error("cannot get the params for the join: {0}")]
     Params(Arc<dyn Error + Send + Sync>),
     /// The reply is malformed JSON or does not fit the requested type.
@@ -124,6 +124,20 @@ pub enum SocketError {
     /// same time as before.
     #[error("cannot renew the socket: {0}")]
     Reauth(#[source] PushError),
+    /// The token of a channel could not be renewed. The channel still expires at the same time as before.
+    #[error("cannot renew the channel {topic:?}: {error}")]
+    #[non_exhaustive]
+    ChannelReauth {
+        /// The topic of the channel.
+        topic: String,
+        /// The server's refusal, or the error of your function.
+        #[source]
+        error: PushError,
+    },
+    /// The server refuses even a fresh token, so the user must log in again. This error follows those of the failed
+    /// attempts. The socket keeps trying until you disconnect it.
+    #[error("the server refuses the token, and also a fresh one")]
+    TokenRefused,
     /// The server sent a malformed message, which the client skipped.
     #[error(transparent)]
     Message(#[from] wingbeat_phoenix::DecodeError),

@@ -64,6 +64,7 @@ pub(crate) enum DriverCommand {
         event: Option<Box<str>>,
     },
     Ping(oneshot::Sender<Result<Duration, PushError>>),
+    Reauth(Responder),
     Connect,
     Disconnect {
         code: CloseCode,

@@ -148,6 +148,17 @@ impl ClientSocketOptions {
         F: Future<Output = Result<Value, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
+        self.with_cached_params_from(move |_| params())
+    }
+
+    /// The same as [`with_params_from`](Self::with_params_from), for a function that caches a token. Its argument is that
+    /// of [`with_cached_auth_token_from`](Self::with_cached_auth_token_from).
+    #[must_use]
+    pub fn with_cached_params_from<F, E>(self, params: impl Fn(bool) -> F + MaybeSend + MaybeSync + 'static) -> Self
+    where
+        F: Future<Output = Result<Value, E>> + MaybeSend + 'static,
+        E: Into<BoxError>,
+    {
         Self { params: ParamSource::function(params), ..self }
     }
 
@@ -168,6 +179,24 @@ impl ClientSocketOptions {
     /// ```
     #[must_use]
     pub fn with_auth_token_from<F, E>(self, token: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + MaybeSend + 'static,
+        E: Into<BoxError>,
+    {
+        self.with_cached_auth_token_from(move |_| token())
+    }
+
+    /// The same as [`with_auth_token_from`](Self::with_auth_token_from), for a function that caches its token. The
+    /// function gets `true` if it must skip the cache: the token was refused or expires within 20 s, a join lacks a
+    /// right, or you have called [`Socket::reauth`](crate::Socket::reauth).
+    ///
+    /// ```
+    /// # use wingbeat_channels_client::*;
+    /// # async fn token(skip_cache: bool) -> std::io::Result<String> { Ok(String::new()) }
+    /// let options = ClientSocketOptions::default().with_cached_auth_token_from(|skip_cache| token(skip_cache));
+    /// ```
+    #[must_use]
+    pub fn with_cached_auth_token_from<F, E>(self, token: impl Fn(bool) -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
         F: Future<Output = Result<String, E>> + MaybeSend + 'static,
         E: Into<BoxError>,

@@ -14,32 +14,39 @@ type ParamFuture<T> = BoxFuture<'static, Result<T, BoxError>>;
 #[derive(Clone)]
 pub(crate) enum ParamSource<T> {
     Value(T),
-    Function(Arc<dyn Fn() -> ParamFuture<T> + Send + Sync>),
+    /// The argument says whether the function must skip its cache of tokens.
+    Function(Arc<dyn Fn(bool) -> ParamFuture<T> + Send + Sync>),
 }
 
 impl<T: Clone> ParamSource<T> {
-    pub(crate) fn function<F, E>(function: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
+    pub(crate) fn function<F, E>(function: impl Fn(bool) -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
         F: Future<Output = Result<T, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
         let function = Sendable::new(function);
-        Self::Function(Arc::new(move || {
-            let future = function();
+        Self::Function(Arc::new(move |skip_cache| {
+            let future = function(skip_cache);
             Box::pin(async move { future.await.map_err(Into::into) })
         }))
     }
 
-    pub(crate) async fn resolve(&self) -> Result<T, BoxError> {
+    pub(crate) const fn is_function(&self) -> bool {
+        matches!(self, Self::Function(_))
+    }
+
+    pub(crate) async fn resolve(&self, skip_cache: bool) -> Result<T, BoxError> {
         match self {
             Self::Value(value) => Ok(value.clone()),
-            Self::Function(function) => call_async(|| function()).await,
+            Self::Function(function) => call_async(|| function(skip_cache)).await,
         }
     }
 
     /// The same as [`resolve`](Self::resolve), but fails after `limit`.
-    pub(crate) async fn resolve_within(&self, limit: Duration) -> Result<T, BoxError> {
-        timeout(limit, self.resolve()).await.map_err(|_| format!("the function did not return within {limit:?}"))?
+    pub(crate) async fn resolve_within(&self, limit: Duration, skip_cache: bool) -> Result<T, BoxError> {
+        timeout(limit, self.resolve(skip_cache))
+            .await
+            .map_err(|_| format!("the function did not return within {limit:?}"))?
     }
 }
 

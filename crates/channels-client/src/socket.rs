@@ -12,7 +12,7 @@ use crate::address::SocketUrl;
 use crate::channel::Channel;
 use crate::driver::SocketDriver;
 use crate::error::{BoxError, InvalidSocket, PushError, SocketError};
-use crate::inbox::{DriverCommand, Inbox};
+use crate::inbox::{DriverCommand, Inbox, Responder};
 use crate::listeners::{CallbackRef, SocketListener};
 use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
@@ -71,7 +71,7 @@ impl Socket {
             Ok(payload) => ParamSource::Value(payload),
             Err(error) => {
                 let error = error.to_string();
-                ParamSource::function(move || std::future::ready(Err::<Payload, _>(error.clone())))
+                ParamSource::function(move |_| std::future::ready(Err::<Payload, _>(error.clone())))
             }
         };
         Channel::new(self.0.clone(), Topic::from(topic), payload)
@@ -79,7 +79,7 @@ impl Socket {
 
     /// The same as [`channel`](Self::channel), with a function that is called for the payload of each join and rejoin,
     /// for example to get a new token. If it fails, the join fails with [`PushError::Params`] and the channel tries
-    /// again.
+    /// again. The function is also called when a Wingbeat server asks to renew the channel's token.
     #[must_use]
     pub fn channel_with<F, P, E>(
         &self,
@@ -91,8 +91,24 @@ impl Socket {
         P: IntoPayload,
         E: Into<BoxError>,
     {
-        let payload = ParamSource::function(move || {
-            let asked = payload();
+        self.channel_with_cached(topic, move |_| payload())
+    }
+
+    /// The same as [`channel_with`](Self::channel_with), for a function that caches a token. The function gets `true` if
+    /// it must skip the cache, because the token was refused or expires within 20 s.
+    #[must_use]
+    pub fn channel_with_cached<F, P, E>(
+        &self,
+        topic: &str,
+        payload: impl Fn(bool) -> F + MaybeSend + MaybeSync + 'static,
+    ) -> Channel
+    where
+        F: Future<Output = Result<P, E>> + MaybeSend + 'static,
+        P: IntoPayload,
+        E: Into<BoxError>,
+    {
+        let payload = ParamSource::function(move |skip_cache| {
+            let asked = payload(skip_cache);
             async move { asked.await.map_err(Into::into)?.into_payload().map_err(BoxError::from) }
         });
         Channel::new(self.0.clone(), Topic::from(topic), payload)
@@ -120,6 +136,18 @@ impl Socket {
         let (answer, rtt) = oneshot::channel();
         self.0.inbox.send(DriverCommand::Ping(answer));
         rtt.await.unwrap_or(Err(PushError::Closed))
+    }
+
+    /// Sends fresh params and a fresh auth token over the open connection, for example because the user's rights have
+    /// changed. Channels that lack the right to join then try again at once. Cancel-safe.
+    ///
+    /// # Errors
+    /// Your function has failed, or the server has refused the token or did not answer in time. Without a connection, the
+    /// error is [`PushError::Disconnected`], and the next connection gets a fresh token.
+    pub async fn reauth(&self) -> Result<(), PushError> {
+        let (answer, reply) = oneshot::channel();
+        self.0.inbox.send(DriverCommand::Reauth(Responder::Push(answer)));
+        reply.await.unwrap_or(Err(PushError::Closed)).map(drop)
     }
 
     /// Disconnects until you call [`reconnect`](Self::reconnect). Earlier messages are still sent. The channels stay

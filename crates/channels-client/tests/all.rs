@@ -11,6 +11,7 @@ mod probes;
 mod questions;
 mod reconnecting;
 mod renewal;
+mod rights;
 mod rows;
 mod secrets;
 mod support;

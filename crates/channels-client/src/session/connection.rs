@@ -6,9 +6,10 @@ use std::time::Duration;
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
+use super::login::is_refusal;
 use super::unconfirmed::UnconfirmedOutput;
 use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
-use crate::error::{ChannelError, PushError};
+use crate::error::{ChannelError, PushError, SocketError};
 use crate::retry_after;
 use crate::state::ChannelState;
 use crate::system::Instant;
@@ -32,6 +33,7 @@ impl<A> ProtocolSession<A> {
     /// later.
     pub(crate) fn disconnect(&mut self, code: CloseCode, reason: String, now: Instant) {
         self.is_wanted = false;
+        self.login.end_refusals();
         Self::reset(&mut self.timers, &mut self.reconnect);
         self.pending_close.get_or_insert((code, reason));
         self.finish_disconnect(now);
@@ -98,6 +100,10 @@ impl<A> ProtocolSession<A> {
             self.await_trial(now);
             self.send_heartbeat(Some(Purpose::Trial));
         }
+        // The application has asked for a renewal after this attempt had fetched its token.
+        if self.login.is_stale {
+            self.begin_renewal(now);
+        }
         let channels: Vec<_> = self.channels.keys().copied().collect();
         for channel in channels {
             self.handle_channel_open(channel, now);
@@ -121,6 +127,14 @@ impl<A> ProtocolSession<A> {
 
     fn handle_down(&mut self, code: CloseCode, reason: &ChannelError, now: Instant) {
         let retry_after = self.retry_after.take();
+        let has_opened = self.connection != ConnectionState::Opening;
+        // A proxy that blocks WebSockets may answer 403, too. Then long poll decides, with the same token.
+        let may_be_blocked = retry_after.is_none() && self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial);
+        if self.login.handle_end(code, has_opened, may_be_blocked)
+            && self.login.handle_refusal(retry_after.is_some(), now)
+        {
+            self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
+        }
         self.connection = ConnectionState::Down;
         self.stop_watching();
         let channels: Vec<_> = self.channels.keys().copied().collect();
@@ -128,14 +142,15 @@ impl<A> ProtocolSession<A> {
             self.handle_channel_down(channel, reason, now);
         }
         self.fail_sent(None);
+        self.abandon_renewal(now);
         self.is_wanted &= code != CloseCode::NORMAL || self.policy.reconnects_after_normal_close;
         if !self.is_wanted {
             return self.fail_joiners();
         }
         if let Some(fallback) = &mut self.fallback {
-            // A refusal with a delay for retrying comes from a busy server. It does not show that the network blocks
-            // WebSockets, so do not fall back to long poll.
-            if retry_after.is_some() {
+            // A refusal with a delay for retrying, or in a Close frame, comes from the server. It does not show that the
+            // network blocks WebSockets, so do not fall back to long poll.
+            if retry_after.is_some() || is_refusal(code) {
                 fallback.cancel();
             }
             if fallback.handle_close() {
@@ -225,26 +240,6 @@ impl<A> ProtocolSession<A> {
             self.send_heartbeat(Some(Purpose::Ping(answer)));
         } else {
             self.actions.push_back(SessionAction::Answer(answer, Err(PushError::Disconnected)));
-        }
-    }
-
-    /// Sends fresh credentials in a `reauth` message. The reply needs no timeout: the server keeps asking until it gets
-    /// credentials that expire later.
-    pub(crate) fn reauth(&mut self, payload: Payload) {
-        if self.is_open() {
-            let (message_ref, topic, event) = (self.next_ref(), Topic::from(events::PHOENIX), events::REAUTH.into());
-            // Stop waiting for the replies to earlier `reauth` messages. They have no timeout, so they would pile up if
-            // the server never replied.
-            self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth));
-            let pending = PendingMessage { channel: None, purpose: Purpose::Reauth, unsent: None, overdue: None };
-            self.messages.insert(message_ref, pending);
-            self.actions.push_back(SessionAction::Send(OutgoingMessage {
-                join_ref: None,
-                message_ref,
-                topic,
-                event,
-                payload,
-            }));
         }
     }
 

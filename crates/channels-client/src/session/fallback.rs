@@ -61,6 +61,10 @@ impl Fallback {
         self.time_limit
     }
 
+    pub(super) const fn is_on_trial(&self) -> bool {
+        self.is_on_trial
+    }
+
     /// Call this at the start of an attempt to connect. Returns whether to use long poll.
     pub(super) fn choose(&mut self) -> bool {
         if !self.has_recalled {

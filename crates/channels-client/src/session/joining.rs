@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
+use super::rights::ChannelRights;
 use super::timers::DeadlineKey;
 use super::{
     ChannelId, ChannelRecord, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
@@ -37,6 +38,7 @@ impl<A> ProtocolSession<A> {
             unsent_leave: None,
             has_overflowed: false,
             cursor: None,
+            rights: ChannelRights::default(),
         };
         self.channels.insert(channel, record);
     }
@@ -123,9 +125,10 @@ impl<A> ProtocolSession<A> {
                 self.send_buffer(channel);
             }
             Err(error) => {
+                let pause = record.rights.pause_after(error);
                 self.leave_replaced(channel);
                 self.set_state(channel, ChannelState::Errored);
-                self.schedule_rejoin(channel, retry_after::of_refusal(error), now);
+                self.schedule_rejoin(channel, retry_after::of_refusal(error).or(pause), now);
             }
         }
         self.answer_joiners(joiners, &answer);

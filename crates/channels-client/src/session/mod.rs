@@ -17,9 +17,12 @@ mod fallback;
 mod history;
 mod joining;
 mod leaving;
+mod login;
 mod overflow;
 mod probe;
 mod pushing;
+mod renewal;
+mod rights;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -35,12 +38,15 @@ use wingbeat_websocket::CloseCode;
 use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
+use self::login::Login;
 pub(crate) use self::probe::Hint;
 use self::probe::Probe;
+use self::renewal::{ExpiryNotice, Renewals};
+use self::rights::ChannelRights;
 use self::timers::{DeadlineKey, Timers};
 use self::unconfirmed::UnconfirmedOutput;
 use crate::delays::Delays;
-use crate::error::{ChannelError, PushError};
+use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
 use crate::state::{ChannelState, SocketState};
 use crate::system::Instant;
@@ -61,6 +67,8 @@ pub(crate) struct SessionPolicy {
     /// The shortest extra time that each timeout gets, so that a paused process can still read a reply that arrived in
     /// time; see the module `timers`.
     pub(crate) min_grace: Duration,
+    /// Whether a function provides the socket's credentials, so that a renewal can bring new rights.
+    pub(crate) can_renew: bool,
 }
 
 /// An instruction from `ProtocolSession`, which does no IO, to the socket's task. The task carries out the actions in
@@ -84,8 +92,15 @@ pub(crate) enum SessionAction<A> {
         join: u64,
     },
     /// Get fresh credentials from the application, and pass them to [`ProtocolSession::reauth`].
-    RequestCredentials,
-    ReauthFailed(PushError),
+    RequestCredentials {
+        round: u64,
+    },
+    /// Get a fresh payload from the application, and pass it to [`ProtocolSession::reauth_channel`].
+    RequestRenewal {
+        channel: ChannelId,
+        join_ref: u64,
+    },
+    Report(SocketError),
     Answer(A, Result<Payload, PushError>),
     StateChanged(ChannelId, ChannelState),
     /// A join was answered, failed or timed out.
@@ -135,6 +150,8 @@ pub(crate) struct ProtocolSession<A> {
     /// The delay that the server has asked for before the next attempt to connect. It is set just before
     /// `handle_closed`, which uses it.
     retry_after: Option<Duration>,
+    pub(crate) login: Login,
+    renewals: Renewals<A>,
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
     by_long_poll: bool,
@@ -229,6 +246,7 @@ struct ChannelRecord<A> {
     has_overflowed: bool,
     /// The position in the topic's history, if the application requested it.
     cursor: Option<HistoryCursor>,
+    rights: ChannelRights,
 }
 
 /// A message that waits for its reply.
@@ -254,7 +272,9 @@ enum Purpose<A> {
     Ping(A),
     /// A heartbeat that tests a new WebSocket; see [`Fallback`].
     Trial,
-    Reauth,
+    /// The socket's `reauth`, with the number of its renewal.
+    Reauth(u64),
+    ChannelReauth,
 }
 
 /// What to do at a deadline.
@@ -265,6 +285,7 @@ enum Deadline {
     HeartbeatOverdue,
     TrialOverdue,
     ProbeOverdue,
+    RenewalOverdue(u64),
     Rejoin(ChannelId),
     JoinOverdue(ChannelId),
     JoinerOverdue(ChannelId),
@@ -283,6 +304,8 @@ impl<A> ProtocolSession<A> {
             pending_close: None,
             reconnect: RetryCounter::default(),
             retry_after: None,
+            login: Login::default(),
+            renewals: Renewals::new(),
             fallback,
             by_long_poll,
             has_heartbeats: false,
@@ -325,6 +348,7 @@ impl<A> ProtocolSession<A> {
                 Deadline::HeartbeatOverdue => self.handle_heartbeat_overdue(now),
                 Deadline::TrialOverdue => self.handle_trial_overdue(now),
                 Deadline::ProbeOverdue => self.handle_probe_overdue(now),
+                Deadline::RenewalOverdue(round) => self.finish_renewal(round, &Err(PushError::Timeout), now),
                 Deadline::Rejoin(channel) => self.handle_rejoin(channel, now),
                 Deadline::JoinOverdue(channel) => self.handle_join_overdue(channel, now),
                 Deadline::JoinerOverdue(channel) => self.handle_joiner_overdue(channel),
@@ -358,7 +382,11 @@ impl<A> ProtocolSession<A> {
                 None
             }
             events::EXPIRING if incoming.topic == events::PHOENIX => {
-                self.actions.push_back(SessionAction::RequestCredentials);
+                self.handle_expiring(&ExpiryNotice::read(incoming), now);
+                None
+            }
+            events::CHANNEL_EXPIRING if incoming.topic == events::PHOENIX => {
+                self.handle_channel_expiring(&ExpiryNotice::read(incoming));
                 None
             }
             events::HISTORY => self.handle_history(incoming),

@@ -70,7 +70,7 @@ impl<A> ProtocolSession<A> {
         self.messages.values().any(|pending| pending.is_push_of(channel))
     }
 
-    fn send_push(&mut self, message_ref: u64) {
+    pub(super) fn send_push(&mut self, message_ref: u64) {
         let Some(pending) = self.messages.get_mut(&message_ref) else { return };
         let record = pending.channel.and_then(|channel| self.channels.get(&channel));
         if let Some(record) = record
@@ -140,15 +140,16 @@ impl<A> ProtocolSession<A> {
                 self.end_overflow(channel, now);
             }
             (Purpose::Push(to) | Purpose::Ping(to), _) => self.actions.push_back(SessionAction::Answer(to, answer)),
-            (Purpose::Join, Some(channel)) => self.handle_join_answer(channel, answer, now),
+            (Purpose::Join, Some(channel)) => self.handle_join_reply(channel, answer, now),
             (Purpose::Leave, Some(channel)) => self.close(channel),
             (Purpose::Heartbeat, _) => {
                 self.resume_probes();
                 self.await_heartbeat(now);
             }
             (Purpose::Trial, _) => self.handle_trial_passed(),
-            (Purpose::Reauth, _) => self.actions.extend(answer.err().map(SessionAction::ReauthFailed)),
-            (Purpose::Join | Purpose::Leave, None) => {}
+            (Purpose::Reauth(round), _) => self.handle_reauth_reply(round, &answer, now),
+            (Purpose::ChannelReauth, Some(channel)) => self.finish_channel_reauth(channel, answer.err()),
+            (Purpose::Join | Purpose::Leave | Purpose::ChannelReauth, None) => {}
         }
     }
 

@@ -105,8 +105,10 @@ impl TestClient {
                 SessionAction::Close(code, reason) => format!("close {code} {reason}"),
                 SessionAction::HangUp(code, reason) => format!("hang up {code} {reason}"),
                 SessionAction::Release => "release".to_owned(),
-                SessionAction::RequestCredentials => "credentials".to_owned(),
-                SessionAction::ReauthFailed(error) => format!("reauth: {error}"),
+                SessionAction::RequestCredentials { .. } | SessionAction::RequestRenewal { .. } => {
+                    "credentials".to_owned()
+                }
+                SessionAction::Report(error) => error.to_string(),
                 SessionAction::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }) => {
                     format!("> {} {message_ref} {topic} {event} {}", join_ref.unwrap_or(0), payload.as_json().unwrap())
                 }
@@ -136,6 +138,7 @@ impl TestClient {
 
 fn policy() -> SessionPolicy {
     SessionPolicy {
+        can_renew: false,
         timeout: 10 * SECOND,
         heartbeat_interval: 30 * SECOND,
         heartbeat_timeout: 30 * SECOND,

@@ -36,6 +36,8 @@ pub(crate) struct WebSocket {
 impl WebSocket {
     /// The client cannot pause reading, because the browser reads whatever the server sends.
     pub(crate) const CAN_PAUSE: bool = false;
+    /// The browser does not show the status of a failed handshake.
+    pub(crate) const HIDES_STATUS: bool = true;
     /// The browser reports a message only when all of it has arrived.
     pub(crate) const SHOWS_PARTS: bool = false;
 

@@ -39,7 +39,7 @@ impl HttpClient {
     pub(crate) fn new(network: NetworkOptions, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
         let uri = WebSocketUri::parse(&url.replacen("http", "ws", 1))?;
         let mut headers = network.connect.socket.request.headers.clone();
-        headers.insert(HOST, uri.host_header().parse()?);
+        headers.entry(HOST).or_insert(uri.host_header().parse()?);
         for (name, value) in fields {
             headers.insert(*name, value.parse()?);
         }

@@ -14,6 +14,7 @@ pub(crate) struct WebSocket(wingbeat_client::WebSocket);
 
 impl WebSocket {
     pub(crate) const CAN_PAUSE: bool = true;
+    pub(crate) const HIDES_STATUS: bool = false;
     /// [`ready`](Self::ready) also returns for a part of a message.
     pub(crate) const SHOWS_PARTS: bool = true;
 

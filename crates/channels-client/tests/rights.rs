@@ -1,0 +1,144 @@
+//! Tests that the client fetches a token when it needs one, and reports a refused one, with a paused clock.
+
+use std::convert::Infallible;
+use std::future::{Ready, ready};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels_client::{PushError, SocketError, Transport};
+
+use crate::support::{Client, Server, connect, respond};
+
+/// Records the argument of each call for a token.
+#[derive(Clone, Default)]
+struct Backend(Arc<Mutex<Vec<bool>>>);
+
+impl Backend {
+    fn function(&self) -> impl Fn(bool) -> Ready<Result<Value, Infallible>> + use<> {
+        let calls = self.0.clone();
+        move |skip_cache| {
+            let mut calls = calls.lock().unwrap();
+            calls.push(skip_cache);
+            ready(Ok(json!({ "token": calls.len() })))
+        }
+    }
+
+    fn calls(&self) -> Vec<bool> {
+        self.0.lock().unwrap().clone()
+    }
+}
+
+async fn answer(client: &mut Client, event: &str, status: &str) -> [Value; 5] {
+    let message = client.expect(event).await;
+    client.reply(&message, status, json!({ "right": "join" })).await;
+    message
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_renews_its_token_and_skips_the_cache_after_a_refusal_or_near_the_end() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let backend = Backend::default();
+    let (report, mut errors) = unbounded_channel();
+    socket.on_error(move |error| report.send(error.to_string()).unwrap());
+    let channel = socket.channel_with_cached("doc:1", backend.function());
+    let fixed = socket.channel("doc:2", json!({}));
+    let (_, (join_ref, _)) = tokio::join!(channel.join(), client.accept_join());
+    let _ = tokio::join!(fixed.join(), client.accept_join());
+    for (token, millis, status) in [(2, 150_000, "error"), (3, 75_000, "ok"), (4, 37_000, "ok"), (5, 18_000, "ok")] {
+        for topic in ["doc:2", "doc:1"] {
+            let notice = json!({ "topic": topic, "expires_in_ms": millis });
+            client.send(json!([null, null, "phoenix", "phx_channel_expiring", notice])).await;
+        }
+        let reauth = answer(&mut client, "reauth", status).await;
+        assert_eq!((&reauth[0], &reauth[4]), (&join_ref, &json!({ "token": token })));
+    }
+    assert_eq!(backend.calls(), [false, false, true, false, true]);
+    assert!(errors.try_recv().unwrap().starts_with("cannot renew the channel \"doc:1\""));
+    assert!(errors.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn joins_that_lack_a_right_share_one_renewal_and_report_only_the_second_reply() {
+    let (mut server, options) = Server::start();
+    let backend = Backend::default();
+    let socket = connect(options.with_cached_params_from(backend.function()));
+    let mut client = server.accept().await;
+    let [first, second] = ["team:1", "team:2"].map(|topic| socket.channel(topic, json!({})));
+    let script = async {
+        answer(&mut client, "phx_join", "error").await;
+        answer(&mut client, "phx_join", "error").await;
+        for event in ["reauth", "phx_join", "phx_join"] {
+            answer(&mut client, event, "ok").await;
+        }
+    };
+    let (first, second, ()) = tokio::join!(first.join(), second.join(), script);
+    assert!(first.is_ok() && second.is_ok());
+    assert_eq!(backend.calls(), [false, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_join_that_stays_refused_calls_the_backend_rarely_and_tries_again_after_reauth() {
+    let (mut server, options) = Server::start();
+    let logins = Backend::default();
+    let tickets = Backend::default();
+    let options = options.with_heartbeat(Duration::MAX, Duration::MAX);
+    let socket = connect(options.with_cached_params_from(logins.function()));
+    let mut client = server.accept().await;
+    let channel = socket.channel_with_cached("team:1", tickets.function());
+    let refuse = async {
+        answer(&mut client, "phx_join", "error").await;
+        answer(&mut client, "reauth", "ok").await;
+        for _ in 0..100 {
+            answer(&mut client, "phx_join", "error").await;
+        }
+    };
+    let (joined, _) = tokio::join!(channel.join(), timeout(Duration::from_secs(3600), refuse));
+    assert!(matches!(joined, Err(PushError::Refused { .. })));
+    assert_eq!((logins.calls().len(), tickets.calls().len()), (2, 8));
+
+    let start = Instant::now();
+    tokio::join!(socket.reauth(), answer(&mut client, "reauth", "ok")).0.unwrap();
+    client.accept_join().await;
+    assert!(start.elapsed() < Duration::from_secs(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn reauth_ends_without_a_reply_or_a_connection() {
+    let (_server, _client, socket) = Server::with_client().await;
+    socket.opened().await;
+    assert!(matches!(socket.reauth().await, Err(PushError::Timeout)));
+    socket.disconnect().await;
+    assert!(matches!(socket.reauth().await, Err(PushError::Disconnected)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_refusal_that_lasts_is_reported() {
+    for (transport, head, body, skips_cache, is_reported) in [
+        (Transport::WebSocket, "403 Forbidden", "", true, true),
+        (Transport::LongPoll, "200 OK", r#"{"status":403}"#, true, true),
+        (Transport::WebSocket, "403 Forbidden\r\nRetry-After: 1", "", true, false),
+        (Transport::WebSocket, "502 Bad Gateway", "", false, false),
+    ] {
+        let (mut server, options) = Server::start();
+        let backend = Backend::default();
+        let socket = connect(options.with_transport(transport).with_cached_params_from(backend.function()));
+        let start = Instant::now();
+        let (report, mut refusals) = unbounded_channel();
+        socket.on_error(move |error| {
+            if matches!(error, SocketError::TokenRefused) {
+                report.send(start.elapsed()).unwrap();
+            }
+        });
+        for _ in 0..6 {
+            respond(&mut server.next_stream().await, head, body).await;
+        }
+        sleep(Duration::from_millis(1)).await;
+        let calls = backend.calls();
+        assert_eq!([calls[0], calls[1], calls[5]], [false, skips_cache, skips_cache && !is_reported], "{head}");
+        let is_late = refusals.try_recv().ok().map(|after| after >= Duration::from_millis(1500));
+        assert_eq!(is_late, is_reported.then_some(true), "{head}");
+    }
+}
