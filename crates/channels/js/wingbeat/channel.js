@@ -5,6 +5,7 @@ import { Callbacks, callSafely } from "./callbacks.js";
 import { sendable } from "./json.js";
 import { callable, whenGiven } from "./params.js";
 import { Push } from "./push.js";
+import { Rights } from "./rights.js";
 import { Timer } from "./timer.js";
 
 /** @import { Given } from "./params.js" */
@@ -133,6 +134,8 @@ export class Channel {
   _joins = 0;
   /** @internal */ _joinPush;
   /** @internal */ _rejoinTimer;
+  /** @type {Rights} @internal */
+  _rights = new Rights(this);
 
   /**
    * Applications call `socket.channel(topic, params)` instead of this constructor.
@@ -155,7 +158,7 @@ export class Channel {
     this._joinPush.cancel();
     this._joinPush
       .receive("ok", () => this._handleJoined())
-      .receive("error", (response) => this._retryLater(response?.retry_after_ms))
+      .receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseMs()))
       .receive("timeout", () => this._handleJoinTimeout());
   }
 
@@ -304,7 +307,9 @@ export class Channel {
     // change below, and a channel that has ended would stay joined.
     if (event === "phx_error" || event === "phx_close") callSafely(transform);
     else transform();
-    if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
+    const answered = event === "phx_reply" ? this._pending.get(ref) : undefined;
+    if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload?.status, payload?.response);
+    else answered?.settle(payload?.status, payload?.response);
     if (event === "phx_error") this._handleError();
     if (event === "phx_close") this._close();
     if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
@@ -539,8 +544,7 @@ export class Channel {
     // The join must not overtake the leave of the topic's previous channel. That channel calls this method again.
     const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
     if (!isCurrent() || isBehind) return;
-    whenGiven(
-      this.params,
+    this._rights.withParams(
       (payload) => {
         if (!isCurrent()) return;
         // If a newer channel has joined the topic while this leaving channel waited for its params, send no join.

@@ -1,16 +1,16 @@
 // Keeps a socket connected: makes the attempts, repeats them after a delay, and closes the connection. It sets the
 // socket's `conn` and `transport`.
 
-import { encodeToken } from "./base64.js";
 import { Deadline } from "./deadline.js";
 import { Fallback } from "./fallback.js";
 import { sendable } from "./json.js";
 import { publicAddress } from "./log.js";
+import { Login, REFUSAL, TOLD } from "./login.js";
 import { Outage } from "./outage.js";
 import { isHidden, watchPage } from "./page.js";
 import { whenGiven } from "./params.js";
 import { Timer } from "./timer.js";
-import { BEARER, CONNECTING, OPEN } from "./transport.js";
+import { CONNECTING, OPEN } from "./transport.js";
 
 /** @import { Params } from "./params.js" */
 /** @import { Socket, SocketOptions } from "./socket.js" */
@@ -41,6 +41,9 @@ export class Connector {
   _stopCode;
   /** The transport that the application has chosen. The socket's `transport` is the current one. @internal */
   _transport;
+  /** Whether the current connection has opened. @internal */
+  _hasOpened = false;
+  /** @internal */ login = new Login();
   /** @internal */ _fallback;
   /** @internal */ _outage = new Outage();
   /** The timer for the next attempt to connect. @internal */
@@ -86,6 +89,7 @@ export class Connector {
    */
   stop(code, reason) {
     this._wanted = false;
+    this.login.reset();
     this._unwatch?.();
     this._hangUp(code, reason);
   }
@@ -167,10 +171,15 @@ export class Connector {
    */
   withCredentials(then, handleFailure) {
     const attempt = this._attempt;
-    const fail = (/** @type {unknown} */ cause) => attempt === this._attempt && handleFailure(cause);
+    const skipCache = this.login.takeSkipCache();
+    const fail = (/** @type {unknown} */ cause) => {
+      if (attempt !== this._attempt) return;
+      this.login.isStale ||= skipCache;
+      handleFailure(cause);
+    };
     const withParams = (/** @type {Params} */ params) =>
-      whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail);
-    whenGiven(this._socket.params, withParams, fail);
+      whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail, skipCache);
+    whenGiven(this._socket.params, withParams, fail, skipCache);
   }
 
   /**
@@ -180,16 +189,16 @@ export class Connector {
    */
   _dial(url, token) {
     this._socket.transport = this._fallback.choose(this._transport);
-    const conn = new this._socket.transport(url, token ? ["phoenix", BEARER + encodeToken(token)] : undefined);
+    const conn = this.login.dial(this._socket.transport, url, this.params, token);
     if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
-    const established = this._socket._established;
+    this._hasOpened = false;
     conn.binaryType = this._socket.binaryType;
     conn.timeout = this._socket.longpollerTimeout;
-    conn.onopen = () => this._handleOpen();
+    conn.onopen = () => conn.protocol === REFUSAL || this._handleOpen();
     conn.onerror = (event) => {
       // An error before `open` ends the attempt. Most transports report a close next, which has more details, but the
       // WebSocket of Node does not.
-      const hasOpened = established !== this._socket._established || conn.readyState === OPEN;
+      const hasOpened = this._hasOpened || conn.readyState === OPEN;
       if (!hasOpened) this._deadline.start(0, () => this.abandon());
       this._handleError(event);
     };
@@ -229,6 +238,7 @@ export class Connector {
 
   /** @internal */
   _handleOpen() {
+    this._hasOpened = true;
     this._deadline.cancel();
     this._socket.log("transport", `connected to ${publicAddress(this._socket.endPoint)}`);
     this._socket._established += 1;
@@ -262,13 +272,25 @@ export class Connector {
     // Update the fallback and the reconnect timer before the application's callbacks run, because a callback may
     // connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-    // Do not fall back to long polling if the server has asked for a later retry: its answer shows that WebSockets are
-    // not blocked.
-    const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
+    const refusal = this.login.handleClose(closed, this._hasOpened, Boolean(retryAfterMs));
+    // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
+    // its answer shows that WebSockets are not blocked.
+    const hasAnswered = retryAfterMs || (refusal && !this._fallback.isActive());
+    const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
     const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
     this._down(reason);
     for (const push of unanswered) push.giveUp();
+    this._socket._renewal.handleClose();
+    if (closed?.code === TOLD) {
+      // Pages show their login at 4403. So a refusal that is not final looks like any failed handshake.
+      if (refusal === "final") closed = { code: 4403, reason: closed.reason, wasClean: true };
+      else {
+        this._socket._report("connection_error", new Error(closed.reason));
+        closed = { code: 1006, reason: "", wasClean: false };
+      }
+    }
+    if (refusal === "final") this._socket._report("token_refused", { reason: closed.reason });
     this._socket._callbacks.call("close", closed);
     if (fallsBack && attempt === this._attempt) this._open();
   }

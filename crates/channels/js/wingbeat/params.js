@@ -6,9 +6,18 @@ import { isThenable, sendable } from "./json.js";
 
 /**
  * A value, or a function that is called for a new value each time. The function may return a promise of any library.
+ * It gets `true` if a cached token will not do, for example after a refusal, and otherwise no argument.
  * @template T
- * @typedef {T | (() => T | PromiseLike<T>)} Given
+ * @typedef {T | (() => T | PromiseLike<T>) | ((skipCache?: boolean) => T | PromiseLike<T>)} Given
  */
+
+/** The functions that `callable` has made of objects. */
+const wrapped = new WeakSet();
+
+/** Whether the application has given a function, which may return a new token. @param {unknown} given @internal */
+export function isFunction(given) {
+  return typeof given === "function" && !wrapped.has(given);
+}
 
 /**
  * Returns params as a function, as phoenix.js keeps them. The function for an object also has that object's
@@ -19,7 +28,7 @@ import { isThenable, sendable } from "./json.js";
 export function callable(params) {
   if (typeof params === "function") return params;
   const [object, read] = [Object(params), () => params];
-  return new Proxy(read, {
+  const proxy = new Proxy(read, {
     get(_, key) {
       if (key in object) return object[key];
       // Provide a `toJSON` that returns the params, because `JSON.stringify` would otherwise skip this function.
@@ -38,6 +47,8 @@ export function callable(params) {
       return descriptor && { ...descriptor, configurable: true };
     },
   });
+  wrapped.add(proxy);
+  return proxy;
 }
 
 /**
@@ -46,10 +57,12 @@ export function callable(params) {
  * @param {Given<T>} given
  * @param {(value: T) => void} then
  * @param {(error: unknown) => void} fail called if the function or `then` throws, or the promise is rejected
+ * @param {boolean} [skipCache] passed to the function only if it is true, because phoenix.js passes no argument
  */
-export function whenGiven(given, then, fail) {
+export function whenGiven(given, then, fail, skipCache) {
+  const args = skipCache ? [true] : [];
   try {
-    const value = typeof given === "function" ? /** @type {() => any} */ (given)() : given;
+    const value = typeof given === "function" ? /** @type {Function} */ (given)(...args) : given;
     if (isThenable(value)) Promise.resolve(value).then(then).catch(fail);
     else then(value);
   } catch (error) {

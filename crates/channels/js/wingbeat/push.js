@@ -15,6 +15,16 @@ import { Deadline } from "./deadline.js";
 
 /** @typedef {{status: string, response: any}} Answer */
 
+/**
+ * Whether an event is sent even if the connection's buffer is full. If a join, a leave or a `reauth` were refused, client
+ * and server would disagree about their state.
+ * @internal
+ * @param {string} event
+ */
+export function isControl(event) {
+  return event.startsWith("phx_") || event === "reauth";
+}
+
 /** @template [E=any] the event as its `Topic` declares it: the payload, and the possible responses by status */
 export class Push {
   /** @type {string | null} identifies the message; null until it is sent */
@@ -90,7 +100,7 @@ export class Push {
     try {
       // For a join, `join_ref` equals `ref`.
       const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
-      const isHeldBack = channel._isFull && !event.startsWith("phx_");
+      const isHeldBack = channel._isFull && !isControl(event);
       // Only `false` means a full buffer: an application may wrap `socket.push` in a function that returns nothing.
       if (!isHeldBack && socket.push(message, channel) !== false) return;
       channel._isFull = true;

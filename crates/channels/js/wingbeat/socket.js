@@ -7,8 +7,11 @@ import { Channel } from "./channel.js";
 import { Connector } from "./connector.js";
 import { Heartbeat } from "./heartbeat.js";
 import { filtered, kindOf } from "./log.js";
+import { REFUSAL } from "./login.js";
 import { LongPoll } from "./longpoll.js";
-import { callable, endPointURL, queryOf } from "./params.js";
+import { callable, endPointURL } from "./params.js";
+import { isControl } from "./push.js";
+import { Renewal } from "./renewal.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
 import { CLOSED, CONNECTING, OPEN } from "./transport.js";
 
@@ -32,7 +35,7 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {number} [longpollerTimeout] how many milliseconds the server may be silent during a long-poll request;
  *   default 20,000
  * @property {import("./params.js").Given<Params>} [params] the params for `connect` on the server; a function is called
- *   for each connection, and to renew the credentials of a connection that is about to expire
+ *   for each connection, and for each renewal of its credentials
  * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long
  *   polling; a function is called as for `params`
  * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
@@ -78,8 +81,8 @@ export class Socket {
   _buffer = [];
   /** @internal */ _ref = 0;
   /** @internal */ _established = 0;
-  /** The ref of the latest `reauth`. @internal */
-  _reauthRef = "";
+  /** @type {Renewal} @internal */
+  _renewal = new Renewal(this);
   /** @type {(() => void)[]} calls of `disconnect` that wait for earlier pushes @internal */
   _disconnects = [];
   /** @internal */ _connector;
@@ -155,11 +158,21 @@ export class Socket {
   }
 
   /**
+   * Sends a fresh token over the open connection, for example because the user's rights have changed. Calls the functions
+   * `params` and `authToken` with `true`. Without a connection, the next one gets the fresh token.
+   * @returns {Promise<boolean>} whether the server has accepted it within `timeout`; `onError` gets a refusal
+   */
+  reauth() {
+    return new Promise((resolve) => this._renewal.request(resolve));
+  }
+
+  /**
    * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
    * @template {Topics<R>} [N=Topics<R>]
    * @param {N} topic
    * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
-   *   is called for each join; and `{history}`, with which the channel gets missed messages if the server keeps them
+   *   is called for each join, and before its token expires; and `{history}`, with which the channel gets missed
+   *   messages if the server keeps them
    * @returns {Channel<Messages<R, N, T>>}
    */
   channel(topic, ...[params, options]) {
@@ -177,11 +190,9 @@ export class Socket {
    */
   push(message, _channel) {
     const { conn } = this;
-    const isOpen = conn?.readyState === OPEN;
-    // `maxBufferedBytes` applies only to the application's pushes. If a join, a leave or a `reauth` were refused,
-    // client and server would disagree about their state.
+    const isOpen = conn?.readyState === OPEN && conn.protocol !== REFUSAL;
     const hasRoom = isOpen
-      ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || message.event.startsWith("phx_")
+      ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || isControl(message.event)
       : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
@@ -208,7 +219,7 @@ export class Socket {
   /**
    * @template [E={source: "transport", reason: string, cause?: any}] code for phoenix.js may declare another type
    * @param {(error: E, transport: any, established: number) => void} callback the last argument is the number of
-   *   connections that have opened so far
+   *   connections that have opened so far. The reason `token_refused` means that the server refuses even a fresh token.
    * @returns {CallbackRef}
    */
   onError(callback) {
@@ -237,7 +248,7 @@ export class Socket {
   }
 
   isConnected() {
-    return this.conn?.readyState === OPEN;
+    return this.conn?.readyState === OPEN && this.conn.protocol !== REFUSAL;
   }
 
   /** @returns {"connecting" | "open" | "closing" | "closed"} */
@@ -316,6 +327,7 @@ export class Socket {
 
   /** @internal */
   _handleOpen() {
+    this._renewal.handleOpen();
     for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
     for (const channel of [...this.channels]) channel.handleOpen();
     this._callbacks.call("open");
@@ -357,22 +369,7 @@ export class Socket {
     }
     this._callbacks.call("message", message);
     if (finishPing) callSafely(finishPing);
-    const { topic, event, ref, payload } = message;
-    if (topic !== "phoenix") return;
-    if (event === "phx_expiring") this._reauth();
-    else if (ref === this._reauthRef && payload?.status === "error") this._report("reauth_error", payload.response);
-  }
-
-  /** Sends fresh credentials. The server asks again until it gets some that expire later. @internal */
-  _reauth() {
-    this._connector.withCredentials(
-      (params, auth_token) => {
-        const payload = { auth_query: queryOf({ ...params, vsn: this.vsn }), auth_token };
-        const ref = (this._reauthRef = this.makeRef());
-        if (this.isConnected()) this.push({ join_ref: null, ref, topic: "phoenix", event: "reauth", payload });
-      },
-      (cause) => this._report("reauth_error", cause),
-    );
+    if (message.topic === "phoenix") this._renewal.handleMessage(message);
   }
 
   /**

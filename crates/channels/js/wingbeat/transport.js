@@ -7,6 +7,7 @@
  * @typedef {object} Connection
  * @property {number} readyState
  * @property {number} [bufferedAmount] React Native and mock-socket do not have it
+ * @property {string} [protocol] the subprotocol that the server has selected
  * @property {BinaryType} binaryType
  * @property {((event: any) => any) | null} onopen
  * @property {((event: any) => any) | null} onmessage

@@ -225,6 +225,9 @@ var Deadline = class {
 	}
 };
 // crates/channels/js/wingbeat/push.js
+function isControl(event) {
+	return event.startsWith("phx_") || event === "reauth";
+}
 var Push = class {
 	ref = null;
 	received = null;
@@ -268,7 +271,7 @@ var Push = class {
 				event,
 				payload
 			};
-			if (!(channel._isFull && !event.startsWith("phx_")) && socket.push(message, channel) !== false) return;
+			if (!(channel._isFull && !isControl(event)) && socket.push(message, channel) !== false) return;
 			channel._isFull = true;
 			this.fail("buffer_full");
 		} catch (error) {
@@ -681,10 +684,14 @@ function bytesFrom(message) {
 	}
 }
 // crates/channels/js/wingbeat/params.js
+const wrapped = new WeakSet();
+function isFunction(given) {
+	return typeof given === "function" && !wrapped.has(given);
+}
 function callable(params) {
 	if (typeof params === "function") return params;
 	const [object, read] = [Object(params), () => params];
-	return new Proxy(read, {
+	const proxy = new Proxy(read, {
 		get(_, key) {
 			if (key in object) return object[key];
 			if (key === "toJSON") return read;
@@ -702,10 +709,13 @@ function callable(params) {
 			};
 		}
 	});
+	wrapped.add(proxy);
+	return proxy;
 }
-function whenGiven(given, then, fail) {
+function whenGiven(given, then, fail, skipCache) {
+	const args = skipCache ? [true] : [];
 	try {
-		const value = typeof given === "function" ? given() : given;
+		const value = typeof given === "function" ? given(...args) : given;
 		if (isThenable(value)) Promise.resolve(value).then(then).catch(fail);
 		else then(value);
 	} catch (error) {
@@ -727,6 +737,67 @@ function endPointURL(endPoint, params) {
 	const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
 	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
 }
+// crates/channels/js/wingbeat/rights.js
+const MAX_RENEWALS = 3;
+var Rights = class {
+	_channel;
+	_renewalsLeft = MAX_RENEWALS;
+	_refusals = 0;
+	_isStale = false;
+	_isFetched = false;
+	constructor(channel) {
+		this._channel = channel;
+	}
+	withParams(then, fail) {
+		let hasReturned = false;
+		const handleParams = (payload) => {
+			this._isFetched = hasReturned;
+			then(payload);
+		};
+		whenGiven(this._channel.params, handleParams, fail, this._isStale);
+		hasReturned = true;
+	}
+	renew(skipCache) {
+		const channel = this._channel;
+		const joinRef = channel.joinRef();
+		const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
+		const fail = (cause) => isCurrent() && channel.socket._report("reauth_error", cause);
+		if (!isCurrent() || !isFunction(channel.params)) return;
+		this._isStale ||= skipCache;
+		this.withParams((payload) => {
+			if (!isCurrent()) return;
+			new Push(channel, "reauth", payload ?? {}, channel.timeout).whenAnswered(({ status }) => this._isStale = status === "error").receive("error", fail).send();
+		}, fail);
+	}
+	handleJoinReply(status, response) {
+		const channel = this._channel;
+		const { socket } = channel;
+		const joinRef = channel.joinRef();
+		const lacksRight = status === "error" && response?.right === "join";
+		this._isStale = lacksRight || status === "error" && /^token (is|has) /.test(response?.reason);
+		if (status === "ok") this._renewalsLeft = MAX_RENEWALS;
+		const settle = () => {
+			this._refusals = lacksRight ? this._refusals + 1 : 0;
+			channel._joinPush.settle(status, response);
+		};
+		if (!lacksRight || !this._renewalsLeft || ![socket.authToken, socket.params].some(isFunction)) return settle();
+		this._renewalsLeft -= 1;
+		socket._renewal.request((isRenewed) => {
+			if (isRenewed) this._renewalsLeft = 0;
+			if (!channel.isJoining() || joinRef !== channel.joinRef()) return;
+			if (isRenewed) channel._rejoin();
+			else settle();
+		}, Number(joinRef));
+	}
+	handleRenewed() {
+		if (!this._refusals || !this._channel.isErrored()) return;
+		this._channel._rejoinTimer.cancel();
+		this._channel._rejoin();
+	}
+	pauseMs() {
+		return this._isFetched && this._refusals ? 250 * 4 ** this._refusals : 0;
+	}
+};
 // crates/channels/js/wingbeat/channel.js
 var Channel = class {
 	state = "closed";
@@ -743,6 +814,7 @@ var Channel = class {
 	_joins = 0;
 	_joinPush;
 	_rejoinTimer;
+	_rights = new Rights(this);
 	constructor(topic, params, socket) {
 		this.topic = topic;
 		this.params = callable(params ?? {});
@@ -753,7 +825,7 @@ var Channel = class {
 		}, socket.rejoinAfterMs);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
-		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms)).receive("timeout", () => this._handleJoinTimeout());
+		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseMs())).receive("timeout", () => this._handleJoinTimeout());
 	}
 	join(timeout = this.timeout) {
 		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
@@ -815,7 +887,9 @@ var Channel = class {
 		};
 		if (event === "phx_error" || event === "phx_close") callSafely(transform);
 		else transform();
-		if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
+		const answered = event === "phx_reply" ? this._pending.get(ref) : void 0;
+		if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload?.status, payload?.response);
+		else answered?.settle(payload?.status, payload?.response);
 		if (event === "phx_error") this._handleError();
 		if (event === "phx_close") this._close();
 		if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
@@ -963,7 +1037,7 @@ var Channel = class {
 		const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
 		const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
 		if (!isCurrent() || isBehind) return;
-		whenGiven(this.params, (payload) => {
+		this._rights.withParams((payload) => {
 			if (!isCurrent()) return;
 			const isRival = (other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
 			if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
@@ -1105,6 +1179,46 @@ function publicAddress(address) {
 function kindOf(cause) {
 	return typeof cause === "number" ? cause : cause?.name ?? cause?.type;
 }
+// crates/channels/js/wingbeat/login.js
+const REFUSAL = "wingbeat.refusal";
+const FINAL_AFTER_MS = 1500;
+const SKIP_INTERVAL_MS = 3e4;
+var Login = class {
+	isStale = false;
+	_skippedAt = -1e400;
+	_refusedAt = 1e400;
+	_asksInUrl = false;
+	takeSkipCache() {
+		const { isStale } = this;
+		if (isStale) this._skippedAt = Date.now();
+		this.isStale = false;
+		return isStale;
+	}
+	dial(transport, url, params, token) {
+		const isWebSocket = "protocol" in Object(transport.prototype);
+		if (token) return new transport(url, [
+			"phoenix",
+			BEARER + encodeToken(token),
+			...isWebSocket ? [REFUSAL] : []
+		]);
+		return new transport(isWebSocket && params?.token && this._asksInUrl ? `${url}&_wingbeat_refusal=1` : url, void 0);
+	}
+	handleClose(closed, hasOpened, isTemporary) {
+		const code = closed?.code;
+		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._asksInUrl;
+		if (code !== 3003 && code !== 4401 && code !== 4403 && !(code === 1008 && !hasOpened)) {
+			if (hasOpened) this.reset();
+			return;
+		}
+		this._refusedAt = Math.min(this._refusedAt, Date.now());
+		const isFinal = !isTemporary && this._skippedAt - this._refusedAt >= FINAL_AFTER_MS;
+		this.isStale ||= !isFinal || Date.now() - this._skippedAt >= SKIP_INTERVAL_MS;
+		return isFinal ? "final" : "refused";
+	}
+	reset() {
+		this._refusedAt = 1e400;
+	}
+};
 // crates/channels/js/wingbeat/outage.js
 const REQUEST_TIMEOUT_MS = 2e3;
 const MAX_PAUSE_MS = 18e4;
@@ -1172,6 +1286,8 @@ var Connector = class {
 	_unwatch;
 	_stopCode;
 	_transport;
+	_hasOpened = false;
+	login = new Login();
 	_fallback;
 	_outage = new Outage();
 	_timer;
@@ -1195,6 +1311,7 @@ var Connector = class {
 	}
 	stop(code, reason) {
 		this._wanted = false;
+		this.login.reset();
 		this._unwatch?.();
 		this._hangUp(code, reason);
 	}
@@ -1254,20 +1371,25 @@ var Connector = class {
 	}
 	withCredentials(then, handleFailure) {
 		const attempt = this._attempt;
-		const fail = (cause) => attempt === this._attempt && handleFailure(cause);
-		const withParams = (params) => whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail);
-		whenGiven(this._socket.params, withParams, fail);
+		const skipCache = this.login.takeSkipCache();
+		const fail = (cause) => {
+			if (attempt !== this._attempt) return;
+			this.login.isStale ||= skipCache;
+			handleFailure(cause);
+		};
+		const withParams = (params) => whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail, skipCache);
+		whenGiven(this._socket.params, withParams, fail, skipCache);
 	}
 	_dial(url, token) {
 		this._socket.transport = this._fallback.choose(this._transport);
-		const conn = new this._socket.transport(url, token ? ["phoenix", BEARER + encodeToken(token)] : void 0);
+		const conn = this.login.dial(this._socket.transport, url, this.params, token);
 		if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
-		const established = this._socket._established;
+		this._hasOpened = false;
 		conn.binaryType = this._socket.binaryType;
 		conn.timeout = this._socket.longpollerTimeout;
-		conn.onopen = () => this._handleOpen();
+		conn.onopen = () => conn.protocol === "wingbeat.refusal" || this._handleOpen();
 		conn.onerror = (event) => {
-			if (!(established !== this._socket._established || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
+			if (!(this._hasOpened || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
 			this._handleError(event);
 		};
 		conn.onmessage = (event) => {
@@ -1295,6 +1417,7 @@ var Connector = class {
 		if (attempt === this._attempt) this.abandon();
 	}
 	_handleOpen() {
+		this._hasOpened = true;
 		this._deadline.cancel();
 		this._socket.log("transport", `connected to ${publicAddress(this._socket.endPoint)}`);
 		this._socket._established += 1;
@@ -1321,11 +1444,30 @@ var Connector = class {
 		this._detach();
 		if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-		const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
+		const refusal = this.login.handleClose(closed, this._hasOpened, Boolean(retryAfterMs));
+		const hasAnswered = retryAfterMs || refusal && !this._fallback.isActive();
+		const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
 		const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
 		this._down(reason);
 		for (const push of unanswered) push.giveUp();
+		this._socket._renewal.handleClose();
+		if (closed?.code === 3003) {
+			if (refusal === "final") closed = {
+				code: 4403,
+				reason: closed.reason,
+				wasClean: true
+			};
+			else {
+				this._socket._report("connection_error", new Error(closed.reason));
+				closed = {
+					code: 1006,
+					reason: "",
+					wasClean: false
+				};
+			}
+		}
+		if (refusal === "final") this._socket._report("token_refused", { reason: closed.reason });
 		this._socket._callbacks.call("close", closed);
 		if (fallsBack && attempt === this._attempt) this._open();
 	}
@@ -1505,6 +1647,95 @@ var Heartbeat = class {
 		});
 	}
 };
+// crates/channels/js/wingbeat/renewal.js
+const URGENT_MS = 2e4;
+var Renewal = class {
+	_socket;
+	_running;
+	_next = [];
+	_beganAt = 0;
+	_round = 0;
+	_sent;
+	_deadline = new Deadline();
+	constructor(socket) {
+		this._socket = socket;
+	}
+	request(waiter, ref = 1e400) {
+		if (this._running?.length && ref <= this._beganAt) this._running.push(waiter);
+		else this._next.push(waiter);
+		if (!this._running) this._begin();
+	}
+	handleMessage({ event, ref, payload }) {
+		const isUrgent = payload?.expires_in_ms < URGENT_MS;
+		if (event === "phx_expiring") {
+			this._socket._connector.login.isStale ||= isUrgent;
+			if (this._running) this._send();
+			else this._begin();
+		} else if (event === "phx_channel_expiring") {
+			for (const channel of this._socket.channels) if (channel.topic === payload?.topic) channel._rights.renew(isUrgent);
+		} else if (this._sent && ref === this._sent.ref) {
+			const { round } = this._sent;
+			if (payload?.status === "error") {
+				this._socket._connector.login.isStale = true;
+				this._socket._report("reauth_error", payload.response);
+			}
+			this._finish(round, payload?.status === "ok");
+		}
+	}
+	handleOpen() {
+		if (this._socket._connector.login.isStale && !this._running) this._begin();
+	}
+	handleClose() {
+		this._finish(this._round, false);
+	}
+	_begin() {
+		const socket = this._socket;
+		this._running = this._next.splice(0);
+		const round = ++this._round;
+		socket._connector.login.isStale ||= this._running.length > 0;
+		if (!socket.isConnected()) return this._finish(round, false);
+		this._beganAt = socket._ref;
+		this._deadline.start(socket.timeout, () => this._finish(round, false));
+		this._send();
+	}
+	_send() {
+		const round = this._round;
+		const socket = this._socket;
+		socket._connector.withCredentials((params, auth_token) => {
+			const payload = {
+				auth_query: queryOf({
+					...params,
+					vsn: socket.vsn
+				}),
+				auth_token
+			};
+			const ref = socket.makeRef();
+			this._sent = {
+				ref,
+				round
+			};
+			if (socket.isConnected()) socket.push({
+				join_ref: null,
+				ref,
+				topic: "phoenix",
+				event: "reauth",
+				payload
+			});
+		}, (cause) => {
+			socket._report("reauth_error", cause);
+			this._finish(round, false);
+		});
+	}
+	_finish(round, isRenewed) {
+		if (round !== this._round || !this._running) return;
+		const waiters = this._running;
+		this._running = void 0;
+		this._deadline.cancel();
+		for (const waiter of waiters) waiter(isRenewed);
+		if (isRenewed) for (const channel of this._socket.channels) channel._rights.handleRenewed();
+		if (this._next.length && !this._running) this._begin();
+	}
+};
 // crates/channels/js/wingbeat/socket.js
 const STATES = [
 	"connecting",
@@ -1519,7 +1750,7 @@ var Socket = class {
 	_buffer = [];
 	_ref = 0;
 	_established = 0;
-	_reauthRef = "";
+	_renewal = new Renewal(this);
 	_disconnects = [];
 	_connector;
 	_heartbeat;
@@ -1569,6 +1800,9 @@ var Socket = class {
 		for (const channel of this.channels) channel.awaitAnswers();
 		this._disconnect();
 	}
+	reauth() {
+		return new Promise((resolve) => this._renewal.request(resolve));
+	}
 	channel(topic, ...[params, options]) {
 		const channel = new Channel(topic, params, this);
 		channel.history = options?.history;
@@ -1577,8 +1811,8 @@ var Socket = class {
 	}
 	push(message, _channel) {
 		const { conn } = this;
-		const isOpen = conn?.readyState === 1;
-		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || message.event.startsWith("phx_") : this._buffer.length < this.maxBufferedMessages;
+		const isOpen = conn?.readyState === 1 && conn.protocol !== "wingbeat.refusal";
+		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || isControl(message.event) : this._buffer.length < this.maxBufferedMessages;
 		if (hasRoom && isOpen) {
 			this._logMessage("push", message);
 			this.encode(message, (frame) => conn.readyState === 1 && this._heartbeat.send(conn, frame, message.ref));
@@ -1606,7 +1840,7 @@ var Socket = class {
 		return connected;
 	}
 	isConnected() {
-		return this.conn?.readyState === 1;
+		return this.conn?.readyState === 1 && this.conn.protocol !== "wingbeat.refusal";
 	}
 	connectionState() {
 		return STATES[this.conn?.readyState ?? (this._connector.needsParams ? 0 : 3)] ?? "closed";
@@ -1648,6 +1882,7 @@ var Socket = class {
 		for (const disconnect of this._disconnects.splice(0)) disconnect();
 	}
 	_handleOpen() {
+		this._renewal.handleOpen();
 		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
 		for (const channel of [...this.channels]) channel.handleOpen();
 		this._callbacks.call("open");
@@ -1680,29 +1915,7 @@ var Socket = class {
 		}
 		this._callbacks.call("message", message);
 		if (finishPing) callSafely(finishPing);
-		const { topic, event, ref, payload } = message;
-		if (topic !== "phoenix") return;
-		if (event === "phx_expiring") this._reauth();
-		else if (ref === this._reauthRef && payload?.status === "error") this._report("reauth_error", payload.response);
-	}
-	_reauth() {
-		this._connector.withCredentials((params, auth_token) => {
-			const payload = {
-				auth_query: queryOf({
-					...params,
-					vsn: this.vsn
-				}),
-				auth_token
-			};
-			const ref = this._reauthRef = this.makeRef();
-			if (this.isConnected()) this.push({
-				join_ref: null,
-				ref,
-				topic: "phoenix",
-				event: "reauth",
-				payload
-			});
-		}, (cause) => this._report("reauth_error", cause));
+		if (message.topic === "phoenix") this._renewal.handleMessage(message);
 	}
 	_logMessage(kind, { topic, event, ref, payload }) {
 		if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));

@@ -1,11 +1,5 @@
 export type Params = Record<string, any>;
-export type Given<T> = T | (() => T | PromiseLike<T>);
-/** @typedef {Record<string, any>} Params */
-/**
- * A value, or a function that is called for a new value each time. The function may return a promise of any library.
- * @template T
- * @typedef {T | (() => T | PromiseLike<T>)} Given
- */
+export type Given<T> = T | (() => T | PromiseLike<T>) | ((skipCache?: boolean) => T | PromiseLike<T>);
 /**
  * Returns params as a function, as phoenix.js keeps them. The function for an object also has that object's
  * properties, so both `params().token` and `params.token` read and write the object.
@@ -19,8 +13,9 @@ export declare function callable(params: any): any;
  * @param {Given<T>} given
  * @param {(value: T) => void} then
  * @param {(error: unknown) => void} fail called if the function or `then` throws, or the promise is rejected
+ * @param {boolean} [skipCache] passed to the function only if it is true, because phoenix.js passes no argument
  */
-export declare function whenGiven<T>(given: Given<T>, then: (value: T) => void, fail: (error: unknown) => void): void;
+export declare function whenGiven<T>(given: Given<T>, then: (value: T) => void, fail: (error: unknown) => void, skipCache?: boolean): void;
 /** @param {Params} params */
 export declare function queryOf(params: Params): string;
 /**

@@ -11,15 +11,6 @@ export type Answer = {
     status: string;
     response: any;
 };
-/** @typedef {import("./channel.js").Channel} Channel */
-/**
- * The response of an "error" that comes from the client, not from the server. The push was not sent.
- * @typedef {object} ClientError
- * @property {"client"} source
- * @property {"buffer_full" | "cannot_encode" | "channel_closed" | "params_error"} reason
- * @property {unknown} [error] the thrown error, if there is one
- */
-/** @typedef {{status: string, response: any}} Answer */
 /** @template [E=any] the event as its `Topic` declares it: the payload, and the possible responses by status */
 export declare class Push<E = any> {
     channel: import("./channel.js").Channel<any>;

@@ -31,7 +31,7 @@ export type SocketOptions = {
     longpollerTimeout?: number;
     /**
      * the params for `connect` on the server; a function is called
-     * for each connection, and to renew the credentials of a connection that is about to expire
+     * for each connection, and for each renewal of its credentials
      */
     params?: import("./params.js").Given<Params>;
     /**
@@ -168,11 +168,18 @@ export declare class Socket<R extends Route[] = any> {
      */
     disconnect(callback?: (() => void) | null, code?: number, reason?: string): void;
     /**
+     * Sends a fresh token over the open connection, for example because the user's rights have changed. Calls the functions
+     * `params` and `authToken` with `true`. Without a connection, the next one gets the fresh token.
+     * @returns {Promise<boolean>} whether the server has accepted it within `timeout`; `onError` gets a refusal
+     */
+    reauth(): Promise<boolean>;
+    /**
      * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
      * @template {Topics<R>} [N=Topics<R>]
      * @param {N} topic
      * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
-     *   is called for each join; and `{history}`, with which the channel gets missed messages if the server keeps them
+     *   is called for each join, and before its token expires; and `{history}`, with which the channel gets missed
+     *   messages if the server keeps them
      * @returns {Channel<Messages<R, N, T>>}
      */
     channel<T extends import("./channel.js").Topic = any, N extends Topics<R> = Topics<R>>(topic: N, ...[params, options]: ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>): Channel<Messages<R, N, T>>;
@@ -194,7 +201,7 @@ export declare class Socket<R extends Route[] = any> {
     /**
      * @template [E={source: "transport", reason: string, cause?: any}] code for phoenix.js may declare another type
      * @param {(error: E, transport: any, established: number) => void} callback the last argument is the number of
-     *   connections that have opened so far
+     *   connections that have opened so far. The reason `token_refused` means that the server refuses even a fresh token.
      * @returns {CallbackRef}
      */
     onError<E = {

@@ -5,6 +5,10 @@ export type Connection = {
      * React Native and mock-socket do not have it
      */
     bufferedAmount?: number;
+    /**
+     * the subprotocol that the server has selected
+     */
+    protocol?: string;
     binaryType: BinaryType;
     onopen: ((event: any) => any) | null;
     onmessage: ((event: any) => any) | null;
@@ -38,6 +42,7 @@ export type Closed = {
  * @typedef {object} Connection
  * @property {number} readyState
  * @property {number} [bufferedAmount] React Native and mock-socket do not have it
+ * @property {string} [protocol] the subprotocol that the server has selected
  * @property {BinaryType} binaryType
  * @property {((event: any) => any) | null} onopen
  * @property {((event: any) => any) | null} onmessage

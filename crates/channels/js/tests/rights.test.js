@@ -1,0 +1,149 @@
+import assert from "node:assert/strict";
+import { beforeEach, mock, test } from "node:test";
+import { setImmediate as settled } from "node:timers/promises";
+import { connected, FakeTransport, fakeSocket, latest } from "./fake.js";
+
+beforeEach(() => {
+  mock.timers.reset();
+  mock.timers.enable({ apis: ["setTimeout", "Date"] });
+});
+
+const MISSING = { right: "join" };
+
+/** The arguments of each call, as text. @param {import("node:test").Mock<(...args: any[]) => unknown>} called */
+const argumentsOf = (called) => called.mock.calls.map((call) => call.arguments.join());
+
+const ask = (topic = "doc:1", expires_in_ms = 150_000) =>
+  latest().say(null, null, "phoenix", "phx_channel_expiring", { topic, expires_in_ms });
+
+/** A transport that reports its subprotocol, as a WebSocket does. */
+class Negotiating extends FakeTransport {
+  get protocol() {
+    return this.protocols?.[2];
+  }
+}
+
+test("a channel renews its token, and skips the cache after a refusal or near the end", () => {
+  const socket = connected();
+  const params = mock.fn(() => ({ token: "t" }));
+  const handleError = mock.fn();
+  socket.onError(({ reason }) => handleError(reason));
+  socket.channel("doc:1", params).join();
+  ask();
+  latest().reply();
+  socket.channel("doc:2", { token: "fixed" }).join();
+  latest().reply();
+  ask("doc:2");
+  for (const status of ["error", "ok", "ok"]) {
+    ask();
+    latest().reply(status);
+  }
+  latest().bufferedAmount = Infinity;
+  ask("doc:1", 18_000);
+  assert.deepEqual(latest().sent.at(-1), ["1", "6", "doc:1", "reauth", { token: "t" }]);
+  assert.deepEqual(argumentsOf(params), ["", "", "true", "", "true"]);
+  assert.deepEqual(argumentsOf(handleError), ["reauth_error"]);
+});
+
+test("a token that comes after its join has ended is not sent", async () => {
+  const channel = connected().channel("doc:1", async () => ({}));
+  channel.join();
+  await settled();
+  latest().reply();
+  ask();
+  channel.leave();
+  await settled();
+  assert.deepEqual(latest().events, ["phx_join", "phx_leave"]);
+});
+
+test("joins that lack a right share one renewal, and report only the second reply", () => {
+  const authToken = mock.fn(() => "t");
+  const socket = connected({ authToken });
+  const joins = ["a", "b"].map((topic) => socket.channel(topic).join());
+  for (const { ref, channel } of joins) latest().say(ref, ref, channel.topic, "phx_reply", { status: "error", response: MISSING });
+  assert.deepEqual(joins.map((join) => join.received), [null, null]);
+  latest().reply();
+  latest().reply("error", MISSING);
+  assert.equal(joins[1]?.received?.status, "error");
+  assert.deepEqual(latest().events, ["phx_join", "phx_join", "reauth", "phx_join", "phx_join"]);
+  assert.deepEqual(argumentsOf(authToken), ["", "true"]);
+});
+
+test("a refusal of Phoenix, or a fixed token, causes no renewal", () => {
+  for (const { authToken, response } of [{ authToken: () => "t", response: { reason: "no" } }, { authToken: "t", response: MISSING }]) {
+    const join = connected({ authToken }).channel("a").join();
+    latest().reply("error", response);
+    assert.deepEqual([latest().events, join.received?.status], [["phx_join"], "error"]);
+  }
+});
+
+for (const { status, calls } of [{ status: "ok", calls: [2, 8] }, { status: "error", calls: [4, 7] }]) {
+  test(`a join that stays refused for an hour calls the backend rarely, if renewals get ${status}`, async () => {
+    const authToken = mock.fn(() => "t");
+    const params = mock.fn(async () => ({}));
+    const socket = connected({ authToken });
+    socket.channel("a", params).join();
+    for (let second = 0; second < 3600; second++) {
+      await settled();
+      for (const [joinRef, ref, topic, event] of latest().sent.splice(0)) {
+        latest().say(joinRef, ref, topic, "phx_reply", { status: event === "phx_join" ? "error" : status, response: MISSING });
+      }
+      mock.timers.tick(1000);
+    }
+    assert.deepEqual([authToken.mock.callCount(), params.mock.callCount()], calls);
+    socket.reauth();
+    latest().reply();
+    await settled();
+    assert.equal(latest().events.at(-1), "phx_join");
+  });
+}
+
+test("calls of reauth during a renewal share the next one, and each call ends", async () => {
+  const socket = connected();
+  const results = [socket.reauth(), socket.reauth(), socket.reauth()];
+  latest().reply("error");
+  latest().reply();
+  assert.deepEqual(latest().events, ["reauth", "reauth"]);
+  results.push(socket.reauth());
+  mock.timers.tick(10_000);
+  results.push(socket.reauth(), socket.reauth());
+  latest().drop();
+  assert.deepEqual(await Promise.all(results), [false, true, true, false, false, false]);
+});
+
+test("reauth during a handshake renews the connection when it opens", () => {
+  const socket = fakeSocket();
+  socket.connect();
+  socket.reauth();
+  latest().open();
+  assert.deepEqual(latest().events, ["reauth"]);
+});
+
+test("a refusal opens nothing, causes no fallback, and is final only when a later token is refused too", () => {
+  const authToken = mock.fn(() => "t");
+  const see = mock.fn();
+  const transport = /** @type {any} */ (Negotiating);
+  const socket = fakeSocket({ authToken, transport, longPollFallbackMs: 2500, reconnectAfterMs: () => 1000 });
+  socket.onOpen(() => see("open"));
+  socket.onClose(({ code }) => see(code));
+  socket.onError(({ reason }) => see(reason));
+  socket.connect();
+  for (let attempt = 0; attempt < 3; attempt++) {
+    latest().open();
+    assert.ok(!socket.isConnected());
+    latest().drop(3003, "token is revoked");
+    mock.timers.tick(1000);
+  }
+  assert.deepEqual(argumentsOf(see), ["connection_error", "1006", "connection_error", "1006", "token_refused", "4403"]);
+  assert.deepEqual(argumentsOf(authToken), ["", "true", "true", ""]);
+  assert.equal(FakeTransport.dialled.length, 4);
+});
+
+test("with a token in the params, only every second failing attempt has another URL than that of phoenix.js", () => {
+  fakeSocket({ params: { token: "t" }, transport: /** @type {any} */ (Negotiating) }).connect();
+  for (const asks of [false, true, false]) {
+    assert.deepEqual([latest().url.includes("_wingbeat"), latest().protocols], [asks, undefined]);
+    latest().refuse();
+    mock.timers.tick(1000);
+  }
+});

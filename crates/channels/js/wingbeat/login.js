@@ -1,0 +1,85 @@
+// Tells a refused token from an outage, and decides when the application must skip its cache of tokens.
+//
+// A browser hides the status of a failed handshake. So the client asks the server to accept the WebSocket, and to close
+// it at once with the code `TOLD`. Servers that do not know this request ignore it.
+
+import { encodeToken } from "./base64.js";
+import { BEARER } from "./transport.js";
+
+/** @import { Params } from "./params.js" */
+/** @import { Closed, Transport } from "./transport.js" */
+
+/** The subprotocol that asks to be told of a refusal. The server selects it only to refuse the client. @internal */
+export const REFUSAL = "wingbeat.refusal";
+/** The close code of a refusal that the client has asked for. @internal */
+export const TOLD = 3003;
+
+/**
+ * A refusal is final if the server also refuses a token that was fetched this long after the first refusal. An earlier
+ * token proves nothing, because a revocation covers the rest of its second.
+ */
+const FINAL_AFTER_MS = 1500;
+/** After a final refusal, the application skips its cache only this often, to spare the issuer of its tokens. */
+const SKIP_INTERVAL_MS = 30_000;
+
+/** @internal */
+export class Login {
+  /** Whether the next call of the application's functions must skip the cache. */
+  isStale = false;
+  /** When the latest such call began, by `Date.now`. */
+  _skippedAt = -Infinity;
+  /** When the present series of refusals began. */
+  _refusedAt = Infinity;
+  /** Whether the next handshake asks in its URL, if it cannot ask with a subprotocol. */
+  _asksInUrl = false;
+
+  /** Called before each call of the application's functions. Returns their argument. */
+  takeSkipCache() {
+    const { isStale } = this;
+    if (isStale) this._skippedAt = Date.now();
+    this.isStale = false;
+    return isStale;
+  }
+
+  /**
+   * Opens a connection with the credentials.
+   * @param {Transport} transport
+   * @param {string} url
+   * @param {Params | undefined} params
+   * @param {string | undefined} token
+   */
+  dial(transport, url, params, token) {
+    const isWebSocket = "protocol" in Object(transport.prototype);
+    if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), ...(isWebSocket ? [REFUSAL] : [])]);
+    // Without `authToken`, the server may select no subprotocol, and a browser that has offered one then fails.
+    return new transport(isWebSocket && params?.token && this._asksInUrl ? `${url}&_wingbeat_refusal=1` : url, undefined);
+  }
+
+  /**
+   * Called when a connection or an attempt has ended.
+   * @param {Closed | undefined} closed
+   * @param {boolean} hasOpened
+   * @param {boolean} isTemporary whether the server has named a time to try again
+   * @returns {"refused" | "final" | undefined} undefined if this end is no refusal
+   */
+  handleClose(closed, hasOpened, isTemporary) {
+    const code = closed?.code;
+    // A logout and an expiry close with 1001. Of failing attempts, only every second one asks, in case a server takes
+    // no further param.
+    this._asksInUrl = code === TOLD || code === 1001 || (!hasOpened && !this._asksInUrl);
+    const isRefusedPoll = code === 1008 && !hasOpened;
+    if (code !== TOLD && code !== 4401 && code !== 4403 && !isRefusedPoll) {
+      if (hasOpened) this.reset();
+      return;
+    }
+    this._refusedAt = Math.min(this._refusedAt, Date.now());
+    const isFinal = !isTemporary && this._skippedAt - this._refusedAt >= FINAL_AFTER_MS;
+    this.isStale ||= !isFinal || Date.now() - this._skippedAt >= SKIP_INTERVAL_MS;
+    return isFinal ? "final" : "refused";
+  }
+
+  /** Ends a series of refusals. */
+  reset() {
+    this._refusedAt = Infinity;
+  }
+}
