@@ -83,10 +83,15 @@ impl StreamRefusal {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, body: "the connection has ended".into(), retry_after_ms: 0 }
     }
 
+    /// Whether the same request would be refused again.
+    pub(super) fn is_permanent(&self) -> bool {
+        self.status != StatusCode::TOO_MANY_REQUESTS && !self.status.is_server_error()
+    }
+
     /// Builds the response: an error status for a permanent refusal, or a short stream for a temporary one. `id` is
     /// the last event id that the client has sent.
     pub(super) fn respond(self, id: &EventId) -> Response {
-        if self.status != StatusCode::TOO_MANY_REQUESTS && !self.status.is_server_error() {
+        if self.is_permanent() {
             return with_json(self.status, self.body);
         }
         let refusal: Value = serde_json::from_slice(&self.body)

@@ -23,6 +23,8 @@ pub(super) enum LineKind {
     History,
     /// `phx_close` or `phx_error`: a channel has ended, which also ends the stream.
     Last,
+    /// `phx_close` after a kick. The other topics of the stream go on.
+    Kicked,
     /// The reply to a heartbeat, which the HTTP client does not get. The head's `detail` is one position for all topics
     /// with history.
     Heartbeat,
@@ -34,9 +36,9 @@ pub(super) enum LineKind {
     Hidden,
 }
 
-const KINDS: [LineKind; 9] = {
-    use LineKind::{Accepted, Event, Heartbeat, Hidden, History, Last, Question, Refused, Start};
-    [Event, Accepted, Refused, Start, History, Last, Heartbeat, Question, Hidden]
+const KINDS: [LineKind; 10] = {
+    use LineKind::{Accepted, Event, Heartbeat, Hidden, History, Kicked, Last, Question, Refused, Start};
+    [Event, Accepted, Refused, Start, History, Last, Kicked, Heartbeat, Question, Hidden]
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,6 +11,7 @@ use serde_json::json;
 use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Payload, Ref, Serializer, V2Json, events};
 
 use super::head::{LineHead, LineKind};
+use crate::reason::Reason;
 
 /// Reads version 2 of the protocol, and writes each message as one line of text with a [`LineHead`]. A binary payload
 /// is a string of base64.
@@ -78,6 +79,7 @@ fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, 
             (LineKind::Question, payload.parse::<QuestionIdPayload>().unwrap_or_default().id.to_string().into())
         }
         events::EXPIRING | events::REPLY => (LineKind::Hidden, "".into()),
+        events::CLOSE if is_kick(payload) => (LineKind::Kicked, "".into()),
         events::CLOSE | events::ERROR => (LineKind::Last, "".into()),
         events::HISTORY => {
             let PositionPayload { at, state } = payload.parse().unwrap_or_default();
@@ -93,6 +95,10 @@ fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, 
         write_payload(payload, output);
         output.push(b'}');
     }
+}
+
+fn is_kick(close: &Payload) -> bool {
+    close.parse::<serde_json::Value>().is_ok_and(|close| close["reason"] == Reason::Kicked.to_string())
 }
 
 /// Writes a reply. A stream sends its joins with the ref `phx_join` and its heartbeats with the ref `heartbeat`, so

@@ -31,6 +31,8 @@ pub(super) struct Translator {
     /// The kind of the message that is being translated: its head has been read, but not its end. `None` between
     /// messages.
     current: Option<LineKind>,
+    /// Whether the stream ends after that message.
+    is_last: bool,
     /// The events that are not sent yet. The last one may be incomplete.
     pub(super) output: Vec<u8>,
     /// The answers to the application's questions that the stream has not yet sent to its connection.
@@ -53,6 +55,8 @@ enum StreamJoinStage {
     Accepted,
     /// The join is accepted, and the server has sent `phx_history` with the client's position in the topic.
     Placed,
+    /// The client was kicked, or has lost its right while it was away. The stream goes on without the topic.
+    Removed,
 }
 
 /// The messages that a stream waits for before its response begins.
@@ -71,7 +75,17 @@ impl Translator {
         let topics = topics.into_iter().map(|name| StreamTopic { name, stage: StreamJoinStage::Sent }).collect();
         let mut output = Vec::new();
         block::write_retry(500, 2000, &mut output);
-        Self { topics, id, unscope, head: Vec::new(), current: None, output, answers: Vec::new(), has_ended: false }
+        Self {
+            topics,
+            id,
+            unscope,
+            head: Vec::new(),
+            current: None,
+            is_last: false,
+            output,
+            answers: Vec::new(),
+            has_ended: false,
+        }
     }
 
     /// Inspects a complete message before the HTTP response begins, and returns what the stream still has to wait for.
@@ -79,14 +93,16 @@ impl Translator {
     /// then has these positions, so a client loses nothing if it gets only that event.
     ///
     /// # Errors
-    /// The message refuses a join.
+    /// The message refuses a join, and the stream cannot go on without that topic.
     pub(super) fn preview(&mut self, line: &[u8]) -> Result<AwaitedMessages, StreamRefusal> {
         let mut parts = line.splitn(2, |byte| *byte == END_OF_HEAD);
         if let (Some(head), Some(rest)) = (parts.next().and_then(LineHead::read), parts.next()) {
             let (name, topic) = self.find(head.topic);
             match (head.kind, topic) {
                 (LineKind::Heartbeat, _) => return Ok(AwaitedMessages::Nothing),
-                (LineKind::Refused, _) => return Err(StreamRefusal::of_join(&name, head.detail, rest)),
+                (LineKind::Refused, _) => {
+                    self.preview_refusal(topic, StreamRefusal::of_join(&name, head.detail, rest))?
+                }
                 (LineKind::Accepted, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Accepted,
                 (LineKind::Start | LineKind::History, Some(topic))
                     if self.topics[topic].stage == StreamJoinStage::Accepted =>
@@ -105,8 +121,23 @@ impl Translator {
         Ok(match self.topics.iter().map(|topic| topic.stage).min() {
             Some(StreamJoinStage::Sent) => AwaitedMessages::Replies,
             Some(StreamJoinStage::Accepted) => AwaitedMessages::Positions,
-            Some(StreamJoinStage::Placed) | None => AwaitedMessages::Nothing,
+            Some(StreamJoinStage::Placed | StreamJoinStage::Removed) | None => AwaitedMessages::Nothing,
         })
+    }
+
+    /// A client reconnects with the same URL. If it has been in the refused topic before, it therefore loses only that
+    /// topic. Otherwise a removal from one topic would keep it out of all others.
+    fn preview_refusal(&mut self, topic: Option<usize>, refusal: StreamRefusal) -> Result<(), StreamRefusal> {
+        if let Some(topic) = topic.filter(|topic| refusal.is_permanent() && self.id.position(*topic).is_some()) {
+            self.topics[topic].stage = StreamJoinStage::Removed;
+        }
+        if self.goes_on_without(topic) { Ok(()) } else { Err(refusal) }
+    }
+
+    /// Whether the client was removed from `topic`, and has another one left.
+    fn goes_on_without(&self, topic: Option<usize>) -> bool {
+        let is_removed = |topic: &StreamTopic| topic.stage == StreamJoinStage::Removed;
+        topic.is_some_and(|topic| is_removed(&self.topics[topic])) && !self.topics.iter().all(is_removed)
     }
 
     /// Whether the translator takes more input now.
@@ -181,8 +212,11 @@ impl Translator {
             (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => _ = self.id.set(topic, UNKNOWN),
             (LineKind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
             (LineKind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
+            (LineKind::Kicked, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Removed,
             _ => {}
         }
+        self.is_last =
+            matches!(kind, LineKind::Last | LineKind::Kicked | LineKind::Refused) && !self.goes_on_without(topic);
         if kind.is_shown() {
             block::begin(&name, &mut self.output);
         }
@@ -199,7 +233,8 @@ impl Translator {
         input.take(space as u64).read_until(b'\n', &mut self.output).expect("memory does not fail");
         if self.output.ends_with(b"\n") {
             block::end(&self.id, &mut self.output);
-            (self.current, self.has_ended) = (None, matches!(kind, LineKind::Last | LineKind::Refused));
+            self.current = None;
+            self.has_ended = self.is_last;
         }
     }
 

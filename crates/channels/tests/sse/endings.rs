@@ -12,11 +12,10 @@ use crate::support::clock::Clock;
 fn the_last_event_says_why_a_stream_ends_and_its_other_channels_end_with_it() {
     type Action = fn(&Site, &Clock);
     let wait: Action = |_, clock| clock.advance(Duration::from_secs(2));
-    let cases: [(&str, Action, &str); 6] = [
+    let cases: [(&str, Action, &str); 5] = [
         ("topic=crashing", wait, r#"crashing phx_error {"reason":"channel_crash"}"#),
         ("topic=stopping", wait, "stopping phx_close {}"),
         ("topic=brief", wait, r#"brief phx_error {"reason":"token_expired"}"#),
-        ("topic=a", |site, _| site.handle.kick("guest", "a").unwrap(), r#"a phx_close {"reason":"kicked"}"#),
         (
             "topic=a",
             |site, _| site.handle.disconnect("guest").unwrap(),
@@ -37,6 +36,22 @@ fn the_last_event_says_why_a_stream_ends_and_its_other_channels_end_with_it() {
             assert_eq!(reader.rest(), [last], "{way:?}");
             assert!([site.noted(), site.noted()].iter().any(|note| note.starts_with("other ")), "{way:?} {last}");
         }
+    }
+}
+
+#[test]
+fn a_kick_ends_only_its_topic_and_the_stream_ends_with_its_last_topic() {
+    for way in WAYS {
+        let site = Site::with(way, |_| {});
+        let mut reader = site.follow("topic=a&topic=b");
+        site.handle.kick("guest", "a").unwrap();
+        assert!(site.noted().starts_with("a "));
+        site.say("a", 1);
+        site.say("b", 2);
+        site.handle.kick("guest", "b").unwrap();
+        let expected =
+            [r#"a phx_close {"reason":"kicked"}"#, r#"b said {"n":2}"#, r#"b phx_close {"reason":"kicked"}"#];
+        assert_eq!(reader.rest(), expected, "{way:?}");
     }
 }
 
