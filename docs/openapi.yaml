@@ -2,7 +2,7 @@ openapi: 3.1.0
 info:
   title: Wingbeat HTTP API
   version: "1"
-  description: Broadcasts, disconnects and kicks clients, and lists presences and users, on all nodes. Bodies are JSON in UTF-8.
+  description: Broadcasts, removes clients, describes topics, and lists presences and users, on all nodes. Bodies are JSON in UTF-8.
   license:
     name: MIT or Apache 2.0
     identifier: MIT OR Apache-2.0
@@ -14,14 +14,17 @@ paths:
   /api/broadcast:
     post:
       operationId: broadcast
-      summary: Sends a message to all members of a topic
+      summary: Sends a message to all members of one topic or of several
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         required: true
         content:
           application/json:
-            schema: { $ref: "#/components/schemas/Message" }
+            schema:
+              anyOf:
+                - $ref: "#/components/schemas/Message"
+                - $ref: "#/components/schemas/MessageToTopics"
             example: { topic: "chat:lobby", event: news, payload: { text: hello } }
       responses:
         "200": { $ref: "#/components/responses/Sent" }
@@ -51,7 +54,6 @@ paths:
               properties:
                 messages:
                   type: array
-                  minItems: 1
                   maxItems: 1000
                   items: { $ref: "#/components/schemas/Message" }
             example:
@@ -96,19 +98,30 @@ paths:
   /api/revoke:
     post:
       operationId: revoke
-      summary: Closes all connections with this Socket::id, and refuses its earlier tokens
-      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations.
+      summary: Refuses the earlier tokens of users, and closes their connections or removes them from one topic
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. The answer takes up to a second, for any number of ids.
       requestBody:
         required: true
         content:
           application/json:
             schema:
-              type: object
-              required: [id]
-              additionalProperties: false
-              properties:
-                id: { $ref: "#/components/schemas/Id" }
-            example: { id: "users:7" }
+              anyOf:
+                - type: object
+                  required: [id]
+                  additionalProperties: false
+                  properties:
+                    id: { $ref: "#/components/schemas/Id" }
+                    topic: { $ref: "#/components/schemas/RevokedTopic" }
+                - type: object
+                  required: [ids]
+                  additionalProperties: false
+                  properties:
+                    ids:
+                      type: array
+                      maxItems: 1000
+                      items: { $ref: "#/components/schemas/Id" }
+                    topic: { $ref: "#/components/schemas/RevokedTopic" }
+            example: { ids: ["7", "8"], topic: "team:1" }
       responses:
         "200": { $ref: "#/components/responses/Done" }
         "400": { $ref: "#/components/responses/Invalid" }
@@ -142,6 +155,27 @@ paths:
         "408": { $ref: "#/components/responses/Timeout" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/Compressed" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+  /api/topic:
+    get:
+      operationId: topic
+      summary: Counts the members of a topic on all nodes, and describes its history
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_topic_info.
+      parameters:
+        - name: topic
+          in: query
+          required: true
+          schema: { $ref: "#/components/schemas/Topic" }
+          example: "chat:lobby"
+      responses:
+        "200":
+          description: The topic.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/TopicInfo" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
         "429": { $ref: "#/components/responses/RateLimited" }
         "503": { $ref: "#/components/responses/Unavailable" }
   /api/presence:
@@ -232,31 +266,79 @@ components:
       anyOf:
         - $ref: "#/components/schemas/Name"
         - { type: integer, minimum: 0 }
+    Topic:
+      type: string
+      minLength: 1
+      maxLength: 1024
+      not:
+        anyOf:
+          - { type: string, pattern: ^phx_ }
+          - const: phoenix
+    RevokedTopic:
+      description: Limits a revocation to this topic, which cannot be a pattern. Only the standalone server takes it, and answers 503 while it knows a node that cannot enforce it.
+      type: string
+      minLength: 1
+      maxLength: 1024
+      not:
+        anyOf:
+          - { type: string, pattern: '^phx_|\*|\{sub\}' }
+          - const: phoenix
+    Event:
+      type: string
+      minLength: 1
+      maxLength: 1024
+      not:
+        anyOf:
+          - { type: string, pattern: ^(phx_|chan_reply_) }
+          - enum: [disconnect, heartbeat, reauth, presence_state, presence_diff, presence_count, wingbeat_dropped]
+    Payload:
+      description: Clients get the text of an object unchanged. At most 100 levels of nesting, and no number beyond the range of a 64-bit float. A missing payload and an empty array count as an empty object.
+      anyOf:
+        - { type: object, additionalProperties: true }
+        - { type: array, maxItems: 0, items: {} }
     Message:
       type: object
-      required: [topic, event, payload]
+      required: [topic, event]
       additionalProperties: false
       properties:
-        topic:
-          type: string
-          minLength: 1
-          maxLength: 1024
-          not:
-            anyOf:
-              - { type: string, pattern: ^phx_ }
-              - const: phoenix
-        event:
-          type: string
-          minLength: 1
-          maxLength: 1024
-          not:
-            anyOf:
-              - { type: string, pattern: ^(phx_|chan_reply_) }
-              - enum: [disconnect, heartbeat, reauth, presence_state, presence_diff, presence_count, wingbeat_dropped]
-        payload:
-          type: object
-          additionalProperties: true
-          description: Clients get its text unchanged. At most 100 levels of nesting, and no number beyond the range of a 64-bit float.
+        topic: { $ref: "#/components/schemas/Topic" }
+        event: { $ref: "#/components/schemas/Event" }
+        payload: { $ref: "#/components/schemas/Payload" }
+    MessageToTopics:
+      description: A batch with one message for each topic. These messages together must fit the size limit of a body.
+      type: object
+      required: [topics, event]
+      additionalProperties: false
+      properties:
+        topics:
+          type: array
+          maxItems: 1000
+          items: { $ref: "#/components/schemas/Topic" }
+        event: { $ref: "#/components/schemas/Event" }
+        payload: { $ref: "#/components/schemas/Payload" }
+    TopicInfo:
+      type: object
+      required: [members, history]
+      properties:
+        members:
+          description: The joined clients. A user with two connections counts twice.
+          type: integer
+          minimum: 0
+        history:
+          description: The messages that this node keeps, and their limits; null if the topic has no history.
+          type: [object, "null"]
+          required: [messages, last_event, last_at_ms, max_messages, max_age_ms]
+          properties:
+            messages: { type: integer, minimum: 0 }
+            last_event: { type: [string, "null"] }
+            last_at_ms: { type: [integer, "null"], description: Milliseconds since 1970. }
+            max_messages: { type: integer, minimum: 0 }
+            max_age_ms: { type: integer, minimum: 0 }
+        unanswered:
+          description: The nodes that did not answer within 2 s, and whose members are not counted. Absent if all have answered.
+          type: array
+          minItems: 1
+          items: { type: string }
     Page:
       type: object
       required: [count, presences, next]
@@ -311,7 +393,7 @@ components:
             type: object
             required: [sent]
             properties:
-              sent: { type: integer, minimum: 1 }
+              sent: { type: integer, minimum: 0, description: "The number of messages, not of their receivers." }
     Done:
       description: This node and its broker, if any, have taken the command. A node that has lost the broker carries it out when it returns. There may be no such client.
       content:
@@ -359,7 +441,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
     Unavailable:
-      description: The node is busy, has no broker or shuts down, or the broker did not confirm a disconnect or kick within 5 s. This call sent no message; a disconnect or kick may still reach some clients. A retry is safe.
+      description: The node is busy, has no broker or shuts down, or the broker did not confirm a disconnect or kick within 5 s. A revocation also gets this status if it has no space, or if a node cannot enforce it. This call sent no message; a disconnect or kick may still reach some clients. A retry is safe.
       headers:
         Retry-After: { $ref: "#/components/headers/RetryAfter" }
       content:

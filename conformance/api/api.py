@@ -131,24 +131,35 @@ def test_it_does_not_share_a_path_or_a_key_with_supabase():
                 assert answer[1] == (status if key == own else "401"), (path, key, answer)
 
 
-def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
-    effort = ["--max-examples", "1000"] if "WINGBEAT_ALL" in os.environ else ["--max-examples", "50", "--seed", "1"]
-    with serve() as url, tempfile.TemporaryDirectory() as folder:
-        # The example of the file then lists somebody.
-        next_of(join_lobby(url), "presence_state")
+def fuzz(url: str, routes: list[str], examples: int) -> collections.Counter[tuple[str, int]]:
+    """Runs Schemathesis, and counts its calls by path and status."""
+    effort = [f"{20 * examples}"] if "WINGBEAT_ALL" in os.environ else [f"{examples}", "--seed", "1"]
+    with tempfile.TemporaryDirectory() as folder:
         fuzzer = [Path(sys.executable).with_name("schemathesis"), "--config-file", HERE / "schemathesis.toml"]
-        fuzzer += ["run", DOCS / "openapi.yaml", "--url", url]
-        # The chat lacks these routes. They read their arguments as /api/disconnect and /api/presence do.
-        fuzzer += ["--exclude-path", "/api/revoke", "--exclude-path", "/api/online"]
+        fuzzer += ["run", DOCS / "openapi.yaml", "--url", url, *(f"--include-path=/api/{route}" for route in routes)]
         options = ["--header", AUTHORIZATION, "--checks", "all", "--phases", "examples,coverage,fuzzing", "--no-color"]
-        run([*fuzzer, *options, *effort, "--report-har-path", "calls.har"], cwd=folder)
+        run([*fuzzer, *options, "--max-examples", *effort, "--report-har-path", "calls.har"], cwd=folder)
         calls = json.loads(Path(folder, "calls.har").read_text())["log"]["entries"]
     seen = collections.Counter(
         (urllib.parse.urlsplit(call["request"]["url"]).path, call["response"]["status"]) for call in calls
     )
     print(f"{len(calls)} requests: {sorted(seen.items())}")
+    return seen
+
+
+def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
+    routes = ["broadcast", "batch", "disconnect", "kick", "presence"]
+    with serve() as url:
+        # The example of the file then lists somebody.
+        next_of(join_lobby(url), "presence_state")
+        seen = fuzz(url, routes, 50)
+    # The chat lacks these routes, and each revocation takes a second.
+    if "WINGBEAT_ALL" in os.environ:
+        with serve("--history", "chat:*", WINGBEAT_JWT_SECRET=KEY) as url:
+            seen += fuzz(url, ["revoke", "topic"], 3)
+        routes += ["revoke", "topic"]
     # A fuzzer that gets only 401 or 429 would pass all checks.
-    for route in ["broadcast", "batch", "disconnect", "kick", "presence"]:
+    for route in routes:
         assert seen[f"/api/{route}", 200] >= 20 and seen[f"/api/{route}", 400] >= 5, route
     assert not any(status == 429 or status >= 500 for _, status in seen)
 

@@ -7,7 +7,7 @@ import { test } from "node:test";
 
 import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
 import { eventually, limit } from "../kit/wait.js";
-import { api, serve, sign, startBackend } from "../standalone/server.js";
+import { api, call, serve, sign, startBackend } from "../standalone/server.js";
 import { User } from "../standalone/user.js";
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE ?? "";
@@ -99,6 +99,37 @@ for (const { name, skip } of hasServer ? brokersFor(NAMES, NAMES) : []) {
       assert.ok(user.all("inbox:bob", "phx_history").every(({ state }) => state !== "gap"));
     }
     for (const node of [...nodes, await startOld(), await startNew()]) await expectKept(node, tokens, at);
+  });
+
+  // Later releases can revoke for a topic.
+  const unlessUnable = skip || !basename(folder).startsWith("01ed9062");
+  test(`a revocation for a topic waits for ${release}, and logs nobody out there`, { ...limit, skip: unlessUnable }, async (t) => {
+    const { startOld, startNew } = await prepare(t, name);
+    const token = sign({ sub: "ann", iat: undefined });
+    const joins = async (node) => (await (await User.connect(node, token)).join("inbox:ann")).status === "ok";
+    const revocation = { id: "ann", topic: "inbox:ann" };
+    const first = await startNew();
+    await api(first, "revoke", revocation);
+    const old = await startOld();
+    assert.deepEqual([await joins(first), await joins(old)], [false, true]);
+    await eventually("the old node is known", async () => (await api(first, "topic?topic=inbox:ann")).unanswered);
+    const refused = await call(first, "revoke", revocation);
+    assert.match(`${refused.status} ${await refused.text()}`, /^503 .*earlier release/);
+    assert.equal((await call(old, "revoke", revocation)).status, 400);
+
+    const tokens = ["bob", "eve"].map((sub) => sign({ sub }));
+    const users = await Promise.all(tokens.map((token) => User.connect(old, token)));
+    await api(first, "revoke", { ids: ["bob", "eve"] });
+    for (const user of users) assert.equal(await user.closed, 1001);
+
+    // The old node alone carries the revocations through a full log.
+    await first.stop("SIGTERM");
+    await fill(old, 200);
+    for (const token of tokens) await assert.rejects(User.connect(old, token), /token is revoked/);
+    await old.stop("SIGTERM");
+    const last = await startNew();
+    assert.equal(await joins(last), false);
+    await api(last, "revoke", revocation);
   });
 
   test(`online reports continue through a deploy and its rollback beside ${release}`, { ...limit, skip }, async (t) => {

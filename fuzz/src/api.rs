@@ -3,11 +3,15 @@
 
 use serde_json::json;
 
-use crate::api_request::{ApiMessage, InvalidField, batch, broadcast, disconnect, kick};
+use crate::api_request::{ApiMessage, InvalidField, batch, broadcast, disconnect, kick, revoke};
 
 /// The input: the body of a request to the HTTP API.
 pub fn api(data: &[u8]) {
-    let single = broadcast(data).map(|message| vec![message]);
+    if let Ok(request) = revoke(data) {
+        assert!(request.ids.iter().all(|id| !id.is_empty()));
+        assert!(request.topic.is_none_or(|topic| !topic.is_empty() && !topic.contains('*')));
+    }
+    let single = broadcast(data, 512 << 10);
     let others = [disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];
     let results: Vec<_> = [single, batch(data)].into_iter().chain(others).collect();
     assert!(results.iter().flatten().count() <= 1, "a body fits one route");

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
@@ -84,6 +85,21 @@ pub fn admit_relay<C: Channel>(cx: &Context<C>, event: &str, bytes: usize) -> Re
     let connection = cx.member().connection;
     let sender = cx.socket_id().ok_or(connection);
     cx.endpoint().pubsub().admit_relay(sender, connection.worker(), cx.topic(), event, bytes)
+}
+
+/// Declares that all channels of `endpoint` ask [`is_revoked_in`], and that its socket ids have at most 255 bytes. Call
+/// this before the start. The API accepts a revocation for one topic only if all nodes have declared this.
+pub fn enforce_topic_revocations(endpoint: &EndpointHandle) {
+    endpoint.pubsub().enforce_topic_revocations();
+}
+
+/// Whether a token of `user` gives no right in `topic`. The token must have passed
+/// [`check_revocation`](EndpointHandle::check_revocation). The node then kicks the user if it learns of a revocation
+/// later, so a channel can keep the result.
+#[must_use]
+pub fn is_revoked_in(endpoint: &EndpointHandle, user: &str, topic: &str, issued_at: Option<SystemTime>) -> bool {
+    let histories = endpoint.pubsub().histories();
+    histories.is_some_and(|histories| histories.feed().is_revoked_in(user, topic, issued_at, SystemTime::now()))
 }
 
 /// Whether `envelope` holds a logout or a kick of at most `max_bytes`.

@@ -6,6 +6,7 @@ mod online;
 mod presence;
 mod retries;
 mod shared_log;
+mod topic_revocations;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

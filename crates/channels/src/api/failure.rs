@@ -76,6 +76,10 @@ impl ApiFailure {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why).with_header(RETRY_AFTER, "1")
     }
 
+    pub(super) fn unknown_nodes() -> Self {
+        Self::unavailable("this node does not know the other nodes: it starts, or has lost the broker".into())
+    }
+
     /// A disconnect or a kick may not have reached all clients. It still takes effect for those that it has reached,
     /// and a retry does no harm.
     pub(super) fn incomplete(why: impl std::fmt::Display) -> Self {

@@ -1,4 +1,4 @@
-//! The HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences and users.
+//! The HTTP API, with which other programs broadcast, remove clients, and ask about topics, presences and users.
 //! `docs/openapi.yaml` describes the API, and must change with it.
 //!
 //! The server checks the key, the method and the rate limit of a request before it reads the body. So a caller without
@@ -13,9 +13,12 @@ mod idempotency;
 mod keys;
 mod options;
 mod pages;
+mod query;
 mod request;
+mod revoking;
 #[cfg(test)]
 mod tests;
+mod topic_info;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,13 +31,13 @@ use keys::ApiKeys;
 pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
 use pages::PageRequest;
-use request::{ApiMessage, InvalidField};
-use wingbeat_phoenix::events;
+use query::ApiQuery;
+use request::{ApiMessage, InvalidField, RevokeRequest};
+use wingbeat_phoenix::Topic;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, timeout};
 
 use crate::cluster::{AppendError, BatchMessage};
 use crate::handle::EndpointHandle;
-use crate::history::{self, Revocation};
 use crate::limits::{Rate, RateLimits, rate};
 use crate::pubsub::{BatchAttempt, BatchError};
 use crate::telemetry::{self, PeerIp};
@@ -51,7 +54,7 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 /// All HTTP statuses with which the API can answer. The metrics count the API's calls by these statuses.
 const STATUSES: &[u16] = &[200, 400, 401, 404, 405, 408, 413, 415, 422, 429, 503, 504];
 
-const ROUTES: [(&str, ApiRoute); 7] = [
+const ROUTES: [(&str, ApiRoute); 8] = [
     ("broadcast", ApiRoute::Broadcast),
     ("batch", ApiRoute::Batch),
     ("disconnect", ApiRoute::Disconnect),
@@ -59,6 +62,7 @@ const ROUTES: [(&str, ApiRoute); 7] = [
     ("kick", ApiRoute::Kick),
     ("presence", ApiRoute::Presence),
     ("online", ApiRoute::Online),
+    ("topic", ApiRoute::Topic),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,15 +74,17 @@ enum ApiRoute {
     Kick,
     Presence,
     Online,
+    Topic,
 }
 
 /// A request to the API that has been parsed and checked, with its arguments.
 enum ApiCall {
     Send(Vec<BatchMessage>, Option<KeyedCall>),
     Disconnect(String),
-    Revoke(String),
+    Revoke(RevokeRequest),
     Kick(String, String),
     List(PageRequest),
+    Describe(Topic),
 }
 
 /// Answers the requests for one route.
@@ -124,6 +130,7 @@ pub(crate) fn mounts(
     });
     let routes = ROUTES.into_iter().filter(|(_, route)| *route != ApiRoute::Revoke || options.revocations.is_some());
     let routes = routes.filter(|(_, route)| *route != ApiRoute::Online || options.has_online_list);
+    let routes = routes.filter(|(_, route)| *route != ApiRoute::Topic || options.has_topic_info);
     Ok(routes.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).collect())
 }
 
@@ -156,13 +163,14 @@ impl HttpMount for ApiMount {
 impl Api {
     async fn answer(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<String, ApiFailure> {
         self.keys.check(&request.head.headers).map_err(ApiFailure::unauthorized)?;
-        let method = if matches!(route, ApiRoute::Presence | ApiRoute::Online) { Method::GET } else { Method::POST };
+        let only_reads = matches!(route, ApiRoute::Presence | ApiRoute::Online | ApiRoute::Topic);
+        let method = if only_reads { Method::GET } else { Method::POST };
         if request.head.method != method {
             return Err(ApiFailure::wrong_method(&method));
         }
         self.admit(0)?;
         let call = self.read(route, request, body).await;
-        self.admit(if let Ok(ApiCall::Send(messages, _)) = &call { messages.len() } else { 1 })?;
+        self.admit(call.as_ref().map_or(1, ApiCall::weight))?;
         self.run(call?).await
     }
 
@@ -170,9 +178,11 @@ impl Api {
         let body = body.read(self.max_body_bytes, BODY_TIMEOUT).await?;
         // Refuse a body as compressed only if it cannot be parsed. `Content-Encoding` alone proves nothing, because a
         // proxy may have decompressed the body and kept that header field.
-        ApiCall::parse(route, request, &body).map_err(|invalid| match compression(&request.head.headers) {
-            Some(coding) if invalid.field == "body" => ApiFailure::compressed(coding),
-            _ => invalid.into(),
+        ApiCall::parse(route, request, &body, self.max_body_bytes).map_err(|invalid| {
+            match compression(&request.head.headers) {
+                Some(coding) if invalid.field == "body" => ApiFailure::compressed(coding),
+                _ => invalid.into(),
+            }
         })
     }
 
@@ -181,12 +191,23 @@ impl Api {
         let route = match call {
             ApiCall::Send(messages, keyed) => {
                 let sent = messages.len();
-                self.send(messages, keyed).await?;
+                for BatchMessage { topic, event, payload } in &messages {
+                    let bytes = payload.get().len();
+                    tracing::debug!(topic = topic.as_str(), event, bytes, "the HTTP API got a broadcast");
+                }
+                if sent > 0 {
+                    self.send(messages, keyed).await?;
+                }
                 return Ok(format!(r#"{{"sent":{sent}}}"#));
             }
             ApiCall::List(page) => return Box::pin(page.list(&self.handle)).await,
+            ApiCall::Describe(topic) => return Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await,
             ApiCall::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
-            ApiCall::Revoke(id) => Box::pin(self.revoke(&id)).await.map(|()| None)?,
+            ApiCall::Revoke(request) if request.ids.is_empty() => return Ok("{}".into()),
+            ApiCall::Revoke(request) => {
+                Box::pin(self.revoke(&request)).await?;
+                request.topic
+            }
             ApiCall::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
         };
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
@@ -213,33 +234,6 @@ impl Api {
         if let Some(call) = keyed {
             self.recent.lock().handle_confirmed(call);
         }
-        Ok(())
-    }
-
-    /// Revokes the tokens of `id`, and disconnects its clients. Returns only when the broker has the revocation, and
-    /// late enough that a token which the caller signs afterwards is valid.
-    async fn revoke(&self, id: &str) -> Result<(), ApiFailure> {
-        let feed = self.handle.pubsub().histories().expect("the route comes with the history of revocations").feed();
-        let now = history::now();
-        feed.check_revocation_space(id, now).map_err(|error| ApiFailure::unavailable(error.to_string()))?;
-        let revocation = Revocation::at(now.wall);
-        let nothing = serde_json::value::to_raw_value(&serde_json::Map::new()).expect("an empty object");
-        // The logout follows the revocation in the shared log, so a node closes every connection that it accepted
-        // before it received the revocation.
-        let messages = vec![
-            BatchMessage {
-                topic: Revocation::topic(id),
-                event: Revocation::EVENT.into(),
-                payload: revocation.payload(),
-            },
-            BatchMessage { topic: id.into(), event: events::DISCONNECT.into(), payload: nothing },
-        ];
-        self.send(messages, None).await?;
-        feed.handle_confirmed_revocation(id, revocation, history::now());
-        // The messages of the revocation include a logout, but a node that falls behind the shared log skips that one.
-        // So also send a logout outside the shared log: a node that misses this kind fetches it from the other nodes.
-        self.handle.disconnect(id)?;
-        tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
         Ok(())
     }
 
@@ -282,20 +276,31 @@ impl Api {
 }
 
 impl ApiCall {
-    fn parse(route: ApiRoute, request: &Request, body: &[u8]) -> Result<Self, InvalidField> {
+    fn parse(route: ApiRoute, request: &Request, body: &[u8], max_bytes: usize) -> Result<Self, InvalidField> {
+        let query = request.query().unwrap_or_default();
         let messages = match route {
-            ApiRoute::Broadcast => vec![request::broadcast(body)?],
+            ApiRoute::Broadcast => request::broadcast(body, max_bytes)?,
             ApiRoute::Batch => request::batch(body)?,
             ApiRoute::Disconnect => return request::disconnect(body).map(Self::Disconnect),
-            ApiRoute::Revoke => return request::disconnect(body).map(Self::Revoke),
+            ApiRoute::Revoke => return request::revoke(body).map(Self::Revoke),
             ApiRoute::Kick => return request::kick(body).map(|(id, topic)| Self::Kick(id, topic)),
-            ApiRoute::Presence => return PageRequest::parse(request.query().unwrap_or_default(), true).map(Self::List),
-            ApiRoute::Online => return PageRequest::parse(request.query().unwrap_or_default(), false).map(Self::List),
+            ApiRoute::Presence => return PageRequest::parse(query, true).map(Self::List),
+            ApiRoute::Online => return PageRequest::parse(query, false).map(Self::List),
+            ApiRoute::Topic => return ApiQuery::parse(query)?.topic(request::check_topic).map(Self::Describe),
         };
         let convert = |ApiMessage { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
         let messages: Vec<_> = messages.into_iter().map(convert).collect();
         let keyed = KeyedCall::read(&request.head.headers, &messages)?;
         Ok(Self::Send(messages, keyed))
+    }
+
+    /// How many calls this one counts as in the rate limit.
+    fn weight(&self) -> usize {
+        match self {
+            Self::Send(messages, _) => messages.len().max(1),
+            Self::Revoke(request) => request.ids.len().max(1),
+            _ => 1,
+        }
     }
 }
 

@@ -15,6 +15,7 @@ pub struct ApiOptions {
     /// How long a revocation lasts; `None` if the API has no route `/revoke`.
     pub(crate) revocations: Option<Duration>,
     pub(super) has_online_list: bool,
+    pub(super) has_topic_info: bool,
 }
 
 impl ApiOptions {
@@ -27,6 +28,7 @@ impl ApiOptions {
             max_body_bytes: 512 << 10,
             revocations: None,
             has_online_list: false,
+            has_topic_info: false,
         }
     }
 
@@ -67,6 +69,8 @@ impl ApiOptions {
     /// Revocations travel between nodes as a [history](crate::Endpoint::with_history). So a broker must have a shared
     /// log, and a server without a broker forgets the revocations when it stops. A node without an API key keeps them,
     /// too. When they take 24 MiB, the route answers 503.
+    ///
+    /// A call with a `topic` gets 400, because only the channels of the standalone server check such revocations.
     #[must_use]
     pub fn with_revocations(self, lasting: Duration) -> Self {
         Self { revocations: Some(lasting), ..self }
@@ -77,6 +81,13 @@ impl ApiOptions {
     #[must_use]
     pub fn with_online_list(self) -> Self {
         Self { has_online_list: true, ..self }
+    }
+
+    /// Adds the route `/topic`, which counts the members of a topic on all nodes, and describes its history. Default: no
+    /// such route, so an application can have its own.
+    #[must_use]
+    pub fn with_topic_info(self) -> Self {
+        Self { has_topic_info: true, ..self }
     }
 }
 
@@ -95,6 +106,7 @@ impl std::fmt::Debug for ApiOptions {
             .field("max_body_bytes", &self.max_body_bytes)
             .field("revocations", &self.revocations)
             .field("has_online_list", &self.has_online_list)
+            .field("has_topic_info", &self.has_topic_info)
             .finish()
     }
 }

@@ -8,9 +8,9 @@ use wingbeat_phoenix::{Topic, shorten};
 use wingbeat_transport::timeout;
 
 use super::failure::ApiFailure;
+use super::query::ApiQuery;
 use super::request::{InvalidField, check_name};
 use crate::handle::EndpointHandle;
-use crate::params::Params;
 use crate::presence::{Listed, PresenceCount, Presences};
 
 /// The largest number of presence keys or users that one page may have.
@@ -43,26 +43,16 @@ struct Page {
 impl PageRequest {
     /// Reads `after=..&limit=..`, and `topic=..` if the list `has_topic`.
     pub(super) fn parse(query: &str, has_topic: bool) -> Result<Self, InvalidField> {
-        let params = Params::parse(query).map_err(|error| InvalidField::new("query", error.to_string()))?;
-        let text = |name| {
-            let text =
-                params.param(name).map(|param| param.as_str().ok_or_else(|| InvalidField::new(name, "expected text")));
-            text.transpose()
-        };
-        let topic = has_topic.then(|| {
-            let topic =
-                text("topic")?.ok_or_else(|| InvalidField::new("topic", "expected this parameter, found nothing"))?;
-            check_name(topic).map(|()| topic.into()).map_err(|why| InvalidField::new("topic", why))
-        });
-        let topic = topic.transpose()?;
-        let limit = text("limit")?.map_or(Ok(MAX_KEYS), |text| {
+        let query = ApiQuery::parse(query)?;
+        let topic = has_topic.then(|| query.topic(check_name)).transpose()?;
+        let limit = query.text("limit")?.map_or(Ok(MAX_KEYS), |text| {
             let why = || format!("expected a number from 1 to {MAX_KEYS}, found {:?}", shorten(text));
             text.parse()
                 .ok()
                 .filter(|limit| (1..=MAX_KEYS).contains(limit))
                 .ok_or_else(|| InvalidField::new("limit", why()))
         })?;
-        Ok(Self { topic, after: text("after")?.map(str::to_owned), limit })
+        Ok(Self { topic, after: query.text("after")?.map(str::to_owned), limit })
     }
 
     /// Returns the page as JSON.

@@ -1,7 +1,7 @@
 //! Parses the bodies of requests. A payload stays JSON text. An error names its field, such as `messages[2].event`.
 //!
-//! serde reads a broadcast or a batch in one pass. If parsing or a check fails, the body is read again field by field,
-//! to find the field at fault and describe the error.
+//! serde reads the usual broadcast or batch in one pass. If parsing or a check fails, the body is read again field by
+//! field, which accepts the rarer forms, or finds the field at fault.
 //!
 //! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
 
@@ -15,8 +15,8 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::hooks::check_readable;
 use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
 
-/// The most messages of a batch. A whole batch fits into a client's output queue, which holds 1,024 messages by
-/// default.
+/// The most messages, topics or ids of a call. A whole batch fits into a client's output queue, which holds 1,024
+/// messages by default.
 pub(crate) const MAX_MESSAGES: usize = 1_000;
 
 /// The longest topic, event or id.
@@ -51,6 +51,15 @@ struct BatchBody {
     messages: Vec<ObjectOnly<ApiMessage>>,
 }
 
+/// The users whose tokens a caller revokes.
+#[derive(Debug)]
+pub(crate) struct RevokeRequest {
+    /// Sorted, and without duplicates.
+    pub(crate) ids: Vec<String>,
+    /// `None` revokes the tokens everywhere.
+    pub(crate) topic: Option<String>,
+}
+
 /// An invalid request, which the caller has to correct: the field at fault, and the reason.
 #[derive(Debug)]
 pub(crate) struct InvalidField {
@@ -66,31 +75,50 @@ impl InvalidField {
     }
 }
 
-/// Reads `{"topic", "event", "payload"}`.
-pub(crate) fn broadcast(body: &[u8]) -> Result<ApiMessage, InvalidField> {
+/// Reads `{"topic" or "topics", "event", "payload"}`. Each topic gets a copy of the message, so the copies together may
+/// have `max_bytes`, as in the body of a batch.
+pub(crate) fn broadcast(body: &[u8], max_bytes: usize) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
-    match serde_json::from_str::<ObjectOnly<ApiMessage>>(&text) {
-        Ok(ObjectOnly(message)) if message.is_valid() => Ok(message),
-        _ => message(&text, ""),
+    if let Ok(ObjectOnly::<ApiMessage>(message)) = serde_json::from_str(&text)
+        && message.is_valid()
+    {
+        return Ok(vec![message]);
     }
+    let [topic, topics, event, payload] = fields(&text, "", ["topic", "topics", "event", "payload"])?;
+    let names = topic.or_list(&topics, |topic| topic.name(check_topic))?;
+    let event = event.name(check_event)?;
+    let payload = payload.object()?;
+    let bytes = names.iter().map(|name| name.len() + event.len() + payload.get().len()).fold(0, usize::saturating_add);
+    if bytes > max_bytes {
+        let why = format!("expected at most {max_bytes} bytes in the messages to all topics together, found {bytes}");
+        return Err(topics.too_large(why));
+    }
+    Ok(names.into_iter().map(|topic| ApiMessage { topic, event: event.clone(), payload: payload.clone() }).collect())
 }
 
 /// Reads `{"messages": [..]}`.
 pub(crate) fn batch(body: &[u8]) -> Result<Vec<ApiMessage>, InvalidField> {
     let text = text(body)?;
     if let Ok(ObjectOnly(BatchBody { messages })) = serde_json::from_str(&text)
-        && (1..=MAX_MESSAGES).contains(&messages.len())
+        && messages.len() <= MAX_MESSAGES
         && messages.iter().all(|ObjectOnly(message)| message.is_valid())
     {
         return Ok(messages.into_iter().map(|ObjectOnly(message)| message).collect());
     }
     let [messages] = fields(&text, "", ["messages"])?;
-    let items: Vec<&RawValue> = from_json(messages.json).map_err(|_| messages.expected("an array"))?;
-    if !(1..=MAX_MESSAGES).contains(&items.len()) {
-        let invalid = messages.invalid(format!("expected 1 to {MAX_MESSAGES} messages, found {}", items.len()));
-        return Err(InvalidField { is_too_large: !items.is_empty(), ..invalid });
-    }
-    items.iter().enumerate().map(|(index, item)| message(item.get(), &format!("messages[{index}]"))).collect()
+    messages.list(|item| message(item.json, item.name))
+}
+
+/// Reads `{"id" or "ids"}`, with an optional `"topic"`. A topic that is `null` or empty is an error, because a mistake of
+/// the caller must not log the users out.
+pub(crate) fn revoke(body: &[u8]) -> Result<RevokeRequest, InvalidField> {
+    let text = text(body)?;
+    let [id, ids, topic] = fields(&text, "", ["id", "ids", "topic"])?;
+    let mut ids = id.or_list(&ids, |id| id.id())?;
+    ids.sort_unstable();
+    ids.dedup();
+    let topic = topic.is_given().then(|| topic.name(check_single_topic)).transpose()?;
+    Ok(RevokeRequest { ids, topic })
 }
 
 /// Reads `{"id"}`.
@@ -115,8 +143,20 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-fn check_topic(topic: &str) -> Result<(), String> {
+pub(crate) fn empty_object() -> Box<RawValue> {
+    RawValue::from_string("{}".into()).expect("valid JSON")
+}
+
+/// Checks the length of a topic, and that the protocol does not reserve it.
+pub(crate) fn check_topic(topic: &str) -> Result<(), String> {
     check_own(topic, topic == events::PHOENIX || topic.starts_with(PROTOCOL))
+}
+
+fn check_single_topic(topic: &str) -> Result<(), String> {
+    if topic.contains('*') || topic.contains("{sub}") {
+        return Err(format!("expected one topic, found the pattern {:?}", shorten(topic)));
+    }
+    check_topic(topic)
 }
 
 fn check_event(event: &str) -> Result<(), String> {
@@ -146,10 +186,40 @@ struct RequestField<'a> {
     json: &'a str,
 }
 
+type ReadField<T> = fn(&RequestField<'_>) -> Result<T, InvalidField>;
+
 impl RequestField<'_> {
     fn invalid(&self, why: String) -> InvalidField {
         let dot = if self.parent.is_empty() { "" } else { "." };
         InvalidField::new(&format!("{}{dot}{}", self.parent, shorten(self.name)), why)
+    }
+
+    fn too_large(&self, why: String) -> InvalidField {
+        InvalidField { is_too_large: true, ..self.invalid(why) }
+    }
+
+    fn is_given(&self) -> bool {
+        !self.json.is_empty()
+    }
+
+    /// Reads each item of an array.
+    fn list<T>(&self, read: ReadField<T>) -> Result<Vec<T>, InvalidField> {
+        let items: Vec<&RawValue> = from_json(self.json).map_err(|_| self.expected("an array"))?;
+        let Self { parent, name, .. } = *self;
+        if items.len() > MAX_MESSAGES {
+            return Err(self.too_large(format!("expected at most {MAX_MESSAGES} {name}, found {}", items.len())));
+        }
+        let items = items.into_iter().map(RawValue::get).enumerate();
+        items.map(|(index, json)| read(&RequestField { parent, name: &format!("{name}[{index}]"), json })).collect()
+    }
+
+    /// Reads this field, or the array `list` that can take its place.
+    fn or_list<T>(&self, list: &Self, read: ReadField<T>) -> Result<Vec<T>, InvalidField> {
+        match (self.is_given(), list.is_given()) {
+            (_, false) => Ok(vec![read(self)?]),
+            (false, true) => list.list(read),
+            (true, true) => Err(list.invalid(format!("expected {} or {}, found both", self.name, list.name))),
+        }
     }
 
     fn expected(&self, what: &str) -> InvalidField {
@@ -176,7 +246,11 @@ impl RequestField<'_> {
         }
     }
 
+    /// Reads a payload. PHP writes an empty map as `[]`.
     fn object(&self) -> Result<Box<RawValue>, InvalidField> {
+        if !self.is_given() || self.json.strip_prefix('[').is_some_and(|rest| rest.trim_start() == "]") {
+            return Ok(empty_object());
+        }
         check_payload(self.json).map_err(|why| self.invalid(why))?;
         RawValue::from_string(self.json.into()).map_err(|_| self.expected("an object"))
     }

@@ -6,9 +6,15 @@ use proptest::test_runner::{Config, RngSeed};
 use serde_json::{Value, json};
 use wingbeat_phoenix::hooks::MAX_DEPTH;
 
-use super::request::{MAX_MESSAGES, MAX_NAME_CHARACTERS, batch, broadcast, disconnect, kick};
+use super::request::{
+    self, ApiMessage, InvalidField, MAX_MESSAGES, MAX_NAME_CHARACTERS, batch, disconnect, kick, revoke,
+};
 use crate::hooks::EXTENSION_EVENT;
 use crate::presence::{PRESENCE_COUNT, PRESENCE_DIFF, PRESENCE_STATE};
+
+fn broadcast(body: &[u8]) -> Result<ApiMessage, InvalidField> {
+    request::broadcast(body, usize::MAX).map(|mut messages| messages.remove(0))
+}
 
 fn refusal(body: impl AsRef<[u8]>) -> String {
     let invalid = broadcast(body.as_ref()).unwrap_err();
@@ -28,11 +34,16 @@ fn an_error_names_its_field() {
         ("{}", "topic: expected a string, found nothing"),
         (r#"{"topic":7}"#, "topic: expected a string, found a number"),
         (r#"{"topic":"t","event":null}"#, "event: expected a string, found null"),
-        (r#"{"topic":"t","event":"e"}"#, "payload: expected an object, found nothing"),
+        (&body("t", "e", "null"), "payload: expected an object, found null"),
+        (&body("t", "e", "[[]]"), "payload: expected an object, found an array"),
+        (r#"{"topic":"t","topics":[]}"#, "topics: expected topic or topics, found both"),
+        (r#"{"topics":"t"}"#, "topics: expected an array, found a string"),
+        (r#"{"topics":["t","phoenix"]}"#, r#"topics[1]: "phoenix" is reserved by the protocol"#),
+        (r#"{"topics":[]}"#, "event: expected a string, found nothing"),
         (&body("t", "e", r#""{}""#), "payload: expected an object, found a string"),
         (&body("", "e", "{}"), "topic: expected 1 to 1024 characters, found 0"),
         (&body("t", &"é".repeat(MAX_NAME_CHARACTERS + 1), "{}"), "event: expected 1 to 1024 characters, found 1025"),
-        (r#"{"topic":"t","data":{}}"#, "data: unknown field, expected only topic, event, payload"),
+        (r#"{"topic":"t","data":{}}"#, "data: unknown field, expected only topic, topics, event, payload"),
         (r#"{"event":"e","\u0065vent":"phx_close"}"#, "event: expected this field once, found it twice"),
         (r#"{"topic":"t","event":"\u0070hx_close"}"#, r#"event: "phx_close" is reserved by the protocol"#),
     ] {
@@ -45,6 +56,44 @@ fn an_error_names_its_field() {
     assert_eq!(disconnect(br#"{"id":9007199254740993.0}"#).unwrap_err().field, "id");
     assert_eq!(disconnect(br#"{"id":7.5}"#).unwrap_err().field, "id");
     assert_eq!(kick(br#"{"id":"7"}"#).unwrap_err().field, "topic");
+}
+
+#[test]
+fn a_missing_payload_and_an_empty_array_are_an_empty_object() {
+    for message in [r#"{"topic":"t","event":"e"}"#, &body("t", "e", "[]"), &body("t", "e", "[\n ]")] {
+        assert_eq!(broadcast(message.as_bytes()).unwrap().payload.get(), "{}");
+        assert_eq!(batch(format!(r#"{{"messages":[{message}]}}"#).as_bytes()).unwrap()[0].payload.get(), "{}");
+    }
+}
+
+#[test]
+fn several_topics_have_the_limits_of_a_batch() {
+    for (count, max_bytes, fits) in [(0, 0, true), (1_000, 4_000, true), (1_000, 3_999, false), (1_001, 9_000, false)] {
+        let body = json!({ "topics": vec!["t"; count], "event": "e" }).to_string();
+        let read = request::broadcast(body.as_bytes(), max_bytes).map(|all| all.len());
+        assert_eq!(read.map_err(|it| it.is_too_large), if fits { Ok(count) } else { Err(true) });
+    }
+}
+
+#[test]
+fn a_revocation_has_one_id_or_several_and_at_most_one_plain_topic() {
+    for (body, expected) in [
+        (json!({ "id": 7 }), json!([["7"], null])),
+        (json!({ "ids": [8, "7", 7], "topic": "team:1" }), json!([["7", "8"], "team:1"])),
+        (json!({ "ids": [] }), json!([[], null])),
+        (json!({ "topic": "team:1" }), json!("id")),
+        (json!({ "id": 7, "ids": [] }), json!("ids")),
+        (json!({ "ids": [7, null] }), json!("ids[1]")),
+        (json!({ "ids": vec![7; MAX_MESSAGES + 1] }), json!("ids")),
+        (json!({ "id": 7, "topic": "" }), json!("topic")),
+        (json!({ "id": 7, "topic": null }), json!("topic")),
+        (json!({ "ids": [], "topic": "team:*" }), json!("topic")),
+        (json!({ "id": 7, "topic": "inbox:{sub}" }), json!("topic")),
+        (json!({ "id": 7, "topics": ["team:1"] }), json!("topics")),
+    ] {
+        let read = revoke(body.to_string().as_bytes());
+        assert_eq!(read.map_or_else(|it| json!(it.field), |it| json!([it.ids, it.topic])), expected);
+    }
 }
 
 #[test]
@@ -64,7 +113,6 @@ fn an_error_in_a_batch_has_the_index() {
     let good = body("t", "e", "{}");
     for (messages, field, is_too_large) in [
         ("{}".to_owned(), "messages", false),
-        ("[]".to_owned(), "messages", false),
         (r#"[["t","e",{}]]"#.to_owned(), "messages[0]", false),
         (format!("[{}]", body("t", "e", r#"{},"event":"f""#)), "messages[0].event", false),
         (format!("[{}]", body("t", "e", r#"{},"data":1"#)), "messages[0].data", false),
@@ -87,7 +135,7 @@ fn a_payload_keeps_its_text_and_names_lose_only_half_surrogates() {
     for message in [single, in_batch] {
         assert_eq!((&*message.topic, message.payload.get()), ("a\u{FFFD}", payload));
     }
-    assert_eq!(refusal(r#"{"\ud83d":1}"#), "\u{FFFD}: unknown field, expected only topic, event, payload");
+    assert_eq!(refusal(r#"{"\ud83d":1}"#), "\u{FFFD}: unknown field, expected only topic, topics, event, payload");
 }
 
 #[test]

@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
-use super::nodes::{Announcement, Nodes};
+use super::nodes::{Announcement, Nodes, Profile};
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::times::ANNOUNCEMENT_INTERVAL;
@@ -21,6 +21,22 @@ const TICK: Duration = Duration::from_secs(1);
 const ANSWERS_WITHIN: Duration = Duration::from_millis(400);
 
 impl Cluster {
+    /// The names of the other nodes whose settings are `wanted`. If this node has just connected, waits until they have
+    /// had time to announce themselves. `None` if it has no broker, or cannot ask them.
+    pub(crate) async fn other_nodes(&self, wanted: fn(&Profile) -> bool) -> Option<Vec<String>> {
+        let deadline = Instant::now() + 3 * TICK;
+        while self.adapter().is_connected() {
+            if self.nodes().time_since_hello().is_some_and(|time| time >= ANSWERS_WITHIN) {
+                return Some(self.nodes().names(wanted));
+            }
+            if Instant::now() >= deadline {
+                break;
+            }
+            sleep(ANSWERS_WITHIN / 4).await;
+        }
+        None
+    }
+
     /// Announces this node to the other nodes. If they may not know this node yet, also asks for their announcements.
     pub(crate) fn announce(&self) {
         let nodes = self.nodes();

@@ -57,7 +57,7 @@ impl Cluster {
 
     /// Starts the adapter, which then passes the envelopes of other nodes to this node. `secret` is the fingerprint of
     /// a configured secret.
-    pub(crate) fn start(&self, secret: Option<String>) -> Result<(), AdapterError> {
+    pub(crate) fn start(&self, secret: Option<String>, enforces_topic_revocations: bool) -> Result<(), AdapterError> {
         let feed = self.nodes.feed();
         self.nodes.set_own(Profile {
             version: env!("CARGO_PKG_VERSION").into(),
@@ -67,6 +67,7 @@ impl Cluster {
             subscribes_by_topic: self.adapter.subscribes_by_topic(),
             secret,
             has_caught_up: false,
+            enforces_topic_revocations,
         });
         self.adapter.start(Inbound {
             local: self.local.clone(),

@@ -1,5 +1,5 @@
-//! Collects the topics of all nodes: one node asks, and the others answer. Nodes that answer too late, or in a format
-//! that this node cannot read, are missing in the result. Applications do not see these messages.
+//! Collects the topics of all nodes, or the members of one topic: one node asks, and the others answer. Nodes that answer
+//! too late, or in a format that this node cannot read, are missing in the result. Applications do not see these messages.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,19 +8,22 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use wingbeat_base::{random_u64, warn_throttled};
-use wingbeat_phoenix::Payload;
+use wingbeat_phoenix::{Payload, Topic};
 
 use super::adapter::AdapterError;
 use super::background;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
-use crate::worker::{LocalDelivery, TopicCount, add_up, count_topics};
+use crate::worker::{LocalDelivery, TopicCount, add_up, count_members, count_topics};
 
 /// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// How long a node waits for the members of one topic. It stops as soon as all nodes that it knows have answered.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most topics in a node's answer to a survey. The node chooses the topics with the most members.
 const MAX_TOPICS: usize = 10_000;
@@ -32,6 +35,27 @@ enum SurveyMessage {
     Ask(()),
     /// For each topic: its name, the number of members, and the number of subscriptions.
     Answer(Vec<(String, usize, usize)>),
+    /// Asks for an `Answer` with only the members of this topic. Earlier releases do not answer.
+    AskMembers(String),
+}
+
+/// The name of a node, and its counts.
+type NodeAnswer = (String, Vec<TopicCount>);
+
+/// The number of channels in one topic.
+pub(crate) struct MemberCount {
+    pub(crate) members: usize,
+    /// The nodes whose members are missing in the number.
+    pub(crate) unanswered: Vec<String>,
+}
+
+impl MemberCount {
+    pub(crate) async fn on_this_node(local: &LocalDelivery, node: &str, topic: &Topic) -> Self {
+        match timeout(MEMBERS_TIMEOUT, count_members(local, topic)).await {
+            Ok(Some(members)) => Self { members, unanswered: Vec::new() },
+            _ => Self { members: 0, unanswered: vec![node.to_owned()] },
+        }
+    }
 }
 
 /// Asks other nodes for the counts of their topics, and answers their requests.
@@ -39,13 +63,14 @@ pub(crate) struct Surveys {
     cluster: Arc<Cluster>,
     local: Arc<LocalDelivery>,
     /// The questions of this node that wait for answers, by id.
-    questions: Mutex<HashMap<String, mpsc::UnboundedSender<Vec<TopicCount>>>>,
+    questions: Mutex<HashMap<String, mpsc::UnboundedSender<NodeAnswer>>>,
 }
 
 /// A guard that removes a pending request from `Surveys::questions` when it is dropped.
 struct SurveyGuard<'a> {
     surveys: &'a Surveys,
     id: String,
+    answers: mpsc::UnboundedReceiver<NodeAnswer>,
 }
 
 impl Drop for SurveyGuard<'_> {
@@ -70,22 +95,47 @@ impl Surveys {
     /// All topics with members or subscriptions, on this node and on all that answer in time.
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         let mut counts = count_topics(&self.local).await;
-        let (sender, mut answers) = mpsc::unbounded_channel();
-        let question = SurveyGuard { surveys: self, id: random_u64().to_string() };
-        self.questions.lock().insert(question.id.clone(), sender);
-        if let Err(error) = self.send(None, &question.id, &SurveyMessage::Ask(())) {
-            tracing::warn!(%error, "cannot ask other nodes for their topics");
-        }
+        let mut question = self.ask(&SurveyMessage::Ask(()));
         let deadline = Instant::now() + ANSWER_TIMEOUT;
-        while let Ok(Some(answer)) = timeout_at(deadline, answers.recv()).await {
+        while let Ok(Some((_, answer))) = timeout_at(deadline, question.answers.recv()).await {
             counts.extend(answer);
         }
         add_up(counts)
     }
 
+    /// Counts the members of `topic` on all nodes; `None` while this node does not know the others.
+    pub(crate) async fn members(&self, topic: &Topic) -> Option<MemberCount> {
+        let mut awaited = self.cluster.other_nodes(|_| true).await?;
+        let mut question = self.ask(&SurveyMessage::AskMembers(topic.to_string()));
+        let deadline = Instant::now() + MEMBERS_TIMEOUT;
+        let mut count = MemberCount::on_this_node(&self.local, self.cluster.adapter().node_name(), topic).await;
+        while !awaited.is_empty()
+            && let Ok(Some((node, answer))) = timeout_at(deadline, question.answers.recv()).await
+        {
+            if let Some(index) = awaited.iter().position(|other| *other == node) {
+                awaited.swap_remove(index);
+                count.members = count.members.saturating_add(answer.first().map_or(0, |count| count.members));
+            }
+        }
+        count.unanswered.append(&mut awaited);
+        count.unanswered.sort_unstable();
+        Some(count)
+    }
+
+    fn ask(&self, message: &SurveyMessage) -> SurveyGuard<'_> {
+        let (sender, answers) = mpsc::unbounded_channel();
+        let question = SurveyGuard { surveys: self, id: random_u64().to_string(), answers };
+        self.questions.lock().insert(question.id.clone(), sender);
+        if let Err(error) = self.send(None, &question.id, message) {
+            warn_throttled!(%error, "cannot ask other nodes for their topics");
+        }
+        question
+    }
+
     fn handle_envelope(self: Arc<Self>, envelope: &Envelope) {
         match envelope.payload().parse() {
-            Ok(SurveyMessage::Ask(())) => self.send_answer(envelope.origin().to_owned(), envelope.topic().to_owned()),
+            Ok(SurveyMessage::Ask(())) => self.send_answer(envelope, None),
+            Ok(SurveyMessage::AskMembers(topic)) => self.send_answer(envelope, Some(topic.into())),
             Ok(SurveyMessage::Answer(counts)) => {
                 let count = |(topic, members, subscriptions): (String, _, _)| TopicCount {
                     topic: topic.into(),
@@ -93,7 +143,7 @@ impl Surveys {
                     subscriptions,
                 };
                 if let Some(question) = self.questions.lock().get(envelope.topic()) {
-                    let _ = question.send(counts.into_iter().map(count).collect());
+                    let _ = question.send((envelope.origin().to_owned(), counts.into_iter().map(count).collect()));
                 }
             }
             Err(error) => {
@@ -102,12 +152,20 @@ impl Surveys {
         }
     }
 
-    /// Sends the counts of this node's topics to `node`. A task does that, because counting has to wait for the
-    /// workers.
-    fn send_answer(self: Arc<Self>, node: String, question: String) {
+    /// Answers with the counts of this node's topics, or `only` of one. A task does that, because counting has to wait
+    /// for the workers.
+    fn send_answer(self: Arc<Self>, asked: &Envelope, only: Option<Topic>) {
         let Some(workers) = self.local.workers().cloned() else { return };
+        let node = asked.origin().to_owned();
+        let question = asked.topic().to_owned();
         let answer = async move {
-            let mut counts = count_topics(&self.local).await;
+            let mut counts = match only {
+                Some(topic) => {
+                    let Some(members) = count_members(&self.local, &topic).await else { return };
+                    vec![TopicCount { topic, members, subscriptions: 0 }]
+                }
+                None => count_topics(&self.local).await,
+            };
             counts.sort_by_key(|count| std::cmp::Reverse(count.members));
             counts.truncate(MAX_TOPICS);
             let count = |count: TopicCount| (count.topic.to_string(), count.members, count.subscriptions);

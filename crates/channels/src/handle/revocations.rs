@@ -18,8 +18,11 @@ impl EndpointHandle {
     /// only while the node reads the old entries of the shared log.
     ///
     /// # Errors
-    /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`. If the node
-    /// has not read the shared log within 3 s, the refusal is [`unavailable`](Refusal::unavailable).
+    /// `id` was revoked, and `issued_at` is earlier or `None`: the refusal has the reason `token is revoked`. If the
+    /// token may have been signed just after the revocation, within the same second, the refusal also says [when to
+    /// try](Refusal::retry_after) a new one.
+    ///
+    /// If the node has not read the shared log within 3 s, the refusal is [`unavailable`](Refusal::unavailable).
     pub async fn check_revocation(&self, id: &str, issued_at: Option<SystemTime>) -> Result<(), Refusal> {
         let Some(histories) = self.pubsub().histories() else { return Ok(()) };
         if let Some(driver) = histories.driver().filter(|driver| !driver.is_live()) {
@@ -29,9 +32,11 @@ impl EndpointHandle {
             };
             Box::pin(timeout(READY_WITHIN, driver.ready())).await.map_err(not_ready)?;
         }
-        if !histories.feed().accept_token(id, issued_at, SystemTime::now()) {
+        let now = SystemTime::now();
+        if !histories.feed().accept_token(id, issued_at, now) {
             log_throttled!(info, id, "refused a token: the token is revoked");
-            return Err(Refusal::reason("token is revoked"));
+            let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));
+            return Err(wait.into_iter().fold(Refusal::reason("token is revoked"), Refusal::with_retry_after));
         }
         Ok(())
     }

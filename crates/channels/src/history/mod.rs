@@ -74,5 +74,5 @@ pub(crate) use replay::{HistoryAnswer, Replay, ReplayClient};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
 pub(crate) use revocations::Revocation;
 pub(crate) use state::{HistoryId, Patterns};
-pub(crate) use summary::HistorySummary;
+pub(crate) use summary::{HistorySummary, KeptMessages};
 pub(crate) use upkeep::{LogUpkeep, UpkeepStep};

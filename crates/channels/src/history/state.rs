@@ -17,7 +17,7 @@ use super::replayed::ReplayCache;
 use super::request::{HistoryRequest, Recovery};
 use super::revocations::{Revocation, RevocationSource, Revocations};
 use super::runs::MarkRuns;
-use super::summary::HistorySummary;
+use super::summary::{HistorySummary, KeptMessages};
 use crate::delivery::{Broadcast, BroadcastContext, LogPlace, Position};
 
 /// The most missed messages that a replay fetches in one step, and the size in bytes after which it fetches no more.
@@ -306,9 +306,20 @@ impl LogState {
     pub(crate) fn recent(&mut self, HistoryId(index): HistoryId, topic: &Topic, now: Instant) -> Vec<Broadcast> {
         let memory = &mut self.memories[index];
         memory.expire(now);
-        let after = memory.before_last(topic, usize::MAX, self.last);
-        let records = after.and_then(|after| memory.between(topic, after.place, self.last));
-        records.into_iter().flatten().map(|record| self.replayed.broadcast(topic, record)).collect()
+        memory.all(topic, self.last).map(|record| self.replayed.broadcast(topic, record)).collect()
+    }
+
+    /// Describes the kept messages of `topic`, without copying them.
+    pub(super) fn describe(
+        &mut self,
+        HistoryId(index): HistoryId,
+        patterns: &Patterns,
+        topic: &str,
+        now: Instant,
+    ) -> KeptMessages {
+        let memory = &mut self.memories[index];
+        memory.expire(now);
+        patterns.summaries[index].describe(&mut memory.all(topic, self.last))
     }
 
     /// Whether `position`, which a client has sent, belongs to this log.

@@ -2,12 +2,14 @@
 //! different releases exchange it as JSON, so a new field needs a default. This file does no IO.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use wingbeat_phoenix::{TopicPattern, events};
 
+use super::memory::KeptRecord;
 use super::options::History;
+use crate::refusal::to_millis;
 
 /// The pattern, the excluded events and the limits of one history, as a node describes it to the other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +22,17 @@ pub(crate) struct HistorySummary {
     max_messages: u64,
     max_age_ms: u64,
     pub(super) max_bytes: u64,
+}
+
+/// The kept messages of one topic and their limits, as the HTTP API shows them.
+#[derive(Debug, Serialize)]
+pub(crate) struct KeptMessages {
+    messages: usize,
+    last_event: Option<String>,
+    /// When the newest message was sent, in milliseconds since 1970.
+    last_at_ms: Option<u64>,
+    max_messages: u64,
+    max_age_ms: u64,
 }
 
 impl HistorySummary {
@@ -39,6 +52,18 @@ impl HistorySummary {
             }
         };
         histories.iter().enumerate().map(summary).collect()
+    }
+
+    /// Describes the `records` that this history has of one topic.
+    pub(super) fn describe(&self, records: &mut dyn Iterator<Item = &KeptRecord>) -> KeptMessages {
+        let (count, last) = (1..).zip(records).last().unzip();
+        KeptMessages {
+            messages: count.unwrap_or(0),
+            last_event: last.map(|last| last.event().to_owned()),
+            last_at_ms: last.map(|last| to_millis(last.sent_at().duration_since(UNIX_EPOCH).unwrap_or_default())),
+            max_messages: self.max_messages,
+            max_age_ms: self.max_age_ms,
+        }
     }
 
     /// Whether this history keeps broadcasts of `event` to `topic`.

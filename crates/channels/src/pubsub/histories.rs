@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{Payload, Topic, TopicPattern, events};
+use wingbeat_phoenix::{TopicPattern, events};
 use wingbeat_transport::hooks::{Newcomer, ServerMemory};
 use wingbeat_transport::{SendError, Workers};
 
@@ -126,9 +126,9 @@ impl Destination for Arc<Histories> {
         self.local.removals.note_missed(self.missed_if_behind);
     }
 
-    fn log_out(&self, id: Topic) {
+    fn remove(&self, removal: Removal) {
         // After an error, either the worker has ended, or the node closes all sockets with an id.
-        let _ = self.local.deliver(&self.local.broadcast(id, events::DISCONNECT, Payload::empty(), None));
+        let _ = self.local.deliver(&self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None));
     }
 }
 

@@ -19,7 +19,7 @@ mod relay;
 mod reporting;
 mod sending;
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_base::random_u64;
@@ -36,7 +36,7 @@ pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
     Inbound, InboundError, Leases, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog, TooLarge,
 };
-use crate::cluster::{Cluster, Extension, Subsystem, Surveys, background};
+use crate::cluster::{Cluster, Extension, MemberCount, Subsystem, Surveys, background};
 pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
 use crate::delivery::{BroadcastContext, Interest, MemberId, Metadata, TopicBroker};
 use crate::history::History;
@@ -61,6 +61,7 @@ pub(crate) struct PubSub {
     name: OnceLock<String>,
     /// Whether this node has warned of a broadcast that a broker would refuse.
     has_warned_of_size: AtomicBool,
+    enforces_topic_revocations: AtomicBool,
     relayed: RelayShares,
 }
 
@@ -80,6 +81,7 @@ impl PubSub {
             extension: OnceLock::new(),
             name: OnceLock::new(),
             has_warned_of_size: AtomicBool::new(false),
+            enforces_topic_revocations: AtomicBool::new(false),
             relayed: RelayShares::default(),
         }
     }
@@ -122,6 +124,17 @@ impl PubSub {
         true
     }
 
+    /// Records that the application's channels check the revocations of their topics. Called before the adapter starts.
+    pub(crate) fn enforce_topic_revocations(&self) {
+        self.enforces_topic_revocations.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this node keeps revocations, and its channels check those of their topics.
+    pub(crate) fn enforces_topic_revocations(&self) -> bool {
+        self.enforces_topic_revocations.load(Ordering::Relaxed)
+            && self.histories().is_some_and(|histories| histories.feed().has_revocations())
+    }
+
     /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint
     /// of a configured secret.
     pub(crate) fn with_adapter_started<R, E>(
@@ -133,7 +146,7 @@ impl PubSub {
         E: From<AdapterError>,
     {
         let Some(cluster) = self.cluster() else { return start() };
-        cluster.start(secret)?;
+        cluster.start(secret, self.enforces_topic_revocations())?;
         cluster.announce();
         start().inspect_err(|_| cluster.adapter().shutdown())
     }
@@ -221,6 +234,14 @@ impl PubSub {
     /// All topics with members or subscriptions on this node.
     pub(crate) async fn topics(&self) -> Vec<TopicCount> {
         count_topics(&self.local).await
+    }
+
+    /// Counts the members of `topic` on all nodes; `None` while this node does not know the others.
+    pub(crate) async fn members_everywhere(&self, topic: &Topic) -> Option<MemberCount> {
+        match self.surveys.get() {
+            Some(surveys) => surveys.members(topic).await,
+            None => Some(MemberCount::on_this_node(&self.local, self.node_name(), topic).await),
+        }
     }
 
     /// Like [`topics`](Self::topics), summed over all nodes that answer in time.

@@ -15,7 +15,7 @@ use super::event::WorkerEvent;
 use super::history_members::HistoryMembers;
 use super::post;
 use super::recipient::Joiners;
-use crate::delivery::{DeliveryLane, Interest, Member, MemberId, MemberIndex, Registry, SlowPolicy, fastlane};
+use crate::delivery::{DeliveryLane, Interest, Member, MemberId, MemberIndex, Registry, SOCKET, SlowPolicy, fastlane};
 use crate::history::{Feed, Replay, WorkerProgress};
 
 /// The members of one worker, and the state for delivering broadcasts, histories and changes of rooms to them.
@@ -110,6 +110,12 @@ impl Deliveries {
 
     pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
         self.registry.member(topic, index)
+    }
+
+    /// The number of channels in `topic`. The sockets whose id has the same name do not count.
+    pub(super) fn count_members(&self, topic: &Topic) -> usize {
+        let count = self.registry.visit(topic, |members| members.iter().filter(|it| it.id.instance != SOCKET).count());
+        count.unwrap_or(0)
     }
 
     pub(crate) fn remove_member(&self, topic: &Topic, member: MemberId, index: MemberIndex) {

@@ -29,4 +29,4 @@ pub use recipient::Recipient;
 pub(crate) use recipient::deliver_change;
 pub(crate) use removals::{CheckedUpTo, MissCounts, Missed, Removal, Removals, StaleLogin};
 pub use topic_count::TopicCount;
-pub(crate) use topic_count::{add_up, count_topics};
+pub(crate) use topic_count::{add_up, count_members, count_topics};

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 
+use super::deliveries::Deliveries;
 use super::event::WorkerEvent;
 use super::local::LocalDelivery;
+use super::post;
 use crate::delivery::WorkerSet;
 
 /// The number of members and subscriptions of a topic.
@@ -32,6 +34,24 @@ pub(crate) async fn count_topics(local: &LocalDelivery) -> Vec<TopicCount> {
         counts.extend(answer);
     }
     add_up(counts.into_iter().map(|(topic, members, subscriptions)| TopicCount { topic, members, subscriptions }))
+}
+
+/// The number of channels in `topic` on this node; `None` if a worker has ended, or its inbox is full.
+pub(crate) async fn count_members(local: &LocalDelivery, topic: &Topic) -> Option<usize> {
+    let workers = local.workers()?;
+    let (sender, mut answers) = mpsc::unbounded_channel();
+    for worker in workers.ids() {
+        let sender = sender.clone();
+        let topic = topic.clone();
+        post::question(workers, worker, move |turn| _ = sender.send(Deliveries::of(turn).count_members(&topic)))
+            .ok()?;
+    }
+    drop(sender);
+    let mut members = 0;
+    for _ in 0..workers.len() {
+        members += answers.recv().await?;
+    }
+    Some(members)
 }
 
 /// Returns one count for each topic, sorted.

@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{timeout, timeout_at};
 use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
-use wingbeat_phoenix::Topic;
 
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
 use super::health::Health;
@@ -24,6 +23,7 @@ use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
 use crate::history::{Feed, LogMessage, LogUpkeep, NewEntry, Outbox, SendStep, now};
 use crate::telemetry::Telemetry;
+use crate::worker::Removal;
 
 /// How long a flush waits for the broker's next confirmation. The time is short, because the program is about to end,
 /// and its supervisor is waiting.
@@ -59,8 +59,8 @@ pub(crate) trait Destination: Send + 'static {
     /// The node has [fallen behind](crate::history::Loss::Behind) the log.
     fn handle_fallen_behind(&self);
 
-    /// Closes the sockets with this id, on this node only.
-    fn log_out(&self, id: Topic);
+    /// Carries out a logout or a kick, on this node only.
+    fn remove(&self, removal: Removal);
 }
 
 /// Appends to the shared log and reads it.

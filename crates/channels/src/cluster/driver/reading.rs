@@ -10,6 +10,7 @@ use super::{Destination, SharedLogDriver, WARN_EVERY};
 use crate::cluster::adapter::AdapterError;
 use crate::cluster::outage::SharedLogCall;
 use crate::history::{Loss, Outbox, ReadStep, SharedLogReader, now};
+use crate::worker::Removal;
 
 impl SharedLogDriver {
     /// Reads the log into the feed, until the adapter is closed.
@@ -54,7 +55,8 @@ impl SharedLogDriver {
                 ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
                     self.note_success(SharedLogCall::Read);
                     reader.handle_entries(&entries, feed, now(), |broadcast| destination.deliver_to_tasks(broadcast));
-                    feed.take_logouts().into_iter().for_each(|id| destination.log_out(id));
+                    // The workers are woken after this, so a removed member gets no message from behind its revocation.
+                    feed.take_removals().iter().for_each(|key| destination.remove(Removal::of_revocation(key)));
                 }),
             };
             match result {

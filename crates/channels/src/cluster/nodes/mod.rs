@@ -15,8 +15,9 @@ mod roster;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use wingbeat_base::warn_throttled;
@@ -52,6 +53,8 @@ pub(crate) struct Nodes {
     have_answered: AtomicBool,
     /// Whether this node has announced itself to the other nodes since it last connected to the broker.
     pub(super) is_known: AtomicBool,
+    /// When it has done so.
+    hello_at: Mutex<Option<Instant>>,
     /// Whether this node has announced that it shuts down.
     pub(super) has_left: AtomicBool,
     /// Notified when this node must announce itself: another node has sent a `Hello`, or this node has reconnected.
@@ -64,7 +67,18 @@ impl Nodes {
         let [has_differences, have_answered, is_known, has_left] = Default::default();
         let (roster, log, asked) = Default::default();
         let catch_up = CatchUp::new(local.clone());
-        Self { local, roster, log, has_differences, have_answered, is_known, has_left, asked, catch_up }
+        Self {
+            local,
+            roster,
+            log,
+            has_differences,
+            have_answered,
+            is_known,
+            hello_at: Mutex::default(),
+            has_left,
+            asked,
+            catch_up,
+        }
     }
 
     /// Call this before the adapter starts, if this node reads the shared log.
@@ -98,12 +112,23 @@ impl Nodes {
         self.has_differences.load(Ordering::Relaxed) && self.roster.read().others().any(needs)
     }
 
+    /// How long ago this node has asked the others to announce themselves; `None` if it has to do that again.
+    pub(super) fn time_since_hello(&self) -> Option<Duration> {
+        let hello_at = *self.hello_at.lock();
+        hello_at.filter(|_| self.is_known.load(Ordering::Relaxed)).map(|at| at.elapsed())
+    }
+
+    /// The nodes whose settings are `wanted`.
+    pub(super) fn names(&self, wanted: fn(&Profile) -> bool) -> Vec<String> {
+        self.roster.read().others().filter(|(_, node)| wanted(node)).map(|(name, _)| name.to_owned()).collect()
+    }
+
     /// The nodes that do not read the shared log.
     pub(super) fn without_log(&self) -> Vec<String> {
         if !self.has_differences.load(Ordering::Relaxed) {
             return Vec::new();
         }
-        self.roster.read().others().filter(|(_, node)| !node.reads_log).map(|(name, _)| name.to_owned()).collect()
+        self.names(|node| !node.reads_log)
     }
 
     /// Call this before delivering a broadcast of `node` that has not come through the shared log. If a history of this
@@ -144,6 +169,7 @@ impl Nodes {
     }
 
     pub(super) fn handle_connected(&self) {
+        *self.hello_at.lock() = Some(Instant::now());
         self.catch_up.handle_connected();
         let others = Vec::from_iter(self.roster.read().others().map(|(_, node)| node.clone()));
         others.iter().for_each(|node| self.handle_unheard(node));
@@ -159,6 +185,7 @@ impl Nodes {
     }
 
     pub(crate) fn handle_disconnected(&self) {
+        *self.hello_at.lock() = None;
         self.catch_up.handle_disconnected();
         self.is_known.store(false, Ordering::Relaxed);
         self.roster.write().own.has_caught_up = false;
@@ -210,8 +237,10 @@ mod tests {
 
     #[test]
     fn the_json() {
-        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false}}"#;
+        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false,"enforces_topic_revocations":false}}"#;
         let announcements = [Announcement::Hello(Profile::default()), Announcement::Goodbye(())];
         assert_eq!(announcements.map(|it| serde_json::to_string(&it).unwrap()), [hello, r#"{"goodbye":null}"#]);
+        let earlier = serde_json::from_str(&hello.replace(r#","enforces_topic_revocations":false"#, "")).unwrap();
+        assert!(matches!(earlier, Announcement::Hello(Profile { enforces_topic_revocations: false, .. })));
     }
 }

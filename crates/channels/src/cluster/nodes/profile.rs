@@ -18,6 +18,9 @@ pub(crate) struct Profile {
     /// Whether the node has checked, since it last connected, for other nodes that lack one of its histories. If so, it
     /// takes care of reporting the gaps that their broadcasts cause.
     pub(crate) has_caught_up: bool,
+    /// Whether the node keeps a user out of a topic for which the user's tokens are revoked.
+    #[serde(default)]
+    pub(crate) enforces_topic_revocations: bool,
 }
 
 /// The name of a setting, a function that formats its value, and the advice to log if two nodes differ in it.

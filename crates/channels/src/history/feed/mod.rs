@@ -27,6 +27,7 @@ use super::moment::Moment;
 use super::queue::{FeedItem, FeedQueues, Serial};
 use super::state::{HistoryId, LogState, Patterns};
 use super::strays::BypassReports;
+use super::summary::KeptMessages;
 use super::unkept::UnkeptFilter;
 use crate::delivery::{Broadcast, BroadcastContext, Position, Stamp, SubscriberId, WorkerSet};
 
@@ -156,6 +157,12 @@ impl Feed {
         self.patterns.find(topic).map(|history| self.state().recent(history, topic, now)).unwrap_or_default()
     }
 
+    /// Describes the kept messages of `topic`; `None` if it has no history.
+    pub(crate) fn describe(&self, topic: &str, now: Instant) -> Option<KeptMessages> {
+        let history = self.patterns.find(topic)?;
+        Some(self.state().describe(history, &self.patterns, topic, now))
+    }
+
     /// Makes a message for the shared log. `except` will not get the message when this node reads it back from the log.
     pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>, now: Moment) -> LogMessage {
         let author = except.map(SubscriberId::author);
@@ -198,8 +205,8 @@ impl Feed {
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
         state.add(Some(history), &broadcast, Duration::ZERO, position.place, now);
-        // A single node is never late for a revocation: the API sends the logout next.
-        state.revocations.take_logouts();
+        // A single node is never late for a revocation: the API sends the logout or the kick next.
+        state.revocations.take_removals();
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&FeedItem::Message(broadcast));

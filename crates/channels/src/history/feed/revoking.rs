@@ -1,6 +1,6 @@
 //! Checks tokens against the node's [revocations](crate::history::revocations).
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use wingbeat_phoenix::Topic;
 
@@ -8,28 +8,60 @@ use super::{Feed, FeedSource};
 use crate::history::moment::Moment;
 use crate::history::revocations::{Revocation, RevocationSource};
 
-/// No further id can be revoked until earlier revocations expire.
+/// The revocations of a call do not fit until earlier ones expire. Each variant has the limit in bytes.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "the revocations have reached their limit of {} MiB; to log out all users, replace the key of their tokens",
-    (*.max_bytes as f64 / f64::from(1 << 20) * 100.0).round() / 100.0
-)]
-pub(crate) struct TooManyRevocations {
-    max_bytes: usize,
+pub(crate) enum TooManyRevocations {
+    #[error(
+        "the revocations have reached their limit of {} MiB; to log out all users, replace the key of their tokens",
+        to_mebibytes(*.0)
+    )]
+    OfUsers(usize),
+    #[error(
+        "the revocations have reached the limit of {} MiB for those with a topic; revoke without a topic instead",
+        to_mebibytes(*.0)
+    )]
+    InTopics(usize),
 }
 
 impl Feed {
     /// Returns `false` if this token of `id` is revoked.
     pub(crate) fn accept_token(&self, id: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        self.patterns.revocations().is_none() || self.state().revocations.accept(id, issued_at, now)
+        !self.has_revocations() || self.state().revocations.accept(id, issued_at, now)
     }
 
-    /// Checks that the node and the shared log have space for a revocation of `id`.
-    pub(crate) fn check_revocation_space(&self, id: &str, now: Moment) -> Result<(), TooManyRevocations> {
+    /// Whether this token of `id` gives no right in `topic`.
+    pub(crate) fn is_revoked_in(&self, id: &str, topic: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
+        let key = Revocation::key(id, Some(topic));
+        self.state().revocations.is_revoked(&key, issued_at, now)
+    }
+
+    /// If a refused token may have been signed just after the revocation of `id`, returns when to try a new one.
+    pub(crate) fn retry_token_after(&self, id: &str, issued_at: SystemTime, now: SystemTime) -> Option<Duration> {
+        self.state().revocations.retry_after(id, issued_at, now)
+    }
+
+    /// Whether the node keeps revocations.
+    pub(crate) fn has_revocations(&self) -> bool {
+        self.patterns.revocations().is_some()
+    }
+
+    /// Checks that the node and the shared log have space for revocations with these keys. Those with a topic leave a
+    /// quarter free, so that changes of teams cannot prevent the revocation of a stolen token.
+    pub(crate) fn check_revocation_space(
+        &self,
+        keys: &[String],
+        has_topic: bool,
+        now: Moment,
+    ) -> Result<(), TooManyRevocations> {
         let mut state = self.state();
-        let max_bytes = state.carrier.max_revocation_bytes();
+        let all_bytes = state.carrier.max_revocation_bytes();
+        let max_bytes = if has_topic { all_bytes / 4 * 3 } else { all_bytes };
         state.revocations.expire(now);
-        if state.revocations.has_space(id, max_bytes) { Ok(()) } else { Err(TooManyRevocations { max_bytes }) }
+        match state.revocations.has_space(keys, max_bytes) {
+            true => Ok(()),
+            false if has_topic => Err(TooManyRevocations::InTopics(max_bytes)),
+            false => Err(TooManyRevocations::OfUsers(max_bytes)),
+        }
     }
 
     /// The broker has confirmed a revocation of this node. From now on, it holds even if the broker loses it.
@@ -39,8 +71,12 @@ impl Feed {
         }
     }
 
-    /// The ids whose sockets this node must close, because it has learnt of their revocations late.
-    pub(crate) fn take_logouts(&self) -> Vec<Topic> {
-        self.state().revocations.take_logouts()
+    /// The [keys](Revocation::key) of the new revocations whose clients this node must remove.
+    pub(crate) fn take_removals(&self) -> Vec<Topic> {
+        self.state().revocations.take_removals()
     }
+}
+
+fn to_mebibytes(bytes: usize) -> f64 {
+    (bytes as f64 / f64::from(1 << 20) * 100.0).round() / 100.0
 }

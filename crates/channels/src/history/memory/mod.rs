@@ -159,6 +159,12 @@ impl HistoryMemory {
         (after >= self.dropped_of(topic, recent)).then_some(records)
     }
 
+    /// All messages of `topic` up to `upto`, oldest first.
+    pub(crate) fn all(&self, topic: &str, upto: LogPlace) -> impl Iterator<Item = &KeptRecord> + use<'_> {
+        let after = self.before_last(topic, usize::MAX, upto);
+        after.and_then(|after| self.between(topic, after.place, upto)).into_iter().flatten()
+    }
+
     /// The position just before the last `count` messages of `topic` up to `upto`. `None` if there are none.
     pub(crate) fn before_last(&self, topic: &str, count: usize, upto: LogPlace) -> Option<Position> {
         let recent = self.recent(topic)?;

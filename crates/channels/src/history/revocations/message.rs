@@ -1,4 +1,4 @@
-//! How the shared log and its checkpoints store a revocation: as the only message of a topic for the revoked id. Nodes
+//! How the shared log and its checkpoints store a revocation: as the only message of a topic for its key. Nodes
 //! of different releases read the topic's name, the payload and the history's limits, so these must not change.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,7 +18,7 @@ use crate::refusal::to_millis;
 /// The size with which nodes announce the history of revocations, in bytes.
 const ANNOUNCED_BYTES: usize = 32 << 20;
 
-/// Revokes all tokens of one id that were issued before `at_ms`.
+/// Revokes all tokens of one [key](Self::key) that were issued before `at_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(crate) struct Revocation {
     /// Milliseconds since 1970.
@@ -78,19 +78,11 @@ impl Revocation {
         Some(LogMessage { author: None, sent_at, envelope: envelope.ok()? })
     }
 
-    pub(super) fn covers(self, issued_at: SystemTime) -> bool {
-        since_1970(issued_at) < self.time()
-    }
-
-    pub(super) fn age(self, now: SystemTime) -> Duration {
-        since_1970(now).saturating_sub(self.time())
-    }
-
-    fn time(self) -> Duration {
+    pub(super) fn time(self) -> Duration {
         Duration::from_millis(self.at_ms)
     }
 }
 
-fn since_1970(time: SystemTime) -> Duration {
+pub(super) fn since_1970(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -4,9 +4,11 @@
 //! The shared log brings revocations to the other nodes. The map records where the log has each one, and the node
 //! writes back those that the log has lost. No logout follows such a message, because the user may have logged in with
 //! a new token. Instead, a node logs the id out itself if the revocation is new to it and covers a token that it has
-//! accepted. This folder does no IO.
+//! accepted. A revocation for one topic takes the same way, with a [key](Revocation::key) in place of the id, and a kick
+//! in place of the logout. This folder does no IO.
 
 mod accepted;
+mod decision;
 mod message;
 
 use std::collections::BTreeMap;
@@ -49,8 +51,8 @@ pub(crate) struct Revocations {
     by_id: BTreeMap<Box<str>, KnownRevocation>,
     bytes: usize,
     accepted: AcceptedTokens,
-    /// The ids that this node must log out.
-    logouts: Vec<Topic>,
+    /// The keys for which this node must make a logout or a kick.
+    removals: Vec<Topic>,
     /// No revocation has its newest copy in the log before this offset.
     oldest_offset: Option<u64>,
     /// No revocation is due to be written back before this time.
@@ -84,24 +86,14 @@ impl Revocations {
         Self { lasting, ..Self::default() }
     }
 
-    /// Whether a token of `id` is valid. A token without a time of issue counts as older than any revocation.
-    pub(super) fn accept(&mut self, id: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        let issued_at = issued_at.unwrap_or(SystemTime::UNIX_EPOCH);
-        let known = self.by_id.get(id).map(|known| known.revocation);
-        if known.is_some_and(|known| known.covers(issued_at) && known.age(now) <= self.lasting) {
-            return false;
-        }
-        self.accepted.add(id, issued_at);
-        true
-    }
-
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether a revocation of `id` needs no further space, or fits into `max_bytes`.
-    pub(super) fn has_space(&self, id: &str, max_bytes: usize) -> bool {
-        self.by_id.contains_key(id) || self.bytes + size(id) <= max_bytes
+    /// Whether revocations with these keys need no further space, or fit into `max_bytes`.
+    pub(super) fn has_space(&self, keys: &[impl AsRef<str>], max_bytes: usize) -> bool {
+        let new_keys = keys.iter().map(AsRef::as_ref).filter(|key| !self.by_id.contains_key(*key));
+        new_keys.map(size).sum::<usize>() <= max_bytes.saturating_sub(self.bytes)
     }
 
     /// The log must keep its entries from this offset on, or it loses a revocation.
@@ -122,10 +114,10 @@ impl Revocations {
 
     /// Adds a revocation. Of two revocations of one id, the later one counts.
     pub(super) fn merge(&mut self, id: &str, revocation: Revocation, source: RevocationSource, now: Moment) {
-        if revocation.age(now.wall) > self.lasting {
+        if !self.is_in_force(revocation, now.wall) {
             return;
         }
-        if !self.has_space(id, MAX_MAP_BYTES) {
+        if !self.has_space(&[id], MAX_MAP_BYTES) {
             return error_throttled!(id, "ignoring a revocation: expected at most {MAX_MAP_BYTES} bytes of them");
         }
         if self.by_id.get(id).is_none_or(|known| known.revocation < revocation) {
@@ -150,20 +142,20 @@ impl Revocations {
         if self.by_id.insert(id.into(), known).is_none() {
             self.bytes += size(id);
         }
-        // The API sends a logout after each confirmation.
-        if !is_own && self.accepted.oldest(id).is_some_and(|issued_at| revocation.covers(issued_at)) {
-            self.logouts.push(id.into());
+        // The API sends a logout or a kick after each confirmation.
+        if !is_own && self.has_accepted(id, revocation) {
+            self.removals.push(id.into());
         }
     }
 
     /// The node delivers a logout from the log. If that follows a revocation of `id`, no second logout is needed.
     pub(super) fn handle_logout(&mut self, id: &Topic) {
-        self.logouts.pop_if(|last| last == id);
+        self.removals.pop_if(|last| last == id);
     }
 
-    /// The ids whose sockets this node must close, because it has learnt of their revocations without a logout.
-    pub(super) fn take_logouts(&mut self) -> Vec<Topic> {
-        std::mem::take(&mut self.logouts)
+    /// The keys whose clients this node must remove, because it has learnt of their revocations without a logout.
+    pub(super) fn take_removals(&mut self) -> Vec<Topic> {
+        std::mem::take(&mut self.removals)
     }
 
     /// The node reads the log from the start, and so finds out again which revocations the log has.
@@ -287,9 +279,18 @@ mod tests {
         );
         assert_eq!([130, 131].map(|seconds| map.accept("ada", None, time(seconds))), [false, true]);
         assert_eq!(map.take_due(1_000, now, || 0), [at(30).to_message("ada", now.wall).unwrap()]);
-        assert_eq!(["ada", "bob"].map(|id| map.has_space(id, map.bytes())), [true, false]);
+        assert_eq!(["ada", "bob"].map(|id| map.has_space(&[id], map.bytes())), [true, false]);
         map.expire(Moment { wall: time(131), ..now });
         assert_eq!(map.bytes(), 0);
+    }
+
+    #[test]
+    fn a_revocation_stays_to_the_end_of_its_time_and_several_keys_need_space_together() {
+        let (mut map, now) = map();
+        map.merge("ada", at(30), Message(1), now);
+        map.expire(Moment { wall: time(130), ..now });
+        assert!(!map.accept("ada", None, time(130)));
+        assert_eq!([536, 537].map(|max_bytes| map.has_space(&["ada", "bob", "eve"], max_bytes)), [false, true]);
     }
 
     #[test]
@@ -302,7 +303,7 @@ mod tests {
             map.merge(id, at(30), Message(1), now);
         }
         map.handle_logout(&"logged out".into());
-        assert_eq!(map.take_logouts(), [Topic::from("thief")]);
+        assert_eq!(map.take_removals(), [Topic::from("thief")]);
     }
 
     #[test]

@@ -281,7 +281,7 @@ impl HistoryNode {
             },
         }
         if !world.has(HistoryFault::NoLateLogout) {
-            self.logouts.get_mut().extend(self.feed.take_logouts());
+            self.logouts.get_mut().extend(self.feed.take_removals());
         }
         for _ in self.reader.take_losses() {
             self.losses += 1;

@@ -1,0 +1,26 @@
+//! Reads the parameters of a GET request.
+
+use wingbeat_phoenix::Topic;
+
+use super::request::InvalidField;
+use crate::params::Params;
+
+pub(super) struct ApiQuery(Params);
+
+impl ApiQuery {
+    pub(super) fn parse(query: &str) -> Result<Self, InvalidField> {
+        Params::parse(query).map(Self).map_err(|error| InvalidField::new("query", error.to_string()))
+    }
+
+    pub(super) fn text(&self, name: &str) -> Result<Option<&str>, InvalidField> {
+        let param = self.0.param(name);
+        param.map(|param| param.as_str().ok_or_else(|| InvalidField::new(name, "expected text"))).transpose()
+    }
+
+    /// The required parameter `topic`.
+    pub(super) fn topic(&self, check: fn(&str) -> Result<(), String>) -> Result<Topic, InvalidField> {
+        let missing = || InvalidField::new("topic", "expected this parameter, found nothing");
+        let topic = self.text("topic")?.ok_or_else(missing)?;
+        check(topic).map(|()| topic.into()).map_err(|why| InvalidField::new("topic", why))
+    }
+}

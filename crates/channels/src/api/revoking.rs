@@ -1,0 +1,74 @@
+//! Revokes the tokens of users, everywhere or in one topic, and removes their clients.
+
+use wingbeat_phoenix::events;
+
+use super::Api;
+use super::failure::ApiFailure;
+use super::request::{InvalidField, RevokeRequest, empty_object};
+use crate::cluster::BatchMessage;
+use crate::history::{self, Revocation};
+
+impl Api {
+    /// Returns only when the broker has the revocations, and late enough that a token which the caller signs afterwards
+    /// is valid. All ids share one entry of the shared log, and one wait.
+    pub(super) async fn revoke(&self, RevokeRequest { ids, topic }: &RevokeRequest) -> Result<(), ApiFailure> {
+        let topic = topic.as_deref();
+        if topic.is_some() {
+            self.check_enforcement().await?;
+        } else if ids.iter().any(|id| Revocation::split_key(id).1.is_some()) {
+            return Err(InvalidField::new("body", "an id is reserved by the protocol").into());
+        }
+        let feed = self.handle.pubsub().histories().expect("the route comes with the history of revocations").feed();
+        let keys = Vec::from_iter(ids.iter().map(|id| Revocation::key(id, topic)));
+        let now = history::now();
+        let space = feed.check_revocation_space(&keys, topic.is_some(), now);
+        space.map_err(|error| ApiFailure::unavailable(error.to_string()))?;
+        let revocation = Revocation::at(now.wall);
+        self.send(messages(&keys, topic.is_some(), revocation), None).await?;
+
+        // A node removes the clients when it reads the shared log, but it may be behind. So also send a removal outside
+        // that log: no later broadcast overtakes this one, and a node that misses it fetches it from the other nodes.
+        let mut removed = Ok(());
+        for (id, key) in ids.iter().zip(&keys) {
+            feed.handle_confirmed_revocation(key, revocation, history::now());
+            removed = removed.and(match topic {
+                Some(topic) => self.handle.kick(id, topic),
+                None => self.handle.disconnect(id),
+            });
+        }
+        removed?;
+        tokio::time::sleep(revocation.time_until_next_second(history::now().wall)).await;
+        Ok(())
+    }
+
+    /// Checks that all nodes would keep a user out of a topic.
+    async fn check_enforcement(&self) -> Result<(), ApiFailure> {
+        let pubsub = self.handle.pubsub();
+        if !pubsub.enforces_topic_revocations() {
+            let why = "only the standalone server revokes tokens for one topic; refuse the user in join, and use kick";
+            return Err(InvalidField::new("topic", why).into());
+        }
+        let Some(cluster) = pubsub.cluster() else { return Ok(()) };
+        let unable = cluster.other_nodes(|node| !node.enforces_topic_revocations).await;
+        let Some(node) = unable.ok_or_else(ApiFailure::unknown_nodes)?.pop() else { return Ok(()) };
+        Err(ApiFailure::unavailable(format!(
+            "nothing was revoked: the node {node:?} cannot revoke tokens for one topic, because it runs an earlier \
+             release, has --revoke-for off, or is no standalone server; replace it, or revoke without a topic"
+        )))
+    }
+}
+
+/// The messages for the shared log. A logout follows each revocation of a whole user, so that nodes of all releases close
+/// the connections that they have accepted before they read it.
+fn messages(keys: &[String], has_topic: bool, revocation: Revocation) -> Vec<BatchMessage> {
+    let mut messages = Vec::new();
+    for key in keys {
+        let payload = revocation.payload();
+        messages.push(BatchMessage { topic: Revocation::topic(key), event: Revocation::EVENT.into(), payload });
+        if !has_topic {
+            let event = events::DISCONNECT.into();
+            messages.push(BatchMessage { topic: key.as_str().into(), event, payload: empty_object() });
+        }
+    }
+    messages
+}
