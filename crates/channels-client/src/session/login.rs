@@ -55,11 +55,10 @@ impl Login {
 
     /// Call this when a connection or an attempt has ended. Returns whether the server has refused the token.
     pub(super) fn handle_end(&mut self, code: CloseCode, has_opened: bool, may_be_blocked: bool) -> bool {
+        let is_refused = (matches!(self.status.take(), Some(401 | 403)) && !may_be_blocked) || is_refusal(code);
         // A logout and an expiry close with 1001. Of failing attempts, only every second one asks, in case a server
         // takes no further param.
-        self.asks_for_refusal =
-            code.value() == TOLD || code == CloseCode::GOING_AWAY || !(has_opened || self.asks_for_refusal);
-        let is_refused = (matches!(self.status.take(), Some(401 | 403)) && !may_be_blocked) || is_refusal(code);
+        self.asks_for_refusal = is_refused || code == CloseCode::GOING_AWAY || !(has_opened || self.asks_for_refusal);
         if has_opened && !is_refused {
             self.end_refusals();
         }

@@ -32,6 +32,8 @@ export class Login {
   _refusedAt = Infinity;
   /** Whether the next handshake asks in its URL, if it cannot ask with a subprotocol. */
   _asksInUrl = false;
+  /** Whether the latest handshake did. Attempts with long polling may lie between two handshakes. */
+  _hasAsked = false;
 
   /** Called before each call of the application's functions. Returns their argument. */
   takeSkipCache() {
@@ -50,6 +52,7 @@ export class Login {
    */
   dial(transport, url, params, token) {
     const isWebSocket = "protocol" in Object(transport.prototype);
+    if (isWebSocket) this._hasAsked = this._asksInUrl;
     if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), ...(isWebSocket ? [REFUSAL] : [])]);
     // Without `authToken`, the server may select no subprotocol, and a browser that has offered one then fails.
     return new transport(isWebSocket && params?.token && this._asksInUrl ? `${url}&_wingbeat_refusal=1` : url, undefined);
@@ -66,7 +69,7 @@ export class Login {
     const code = closed?.code;
     // A logout and an expiry close with 1001. Of failing attempts, only every second one asks, in case a server takes
     // no further param.
-    this._asksInUrl = code === TOLD || code === 1001 || (!hasOpened && !this._asksInUrl);
+    this._asksInUrl = code === TOLD || code === 1001 || (!hasOpened && !this._hasAsked);
     const isRefusedPoll = code === 1008 && !hasOpened;
     if (code !== TOLD && code !== 4401 && code !== 4403 && !isRefusedPoll) {
       if (hasOpened) this.reset();

@@ -1188,6 +1188,7 @@ var Login = class {
 	_skippedAt = -1e400;
 	_refusedAt = 1e400;
 	_asksInUrl = false;
+	_hasAsked = false;
 	takeSkipCache() {
 		const { isStale } = this;
 		if (isStale) this._skippedAt = Date.now();
@@ -1196,6 +1197,7 @@ var Login = class {
 	}
 	dial(transport, url, params, token) {
 		const isWebSocket = "protocol" in Object(transport.prototype);
+		if (isWebSocket) this._hasAsked = this._asksInUrl;
 		if (token) return new transport(url, [
 			"phoenix",
 			BEARER + encodeToken(token),
@@ -1205,7 +1207,7 @@ var Login = class {
 	}
 	handleClose(closed, hasOpened, isTemporary) {
 		const code = closed?.code;
-		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._asksInUrl;
+		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._hasAsked;
 		if (code !== 3003 && code !== 4401 && code !== 4403 && !(code === 1008 && !hasOpened)) {
 			if (hasOpened) this.reset();
 			return;
