@@ -68,6 +68,13 @@ pub(crate) fn server_tutorial(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
+/// Follows the page of the manual that builds a team chat with Django.
+pub(crate) fn team_chat(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "projects/team-chat");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).env("WINGBEAT_TARGET", &workspace.target);
+    Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
+}
+
 /// A temporary folder outside the checkout. It is deleted at the end.
 struct ProjectsFolder<'w> {
     workspace: &'w Workspace,

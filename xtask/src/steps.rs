@@ -201,6 +201,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM]),
+    Step::new("team-chat", MeasuresTime, projects::team_chat,
+        "the manual's team chat, with Django, two nodes and a real browser")
+        .needs(&[PAGES, BROKERS, &[Tool::Python("xtask/lints"), program("curl"), program("openssl")]]),
     Step::new("sse", MeasuresTime, conformance::sse,
         "server-sent events through nginx, with cuts and a deploy: Chromium, curl and a Python client resume")
         .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/sse")]]),

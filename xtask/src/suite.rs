@@ -33,7 +33,7 @@ const REST: &[Stage] = &[
     &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
-    &[&["defaults", "standalone", "engines"]],
+    &[&["defaults", "standalone", "team-chat", "engines"]],
     // These steps compile and then measure time, or are slow in an emulator, so each has the machine to itself.
     &[&["old-nodes", "brokers", "wine", "windows", "qemu", "miri"]],
 ];

@@ -1,0 +1,61 @@
+// Sets up the application of docs/guide/team-chat.md in target/team-chat, with two nodes on Redis.
+
+import assert from "node:assert/strict";
+import { mkdirSync, readdirSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+import { Broker } from "../../kit/brokers.js";
+import { holdPort } from "../../kit/port.js";
+import { variable } from "../../kit/program.js";
+import { Reader } from "../reader.js";
+
+/** @typedef {Awaited<ReturnType<typeof setUp>>} Site */
+
+const LOG = "info,wingbeat_channels::api=debug";
+const FILES = ["models.py", "wingbeat.py", "views.py", "urls.py", "tests.py", "templates/index.html"];
+
+/** Follows the page until Django runs. @param {import("node:test").TestContext} t */
+export async function setUp(t) {
+  const folder = join(variable("WINGBEAT_TARGET"), "team-chat");
+  mkdirSync(folder, { recursive: true });
+  // The packages of an earlier run stay, because some disks take half a minute to delete Django's thousands of folders.
+  for (const name of readdirSync(folder)) if (name !== ".venv") rmSync(join(folder, name), { recursive: true });
+  const ports = { 4000: await holdPort(), 8000: await holdPort() };
+  const reader = new Reader(t, folder, "team-chat.md", ports);
+  // Python then compiles only the modules that it imports, and each only once, which saves seconds.
+  delete process.env.PYTHONDONTWRITEBYTECODE;
+  await reader.run(`export PIP_COMPILE=false\n${reader.take("pip install")}`);
+  reader.save("config/settings.py");
+  for (const file of FILES) reader.save(`chat/${file}`);
+
+  const broker = await Broker.start(t, "redis");
+  const serve = reader.take("wingbeat serve");
+  const variables = `PATH="${dirname(variable("WINGBEAT_BINARY"))}:$PATH" WINGBEAT_REDIS=${broker.url} RUST_LOG=${LOG}`;
+  async function startNode(port = 0) {
+    const node = await reader.start(`export ${variables}\n${serve.replace(`:${ports[4000]}`, `:${port}`)}`).untilListening();
+    return node.until(async () => (await fetch(`${node.url}/ready`)).ok);
+  }
+  const nodes = await Promise.all([startNode(ports[4000]), startNode()]);
+  await reader.start(reader.take("runserver")).untilAccepts(ports[8000]);
+  return { reader, nodes, startNode, url: `http://127.0.0.1:${ports[8000]}` };
+}
+
+/** Starts Python code without single quotes in Django's shell. @param {Site} site @param {string[]} lines */
+export function shell({ reader }, lines) {
+  return reader.start(`source .env\nCODE='${lines.join("\n")}'\n.venv/bin/python manage.py shell -c "$CODE"`);
+}
+
+/** Sends a request to Django. @param {Site} site @param {string} token @param {string} line such as `GET /me` @param {object} [body] */
+export function request({ url }, token, line, body) {
+  const [method = "", path] = line.split(" ");
+  const headers = { "Content-Type": "application/json", Authorization: `Bearer ${token}` };
+  return fetch(url + path, { method, headers, body: body ? JSON.stringify(body) : null });
+}
+
+/** Sends a request that must succeed. @param {Parameters<typeof request>} args @returns {Promise<any>} */
+export async function call(...args) {
+  const response = await request(...args);
+  const body = await response.text();
+  assert.ok(response.ok, `${args[2]}: ${body.slice(0, 500)}`);
+  return body && JSON.parse(body);
+}
