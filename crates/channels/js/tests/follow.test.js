@@ -28,6 +28,8 @@ class Run {
   /** @type {ReadableStreamDefaultController | undefined} */ stream;
   /** @type {AbortSignal | null | undefined} */ signal;
   status = 200;
+  refusal = "";
+  /** @type {(skipCache?: boolean) => Promise<string>} */
   token = async () => `t${this.urls.length}`;
   stop = () => {};
 
@@ -37,11 +39,11 @@ class Run {
       this.signal = signal;
       this.urls.push(`${url}`);
       const body = new ReadableStream({ start: (stream) => Object.assign(this, { stream }) });
-      return new Response(body, { status: this.status });
+      return new Response(this.status === 200 ? body : this.refusal, { status: this.status });
     };
     this.stop = follow(
       "/sse?topic=a",
-      () => this.token(),
+      (skipCache) => this.token(skipCache),
       ({ payload }) => (payload.text === "stop" ? this.stop() : this.texts.push(payload.text)),
       { onError: ({ status, message }) => this.errors.push(status ?? message) },
     );
@@ -134,4 +136,14 @@ test("nothing happens after a stop, within an event or between two requests", as
     assert.deepEqual([run.texts, run.urls.length, run.errors.length], [[], 1, isOpen ? 0 : 1]);
     assert.ok(run.signal?.aborted);
   }
+});
+
+test("a refusal makes the function skip its cache, and one that asks for a later token has no status", async () => {
+  const run = Object.assign(new Run(), { status: 403, refusal: '{"retry_after_ms":300}' });
+  run.token = async (skipCache) => (skipCache ? "fresh" : "cached");
+  await run.start();
+  run.refusal = "{}";
+  for (const ms of [5000, 30_000, 5000]) await pass(ms);
+  assert.deepEqual(run.errors, ["the server asks for a later token", 403, 403, 403]);
+  assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", "fresh", "cached", "fresh"]);
 });

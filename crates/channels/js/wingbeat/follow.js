@@ -5,8 +5,11 @@
 
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
+import { SKIP_INTERVAL_MS } from "./login.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} StreamEvent */
+
+/** @typedef {string | undefined | Promise<string | undefined>} Token */
 
 /** A stream without a byte for this many milliseconds is dead: it has missed two keep-alives of the server. */
 const MAX_SILENCE_MS = 35_000;
@@ -17,7 +20,8 @@ const MAX_RETRY_MS = 3_600_000;
 /**
  * Calls `onEvent` for each event of the topics in `url`, until the returned function is called.
  * @param {string} url such as `/socket/sse?topic=orders:7`
- * @param {() => string | undefined | Promise<string | undefined>} token called before each request, for its parameter `token`
+ * @param {(() => Token) | ((skipCache?: boolean) => Token)} token called before each request, for its parameter `token`;
+ *   after a refusal, it gets `true`
  * @param {(event: StreamEvent) => void} onEvent
  * @param {{ onError?: (error: Error & { status?: number }) => void }} [options] `onError` is called each time that a stream
  *   ends or does not open; `status` is the HTTP status of a refusal
@@ -30,6 +34,8 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   let request;
   let lastId = "";
   let retryMs = 0;
+  let skipsCache = false;
+  let skippedAt = -Infinity;
 
   function open() {
     request = new AbortController();
@@ -42,10 +48,16 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   /** Reads one response, and always ends with an error. @param {AbortSignal} signal */
   async function read(signal) {
     const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
-    const fresh = await token();
+    const fresh = await (skipsCache ? token(true) : token());
+    if (skipsCache) skippedAt = Date.now();
     if (fresh) query.set("token", fresh);
     const headers = { Accept: "text/event-stream" };
-    const { status, body } = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });
+    const response = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });
+    const { status, body } = response;
+    // A revocation covers the rest of its second. A later token is valid, so the page must not show its login.
+    const isTemporary = status === 403 && (await response.json().catch(() => null))?.retry_after_ms >= 0;
+    skipsCache = isTemporary || ((status === 401 || status === 403) && Date.now() - skippedAt >= SKIP_INTERVAL_MS);
+    if (isTemporary) throw new Error("the server asks for a later token");
     if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
     const reader = body.getReader();
     const parse = blockParser();

@@ -19,8 +19,8 @@ export const TOLD = 3003;
  * token proves nothing, because a revocation covers the rest of its second.
  */
 const FINAL_AFTER_MS = 1500;
-/** After a final refusal, the application skips its cache only this often, to spare the issuer of its tokens. */
-const SKIP_INTERVAL_MS = 30_000;
+/** After a final refusal, the application skips its cache only this often, to spare the issuer of its tokens. @internal */
+export const SKIP_INTERVAL_MS = 30_000;
 
 /** @internal */
 export class Login {

@@ -1182,7 +1182,6 @@ function kindOf(cause) {
 // crates/channels/js/wingbeat/login.js
 const REFUSAL = "wingbeat.refusal";
 const FINAL_AFTER_MS = 1500;
-const SKIP_INTERVAL_MS = 3e4;
 var Login = class {
 	isStale = false;
 	_skippedAt = -1e400;
@@ -1214,7 +1213,7 @@ var Login = class {
 		}
 		this._refusedAt = Math.min(this._refusedAt, Date.now());
 		const isFinal = !isTemporary && this._skippedAt - this._refusedAt >= FINAL_AFTER_MS;
-		this.isStale ||= !isFinal || Date.now() - this._skippedAt >= SKIP_INTERVAL_MS;
+		this.isStale ||= !isFinal || Date.now() - this._skippedAt >= 3e4;
 		return isFinal ? "final" : "refused";
 	}
 	reset() {
@@ -1931,6 +1930,8 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	let request;
 	let lastId = "";
 	let retryMs = 0;
+	let skipsCache = false;
+	let skippedAt = -1e400;
 	function open() {
 		request = new AbortController();
 		retryMs = 1e3 + Math.random() * 4e3;
@@ -1940,13 +1941,18 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	}
 	async function read(signal) {
 		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
-		const fresh = await token();
+		const fresh = await (skipsCache ? token(true) : token());
+		if (skipsCache) skippedAt = Date.now();
 		if (fresh) query.set("token", fresh);
-		const { status, body } = await fetch(`${url}&${query}`, {
+		const response = await fetch(`${url}&${query}`, {
 			headers: { Accept: "text/event-stream" },
 			signal,
 			cache: "no-store"
 		});
+		const { status, body } = response;
+		const isTemporary = status === 403 && (await response.json().catch(() => null))?.retry_after_ms >= 0;
+		skipsCache = isTemporary || (status === 401 || status === 403) && Date.now() - skippedAt >= 3e4;
+		if (isTemporary) throw new Error("the server asks for a later token");
 		if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
 		const reader = body.getReader();
 		const parse = blockParser();
