@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use wingbeat::ApiOptions;
+use wingbeat::channels::hooks::enforce_topic_revocations;
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
@@ -97,6 +98,7 @@ impl CheckedOptions {
     /// The thread that fetches the keys of a provider cannot start.
     pub fn mount(self, endpoint: Endpoint) -> Result<Endpoint, Box<dyn Error>> {
         let verifier = self.keys.map(VerifierParts::start).transpose()?;
+        enforce_topic_revocations(&endpoint.handle());
         let mut endpoint = endpoint
             .with_state(AccessRules { verifier: verifier.clone(), ..self.gate })
             .with_ready_check(move || verifier.as_ref().is_none_or(Verifier::has_keys))
@@ -171,7 +173,7 @@ impl Options {
         let mut rules = Vec::new();
         let gate = self.gate(&mut rules)?;
         let keys = self.has_users().then(|| self.keys.check(&mut rules)).transpose()?;
-        let api = api_keys.iter().fold(ApiOptions::new().with_online_list(), ApiOptions::with_key);
+        let api = api_keys.iter().fold(ApiOptions::new().with_online_list().with_topic_info(), ApiOptions::with_key);
         let api = gate.revoke_for.into_iter().fold(api, ApiOptions::with_revocations);
         let socket = self.connection.apply(Client::mount_options(self.origins(&mut rules)?), &mut rules)?;
         let webhook = self.webhook(&mut rules)?;
