@@ -40,7 +40,7 @@ impl Connection {
                 LongPoll::connect(&url, token, &options).await.map(|poll| Self::LongPoll(Box::new(poll)))
             } else {
                 let mut url = address.websocket(&params, &options.vsn);
-                if WebSocket::HIDES_STATUS && asks_for_refusal && (token.is_some() || params.get("token").is_some()) {
+                if WebSocket::HIDES_STATUS && asks_for_refusal {
                     url.push_str("&_wingbeat_refusal=1");
                 }
                 open_websocket(&url, token, &options).await

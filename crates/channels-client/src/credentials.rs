@@ -34,6 +34,11 @@ impl ConnectCredentials {
         Ok(Self { params, token, asks_for_refusal: false })
     }
 
+    pub(crate) fn has_token(&self) -> bool {
+        self.token.as_ref().is_some_and(|token| !token.is_empty())
+            || self.params.get("token").is_some_and(|token| !token.is_null() && token.as_str() != Some(""))
+    }
+
     pub(crate) fn renew(
         address: Arc<SocketUrl>,
         options: Arc<ClientSocketOptions>,

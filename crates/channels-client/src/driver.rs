@@ -200,7 +200,9 @@ impl SocketDriver {
         match progress {
             ConnectionProgress::Received => self.handle_input(now),
             ConnectionProgress::Asked { mut credentials, by_long_poll } => {
-                credentials.asks_for_refusal = self.dispatcher.session.login.asks_for_refusal();
+                let login = &mut self.dispatcher.session.login;
+                login.has_token = credentials.has_token();
+                credentials.asks_for_refusal = login.has_token && login.asks_for_refusal();
                 let connecting =
                     Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
                 self.connection = DriverConnection::Opening(connecting);

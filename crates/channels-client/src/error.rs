@@ -136,7 +136,7 @@ pub enum SocketError {
     },
     /// The server refuses even a fresh token, so the user must log in again. This error follows those of the failed
     /// attempts. The socket keeps trying until you disconnect it.
-    #[error("the server refuses the token, and also a fresh one")]
+    #[error("the server keeps refusing the login")]
     TokenRefused,
     /// The server sent a malformed message, which the client skipped.
     #[error(transparent)]

@@ -97,12 +97,79 @@ async fn a_join_that_stays_refused_calls_the_backend_rarely_and_tries_again_afte
     };
     let (joined, _) = tokio::join!(channel.join(), timeout(Duration::from_secs(3600), refuse));
     assert!(matches!(joined, Err(PushError::Refused { .. })));
-    assert_eq!((logins.calls().len(), tickets.calls().len()), (2, 8));
+    assert_eq!(logins.calls().len(), 2);
+    assert!((14..=20).contains(&tickets.calls().len()), "{:?}", tickets.calls());
 
     let start = Instant::now();
     tokio::join!(socket.reauth(), answer(&mut client, "reauth", "ok")).0.unwrap();
     client.accept_join().await;
     assert!(start.elapsed() < Duration::from_secs(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_function_that_keeps_failing_is_called_less_and_less_often() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_heartbeat(Duration::MAX, Duration::MAX));
+    let _client = server.accept().await;
+    let (note, calls) = unbounded_channel();
+    let channel = socket.channel_with("team:1", move || {
+        note.send(()).unwrap();
+        ready(Err::<Value, _>("403"))
+    });
+    assert!(matches!(channel.join().await, Err(PushError::Params(_))));
+    sleep(Duration::from_secs(3600)).await;
+    assert!((30..50).contains(&calls.len()), "{}", calls.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_for_a_join_is_repeated_until_it_succeeds() {
+    let (mut server, options) = Server::start();
+    let options = options.with_heartbeat(Duration::MAX, Duration::MAX);
+    let socket = connect(options.with_cached_params_from(Backend::default().function()));
+    let mut client = server.accept().await;
+    let channel = socket.channel("team:1", json!({}));
+    let script = async {
+        for joins in [1, 1, 2, 4, 8] {
+            for _ in 0..joins {
+                answer(&mut client, "phx_join", "error").await;
+            }
+            answer(&mut client, "reauth", "error").await;
+        }
+    };
+    assert!(tokio::join!(channel.join(), script).0.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_join_with_a_slow_function_shares_a_renewal_that_has_ended_meanwhile() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_cached_params_from(Backend::default().function()));
+    let mut client = server.accept().await;
+    let slow = socket.channel_with("team:1", || async {
+        sleep(Duration::from_secs(1)).await;
+        Ok::<_, Infallible>(json!({}))
+    });
+    let fast = socket.channel("team:2", json!({}));
+    let script = async {
+        answer(&mut client, "phx_join", "error").await;
+        answer(&mut client, "reauth", "ok").await;
+        for status in ["ok", "error", "ok"] {
+            answer(&mut client, "phx_join", status).await;
+        }
+    };
+    assert!(tokio::join!(slow.join(), fast.join(), script).0.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_a_guest_nor_an_unchanged_jwt_is_renewed() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_params_from(|| ready(Ok::<_, Infallible>(json!({ "token": null })))));
+    let mut client = server.accept().await;
+    let channel = socket.channel_with("doc:1", || ready(Ok::<_, Infallible>(json!({ "token": "eyJ.a.b" }))));
+    let (joined, _) = tokio::join!(channel.join(), answer(&mut client, "phx_join", "error"));
+    assert!(matches!(joined, Err(PushError::Refused { .. })));
+    client.accept_join().await;
+    client.send(json!([null, null, "phoenix", "phx_channel_expiring", { "topic": "doc:1" }])).await;
+    client.expect("heartbeat").await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -90,6 +90,7 @@ impl<A> ProtocolSession<A> {
             Err(_) if is_leaving => return self.close(channel),
             Err(error) => return self.handle_join_answer(channel, Err(error), now),
         };
+        record.rights.note_payload(&payload);
         let payload = match &mut record.cursor {
             Some(cursor) => cursor.begin(payload),
             None => payload,
@@ -265,6 +266,7 @@ impl<A> ProtocolSession<A> {
         let can_send = self.is_open() && earlier.is_none_or(|earlier| earlier == channel);
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.joins += 1;
+        record.rights.round = self.renewals.round;
         if can_send {
             self.actions.push_back(SessionAction::RequestPayload { channel, join: record.joins });
         }

@@ -30,6 +30,8 @@ pub(crate) struct Login {
     /// The HTTP status with which the current attempt has failed.
     status: Option<u16>,
     asks_for_refusal: bool,
+    /// Whether the latest connection has a token. A guest cannot be renewed.
+    pub(crate) has_token: bool,
 }
 
 impl Login {
@@ -69,8 +71,10 @@ impl Login {
     pub(super) fn handle_refusal(&mut self, is_temporary: bool, now: Instant) -> bool {
         let refused_at = *self.refused_at.get_or_insert(now);
         let skipped_at = self.skipped_at.unwrap_or(refused_at);
-        let is_final = !is_temporary && skipped_at.saturating_duration_since(refused_at) >= FINAL_AFTER;
-        self.is_stale |= !is_final || now.saturating_duration_since(skipped_at) >= SKIP_INTERVAL;
+        let is_fresh = skipped_at.saturating_duration_since(refused_at) >= FINAL_AFTER
+            && now.saturating_duration_since(skipped_at) < SKIP_INTERVAL;
+        let is_final = is_fresh && !is_temporary;
+        self.is_stale |= !is_final;
         is_final
     }
 

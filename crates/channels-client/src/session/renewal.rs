@@ -33,7 +33,9 @@ impl ExpiryNotice {
 
 pub(super) struct Renewals<A> {
     /// Counts the renewals, so that the late result of one does not end the next.
-    round: u64,
+    pub(super) round: u64,
+    /// The latest round that has skipped the cache and succeeded.
+    fresh_round: u64,
     running: Option<RunningRenewal<A>>,
     /// The waiters that need a newer token than the running renewal may have.
     next: Vec<RenewalWaiter<A>>,
@@ -42,8 +44,6 @@ pub(super) struct Renewals<A> {
 struct RunningRenewal<A> {
     /// Empty if the server has asked for the renewal, which may then send a cached token.
     waiters: Vec<RenewalWaiter<A>>,
-    /// The session's latest ref when the renewal began.
-    began_at: u64,
     overdue: Option<DeadlineKey>,
 }
 
@@ -54,7 +54,7 @@ enum RenewalWaiter<A> {
 
 impl<A> Renewals<A> {
     pub(super) const fn new() -> Self {
-        Self { round: 0, running: None, next: Vec::new() }
+        Self { round: 0, fresh_round: 0, running: None, next: Vec::new() }
     }
 }
 
@@ -65,10 +65,13 @@ impl<A> ProtocolSession<A> {
         self.begin_renewal(now);
     }
 
-    /// Renews the socket for a join that lacks a right. A running renewal will do if it began after the join.
-    pub(super) fn renew_for_join(&mut self, held: HeldRefusal, now: Instant) {
+    /// Renews the socket for a join that lacks a right. Any renewal after `round` will do, even one that has ended.
+    pub(super) fn renew_for_join(&mut self, held: HeldRefusal, round: u64, now: Instant) {
+        if round < self.renewals.fresh_round {
+            return self.release_refusal(held, true, now);
+        }
         let waiters = match &mut self.renewals.running {
-            Some(running) if !running.waiters.is_empty() && held.join_ref <= running.began_at => &mut running.waiters,
+            Some(running) if !running.waiters.is_empty() && round < self.renewals.round => &mut running.waiters,
             _ => &mut self.renewals.next,
         };
         waiters.push(RenewalWaiter::Join(held));
@@ -119,13 +122,19 @@ impl<A> ProtocolSession<A> {
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
         let Some(mut running) = self.renewals.running.take_if(|_| round == self.renewals.round) else { return };
         self.timers.cancel(&mut running.overdue);
+        if answer.is_ok() && !running.waiters.is_empty() {
+            self.renewals.fresh_round = round;
+        }
+        // A renewal for joins ends no pauses: each refused channel would make all others call the backend again.
+        let ends_pauses = running.waiters.is_empty()
+            || running.waiters.iter().any(|waiter| matches!(waiter, RenewalWaiter::Caller(_)));
         for waiter in running.waiters {
             match waiter {
                 RenewalWaiter::Caller(to) => self.actions.push_back(SessionAction::Answer(to, answer.clone())),
                 RenewalWaiter::Join(held) => self.release_refusal(held, answer.is_ok(), now),
             }
         }
-        if answer.is_ok() {
+        if answer.is_ok() && ends_pauses {
             self.rejoin_refused(now);
         }
         if !self.renewals.next.is_empty() {
@@ -143,7 +152,7 @@ impl<A> ProtocolSession<A> {
         let waiters = mem::take(&mut self.renewals.next);
         self.login.is_stale |= !waiters.is_empty();
         let overdue = self.timers.set_timeout(now, self.policy.timeout, Deadline::RenewalOverdue(round));
-        self.renewals.running = Some(RunningRenewal { waiters, began_at: self.refs, overdue });
+        self.renewals.running = Some(RunningRenewal { waiters, overdue });
         if self.is_open() {
             self.actions.push_back(SessionAction::RequestCredentials { round });
         } else {

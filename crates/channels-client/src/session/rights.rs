@@ -12,8 +12,10 @@ use crate::error::{PushError, SocketError};
 use crate::state::ChannelState;
 use crate::system::Instant;
 
-/// How often a refused channel tries to renew its socket. It stops at the first success.
-const MAX_RENEWALS: u8 = 3;
+/// The longest pause between two joins. A refused channel then costs the backend about as much as a joined one.
+const MAX_PAUSE: Duration = Duration::from_secs(256);
+/// This many failures cause no pause, so that a channel is back soon after a short outage of the backend.
+const FREE_FAILURES: u32 = 6;
 
 #[derive(Default)]
 pub(super) struct ChannelRights {
@@ -21,28 +23,58 @@ pub(super) struct ChannelRights {
     has_function: bool,
     /// Whether the latest token of the channel was refused, or is about to expire.
     is_stale: bool,
-    /// How many of `MAX_RENEWALS` are used up.
-    renewals: u8,
+    /// Whether the socket was renewed for this channel since it last joined.
+    has_renewed: bool,
+    /// The socket's latest round of renewals when the channel asked for the payload of its join.
+    pub(super) round: u64,
     /// How many joins in a row have lacked the right.
     refusals: u32,
+    /// How many joins have called the function in vain for another cause, since the channel last joined.
+    failures: u32,
+    /// The JWT in the latest payload from the function, unless its renewal has failed.
+    jwt: Option<String>,
 }
 
 /// The refusal of a join, which the application gets only if the socket cannot be renewed.
 pub(super) struct HeldRefusal {
     channel: ChannelId,
-    pub(super) join_ref: u64,
+    join_ref: u64,
     error: PushError,
 }
 
 impl ChannelRights {
-    /// Counts a failed join. Returns the extra time before the next one: 1 s, 4 s, 16 s and so on, if each join calls the
-    /// application's function in vain.
+    /// Counts a failed join, and returns the extra time before the next one, if each join calls the application's
+    /// function. A missing right gives 1 s, 4 s, 16 s and so on. Other pauses grow slowly, because a function that fails
+    /// may mean a denial or an outage.
     pub(super) fn pause_after(&mut self, error: &PushError) -> Option<Duration> {
-        if error.response().is_some() {
-            self.refusals = if lacks_right(error) { self.refusals.saturating_add(1) } else { 0 };
+        if !self.has_function {
+            return None;
         }
-        let earlier = self.refusals.checked_sub(1).filter(|_| self.has_function)?;
-        Some(Duration::from_secs(4_u64.saturating_pow(earlier)))
+        let has_too_many = error.reason().is_some_and(|reason| reason == "too many channels joined");
+        let seconds = if lacks_right(error) {
+            4_u64.saturating_pow(self.refusals.saturating_sub(1))
+        } else if matches!(error, PushError::Params(_)) || blames_token(error) || has_too_many {
+            self.failures = self.failures.saturating_add(1);
+            4 * u64::from(self.failures.saturating_sub(FREE_FAILURES))
+        } else {
+            return None;
+        };
+        Some(Duration::from_secs(seconds).min(MAX_PAUSE))
+    }
+
+    /// Call this before a payload is sent. Returns whether it repeats the JWT of the previous one.
+    pub(super) fn note_payload(&mut self, payload: &Payload) -> bool {
+        #[derive(serde::Deserialize)]
+        struct TokenField {
+            token: String,
+        }
+        if !self.has_function {
+            return false;
+        }
+        let jwt = payload.parse().ok().map(|TokenField { token }| token).filter(|token| token.starts_with("eyJ"));
+        let is_repeated = jwt.is_some() && jwt == self.jwt;
+        self.jwt = jwt;
+        is_repeated
     }
 }
 
@@ -80,7 +112,10 @@ impl<A> ProtocolSession<A> {
         if !self.is_open() || self.accepted_join(channel) != Some(join_ref) {
             return;
         }
+        let Some(record) = self.channels.get_mut(&channel) else { return };
         let unsent = match payload {
+            // The same JWT cannot extend the expiry, and would replace a later one that the application has pushed itself.
+            Ok(payload) if record.rights.note_payload(&payload) => return,
             Ok(payload) => Some((events::REAUTH.into(), payload)),
             Err(error) => return self.finish_channel_reauth(channel, Some(error)),
         };
@@ -97,6 +132,7 @@ impl<A> ProtocolSession<A> {
             record.rights.is_stale = false;
             return;
         };
+        record.rights.jwt = None;
         record.rights.is_stale |= error.response().is_some();
         let topic = record.topic.as_str().to_owned();
         self.actions.push_back(SessionAction::Report(SocketError::ChannelReauth { topic, error }));
@@ -107,17 +143,20 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let rights = &mut record.rights;
         let Err(error) = answer else {
-            *rights = ChannelRights { has_function: rights.has_function, ..ChannelRights::default() };
+            *rights =
+                ChannelRights { has_function: rights.has_function, jwt: rights.jwt.take(), ..ChannelRights::default() };
             return self.handle_join_answer(channel, answer, now);
         };
         let lacks_right = lacks_right(&error);
-        let blames_token = |reason: String| reason.starts_with("token is ") || reason.starts_with("token has ");
-        rights.is_stale = lacks_right || error.reason().is_some_and(blames_token);
-        let may_renew = self.policy.can_renew && rights.renewals < MAX_RENEWALS;
+        rights.is_stale = lacks_right || blames_token(&error);
+        rights.refusals = if lacks_right { rights.refusals.saturating_add(1) } else { 0 };
+        // A renewal that fails is repeated after the refusals number 2, 4, 8 and so on.
+        let is_due = !rights.has_renewed && rights.refusals.is_power_of_two();
+        let can_renew = self.policy.can_renew && self.login.has_token;
+        let round = rights.round;
         match record.join_ref {
-            Some(join_ref) if lacks_right && may_renew && record.state == ChannelState::Joining => {
-                rights.renewals += 1;
-                self.renew_for_join(HeldRefusal { channel, join_ref, error }, now);
+            Some(join_ref) if is_due && can_renew && record.state == ChannelState::Joining => {
+                self.renew_for_join(HeldRefusal { channel, join_ref, error }, round, now);
             }
             _ => self.handle_join_answer(channel, Err(error), now),
         }
@@ -128,7 +167,8 @@ impl<A> ProtocolSession<A> {
         let HeldRefusal { channel, join_ref, error } = held;
         let Some(record) = self.channels.get_mut(&channel) else { return };
         if is_renewed {
-            record.rights.renewals = MAX_RENEWALS;
+            record.rights.has_renewed = true;
+            record.rights.refusals = 0;
         }
         if record.state != ChannelState::Joining || record.join_ref != Some(join_ref) {
             return;
@@ -140,11 +180,11 @@ impl<A> ProtocolSession<A> {
         }
     }
 
-    /// Call this when the socket has a new token, which may give the missing rights.
+    /// Call this when the socket has a new token, which may give the missing rights, and shows that the backend is up.
     pub(super) fn rejoin_refused(&mut self, now: Instant) {
         let mut refused = Vec::new();
         for (channel, record) in &mut self.channels {
-            if record.state == ChannelState::Errored && record.rights.refusals > 0 {
+            if record.state == ChannelState::Errored && (record.rights.refusals > 0 || record.rights.failures > 0) {
                 self.timers.cancel(&mut record.rejoin.timer);
                 refused.push(*channel);
             }
@@ -153,6 +193,10 @@ impl<A> ProtocolSession<A> {
             self.handle_rejoin(channel, now);
         }
     }
+}
+
+fn blames_token(error: &PushError) -> bool {
+    error.reason().is_some_and(|reason| reason.starts_with("token is ") || reason.starts_with("token has "))
 }
 
 /// Whether a refusal has `"right": "join"`, as those of the standalone server have.

@@ -147,3 +147,11 @@ test("a refusal makes the function skip its cache, and one that asks for a later
   assert.deepEqual(run.errors, ["the server asks for a later token", 403, 403, 403]);
   assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", "fresh", "cached", "fresh"]);
 });
+
+test("a function that fails with the argument is next called without it", async () => {
+  const run = Object.assign(new Run(), { status: 403 });
+  run.token = async (skipCache) => (skipCache ? assert.fail("no such path") : "t");
+  await run.start();
+  for (const ms of [5000, 5000]) await pass(ms);
+  assert.deepEqual(run.errors, [403, "no such path", 403]);
+});

@@ -69,34 +69,105 @@ test("joins that lack a right share one renewal, and report only the second repl
   assert.deepEqual(argumentsOf(authToken), ["", "true"]);
 });
 
-test("a refusal of Phoenix, or a fixed token, causes no renewal", () => {
-  for (const { authToken, response } of [{ authToken: () => "t", response: { reason: "no" } }, { authToken: "t", response: MISSING }]) {
+test("a refusal of Phoenix, a fixed token or a guest causes no renewal", () => {
+  for (const { authToken, response } of [
+    { authToken: () => "t", response: { reason: "no" } },
+    { authToken: "t", response: MISSING },
+    { authToken: () => "", response: MISSING },
+  ]) {
     const join = connected({ authToken }).channel("a").join();
     latest().reply("error", response);
     assert.deepEqual([latest().events, join.received?.status], [["phx_join"], "error"]);
   }
 });
 
-for (const { status, calls } of [{ status: "ok", calls: [2, 8] }, { status: "error", calls: [4, 7] }]) {
-  test(`a join that stays refused for an hour calls the backend rarely, if renewals get ${status}`, async () => {
+for (const { cause, status = "ok", response = MISSING, give = async () => ({}), calls } of [
+  { cause: "lacks a right", calls: [2, 19] },
+  { cause: "lacks a right and cannot renew", status: "error", calls: [6, 18] },
+  { cause: "has expired tokens", response: { reason: "token has expired" }, calls: [1, 43] },
+  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 43] },
+  { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 43] },
+]) {
+  test(`a join that ${cause} for an hour calls the backend rarely`, async (t) => {
+    t.mock.method(Math, "random", () => 0);
     const authToken = mock.fn(() => "t");
-    const params = mock.fn(async () => ({}));
+    const params = mock.fn(give);
     const socket = connected({ authToken });
     socket.channel("a", params).join();
     for (let second = 0; second < 3600; second++) {
       await settled();
       for (const [joinRef, ref, topic, event] of latest().sent.splice(0)) {
-        latest().say(joinRef, ref, topic, "phx_reply", { status: event === "phx_join" ? "error" : status, response: MISSING });
+        latest().say(joinRef, ref, topic, "phx_reply", { status: event === "phx_join" ? "error" : status, response });
       }
       mock.timers.tick(1000);
     }
     assert.deepEqual([authToken.mock.callCount(), params.mock.callCount()], calls);
+    params.mock.resetCalls();
     socket.reauth();
     latest().reply();
-    await settled();
-    assert.equal(latest().events.at(-1), "phx_join");
+    assert.equal(params.mock.callCount(), 1);
   });
 }
+
+test("a slow join shares a renewal that has ended, and a later join's renewal wakes no other channel", async () => {
+  const socket = connected({ authToken: () => "t" });
+  socket.channel("slow", async () => ({})).join();
+  const refuse = (/** @type {string} */ topic) => {
+    socket.channel(topic).join();
+    for (const status of ["error", "ok", "error"]) latest().reply(status, MISSING);
+  };
+  refuse("a");
+  for (let join = 0; join < 2; join++) {
+    await settled();
+    latest().reply("error", MISSING);
+  }
+  refuse("b");
+  assert.deepEqual(latest().sent.map((message) => message[2]), ["a", "phoenix", "a", "slow", "slow", "b", "phoenix", "b"]);
+});
+
+test("a channel does not send the same JWT again", () => {
+  const params = { token: "eyJ.1" };
+  connected().channel("doc:1", () => params).join();
+  for (const token of ["eyJ.1", "eyJ.2", "eyJ.2"]) {
+    latest().reply();
+    params.token = token;
+    ask();
+  }
+  assert.deepEqual(latest().sent.map((message) => message[4].token), ["eyJ.1", "eyJ.2"]);
+});
+
+test("a function that fails with the argument is next called without it", () => {
+  const give = (/** @type {any} */ path = "/token") => ({ token: path.slice(1) });
+  const socket = fakeSocket({ params: give });
+  socket.reauth();
+  socket.connect();
+  mock.timers.tick(100);
+  const handleError = mock.fn();
+  socket.onError(({ reason }) => handleError(reason));
+  latest().open();
+  assert.deepEqual(argumentsOf(handleError), ["reauth_error"], "the renewal is not forgotten");
+  socket.channel("a", give).join();
+  latest().reply("error", { reason: "token has expired" });
+  for (const ms of [1000, 2000]) mock.timers.tick(ms);
+  assert.deepEqual(latest().events, ["phx_join", "phx_join"]);
+});
+
+test("a refusal is not final while the backend hangs, or if the last fresh token is old", () => {
+  const hangs = { authToken: (skipCache = false) => (skipCache ? new Promise(() => {}) : "t"), isDown: () => false };
+  const isOld = { authToken: () => "t", isDown: (/** @type {number} */ second) => second > 0 && second < 120 };
+  for (const { authToken, isDown } of [hangs, isOld]) {
+    const socket = fakeSocket({ authToken, connectTimeoutMs: 5000, reconnectAfterMs: () => 2000 });
+    const handleError = mock.fn();
+    socket.onError(({ reason }) => handleError(reason));
+    socket.connect();
+    for (let second = 0; second <= 120; second += 2) {
+      latest().drop(isDown(second) ? 1006 : 3003);
+      mock.timers.tick(2000);
+    }
+    socket.disconnect();
+    assert.ok(!argumentsOf(handleError).includes("token_refused"));
+  }
+});
 
 test("calls of reauth during a renewal share the next one, and each call ends", async () => {
   const socket = connected();

@@ -158,7 +158,7 @@ export class Channel {
     this._joinPush.cancel();
     this._joinPush
       .receive("ok", () => this._handleJoined())
-      .receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseMs()))
+      .receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseAfter(response)))
       .receive("timeout", () => this._handleJoinTimeout());
   }
 

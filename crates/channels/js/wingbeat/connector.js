@@ -171,14 +171,19 @@ export class Connector {
    */
   withCredentials(then, handleFailure) {
     const attempt = this._attempt;
-    const skipCache = this.login.takeSkipCache();
-    const fail = (/** @type {unknown} */ cause) => {
-      if (attempt !== this._attempt) return;
-      this.login.isStale ||= skipCache;
-      handleFailure(cause);
+    const calledAt = Date.now();
+    const skipCache = this.login.isStale;
+    // The next call gets no argument even if this one fails: a function may fail because it takes `true` for something else.
+    this.login.isStale = false;
+    const fail = (/** @type {unknown} */ cause) => attempt === this._attempt && handleFailure(cause);
+    const withParams = (/** @type {Params} */ params) => {
+      const withToken = (/** @type {string | undefined} */ token) => {
+        if (attempt !== this._attempt) return;
+        if (skipCache) this.login.skippedAt = calledAt;
+        then(sendable(params), token);
+      };
+      whenGiven(this._socket.authToken, withToken, fail, skipCache);
     };
-    const withParams = (/** @type {Params} */ params) =>
-      whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail, skipCache);
     whenGiven(this._socket.params, withParams, fail, skipCache);
   }
 

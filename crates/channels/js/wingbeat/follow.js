@@ -48,8 +48,10 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   /** Reads one response, and always ends with an error. @param {AbortSignal} signal */
   async function read(signal) {
     const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
-    const fresh = await (skipsCache ? token(true) : token());
-    if (skipsCache) skippedAt = Date.now();
+    const skips = skipsCache;
+    skipsCache = false;
+    const fresh = await (skips ? token(true) : token());
+    if (skips) skippedAt = Date.now();
     if (fresh) query.set("token", fresh);
     const headers = { Accept: "text/event-stream" };
     const response = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });

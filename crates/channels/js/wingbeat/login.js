@@ -26,22 +26,16 @@ export const SKIP_INTERVAL_MS = 30_000;
 export class Login {
   /** Whether the next call of the application's functions must skip the cache. */
   isStale = false;
-  /** When the latest such call began, by `Date.now`. */
-  _skippedAt = -Infinity;
+  /** Whether the latest connection has a token. A guest cannot be renewed. */
+  hasToken = false;
+  /** When the latest call began that has skipped the cache and returned a token, by `Date.now`. */
+  skippedAt = -Infinity;
   /** When the present series of refusals began. */
   _refusedAt = Infinity;
   /** Whether the next handshake asks in its URL, if it cannot ask with a subprotocol. */
   _asksInUrl = false;
   /** Whether the latest handshake did. Attempts with long polling may lie between two handshakes. */
   _hasAsked = false;
-
-  /** Called before each call of the application's functions. Returns their argument. */
-  takeSkipCache() {
-    const { isStale } = this;
-    if (isStale) this._skippedAt = Date.now();
-    this.isStale = false;
-    return isStale;
-  }
 
   /**
    * Opens a connection with the credentials.
@@ -52,6 +46,7 @@ export class Login {
    */
   dial(transport, url, params, token) {
     const isWebSocket = "protocol" in Object(transport.prototype);
+    this.hasToken = Boolean(token || params?.token);
     if (isWebSocket) this._hasAsked = this._asksInUrl;
     if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), ...(isWebSocket ? [REFUSAL] : [])]);
     // Without `authToken`, the server may select no subprotocol, and a browser that has offered one then fails.
@@ -76,8 +71,9 @@ export class Login {
       return;
     }
     this._refusedAt = Math.min(this._refusedAt, Date.now());
-    const isFinal = !isTemporary && this._skippedAt - this._refusedAt >= FINAL_AFTER_MS;
-    this.isStale ||= !isFinal || Date.now() - this._skippedAt >= SKIP_INTERVAL_MS;
+    const isFresh = this.skippedAt - this._refusedAt >= FINAL_AFTER_MS && Date.now() - this.skippedAt < SKIP_INTERVAL_MS;
+    const isFinal = isFresh && !isTemporary;
+    this.isStale ||= !isFinal;
     return isFinal ? "final" : "refused";
   }
 

@@ -18,8 +18,10 @@ export class Renewal {
   _running;
   /** @type {Waiter[]} the waiters that need a newer token than the running renewal may have */
   _next = [];
-  /** The socket's latest ref when the running renewal began. */
-  _beganAt = 0;
+  /** The latest round that has skipped the cache and succeeded. */
+  _freshRound = 0;
+  /** When the application last asked for a renewal without a connection, by `Date.now`. */
+  _missedAt = -Infinity;
   /** Counts the renewals, so that the late result of one does not end the next. */
   _round = 0;
   /** @type {{ref: string, round: number} | undefined} the latest `reauth` */
@@ -31,14 +33,24 @@ export class Renewal {
     this._socket = socket;
   }
 
+  /** Renews for the application. @param {Waiter} waiter */
+  reauth(waiter) {
+    if (!this._socket.isConnected()) this._missedAt = Date.now();
+    this.request((isRenewed) => {
+      if (isRenewed) this._endPauses();
+      waiter(isRenewed);
+    });
+  }
+
   /**
    * Renews with a token that does not come from the application's cache.
    * @param {Waiter} waiter
-   * @param {number} [ref] a running renewal will do if it began after the message with this ref
+   * @param {number} [round] any renewal after this round will do, even one that has ended
    */
-  request(waiter, ref = Infinity) {
+  request(waiter, round = Infinity) {
+    if (round < this._freshRound) return waiter(true);
     // A renewal without waiters is the server's, and may send a cached token.
-    if (this._running?.length && ref <= this._beganAt) this._running.push(waiter);
+    if (this._running?.length && round < this._round) this._running.push(waiter);
     else this._next.push(waiter);
     if (!this._running) this._begin();
   }
@@ -63,9 +75,12 @@ export class Renewal {
     }
   }
 
-  /** Renews a new connection if the application has asked for that after the attempt had fetched its token. */
+  /** Renews a new connection if the application has asked for a fresh token, and the attempt has not fetched one since. */
   handleOpen() {
-    if (this._socket._connector.login.isStale && !this._running) this._begin();
+    const { login } = this._socket._connector;
+    login.isStale ||= login.skippedAt < this._missedAt;
+    this._missedAt = -Infinity;
+    if (login.isStale && !this._running) this._begin();
   }
 
   handleClose() {
@@ -78,7 +93,6 @@ export class Renewal {
     const round = ++this._round;
     socket._connector.login.isStale ||= this._running.length > 0;
     if (!socket.isConnected()) return this._finish(round, false);
-    this._beganAt = socket._ref;
     this._deadline.start(socket.timeout, () => this._finish(round, false));
     this._send();
   }
@@ -110,8 +124,14 @@ export class Renewal {
     const waiters = this._running;
     this._running = undefined;
     this._deadline.cancel();
+    if (isRenewed && waiters.length) this._freshRound = round;
+    else if (isRenewed) this._endPauses();
     for (const waiter of waiters) waiter(isRenewed);
-    if (isRenewed) for (const channel of this._socket.channels) channel._rights.handleRenewed();
     if (this._next.length && !this._running) this._begin();
+  }
+
+  /** A renewal for a join must not call this: each refused channel would make all others call the backend again. */
+  _endPauses() {
+    for (const channel of this._socket.channels) channel._rights.endPause();
   }
 }

@@ -163,7 +163,7 @@ export class Socket {
    * @returns {Promise<boolean>} whether the server has accepted it within `timeout`; `onError` gets a refusal
    */
   reauth() {
-    return new Promise((resolve) => this._renewal.request(resolve));
+    return new Promise((resolve) => this._renewal.reauth(resolve));
   }
 
   /**

@@ -738,24 +738,31 @@ function endPointURL(endPoint, params) {
 	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
 }
 // crates/channels/js/wingbeat/rights.js
-const MAX_RENEWALS = 3;
+const MAX_PAUSE_MS$1 = 256e3;
+const FREE_FAILURES = 6;
 var Rights = class {
 	_channel;
-	_renewalsLeft = MAX_RENEWALS;
+	_hasRenewed = false;
+	_round = 0;
 	_refusals = 0;
+	_failures = 0;
+	_token;
 	_isStale = false;
 	_isFetched = false;
 	constructor(channel) {
 		this._channel = channel;
 	}
 	withParams(then, fail) {
-		let hasReturned = false;
-		const handleParams = (payload) => {
-			this._isFetched = hasReturned;
-			then(payload);
+		const { _channel: channel, _isStale: skipCache } = this;
+		this._isStale = false;
+		this._round = channel.socket._renewal._round;
+		const call = (...args) => {
+			const { params } = channel;
+			const given = typeof params === "function" ? params(...args) : params;
+			this._isFetched = isThenable(given);
+			return given;
 		};
-		whenGiven(this._channel.params, handleParams, fail, this._isStale);
-		hasReturned = true;
+		whenGiven(call, then, fail, skipCache);
 	}
 	renew(skipCache) {
 		const channel = this._channel;
@@ -765,8 +772,9 @@ var Rights = class {
 		if (!isCurrent() || !isFunction(channel.params)) return;
 		this._isStale ||= skipCache;
 		this.withParams((payload) => {
-			if (!isCurrent()) return;
-			new Push(channel, "reauth", payload ?? {}, channel.timeout).whenAnswered(({ status }) => this._isStale = status === "error").receive("error", fail).send();
+			const token = payload?.token;
+			if (!isCurrent() || token === this._token && /^eyJ/.test(token)) return;
+			new Push(channel, "reauth", payload ?? {}, channel.timeout).whenAnswered(({ status }) => this._isStale = status === "error").receive("ok", () => this._token = token).receive("error", fail).send();
 		}, fail);
 	}
 	handleJoinReply(status, response) {
@@ -775,27 +783,35 @@ var Rights = class {
 		const joinRef = channel.joinRef();
 		const lacksRight = status === "error" && response?.right === "join";
 		this._isStale = lacksRight || status === "error" && /^token (is|has) /.test(response?.reason);
-		if (status === "ok") this._renewalsLeft = MAX_RENEWALS;
-		const settle = () => {
-			this._refusals = lacksRight ? this._refusals + 1 : 0;
-			channel._joinPush.settle(status, response);
-		};
-		if (!lacksRight || !this._renewalsLeft || ![socket.authToken, socket.params].some(isFunction)) return settle();
-		this._renewalsLeft -= 1;
+		this._refusals = lacksRight ? this._refusals + 1 : 0;
+		if (status === "ok") {
+			this._hasRenewed = false;
+			this._failures = 0;
+			this._token = channel._joinPush.payload.token;
+		}
+		const settle = () => channel._joinPush.settle(status, response);
+		if (!(!this._hasRenewed && Number.isInteger(Math.log2(this._refusals))) || !socket._connector.login.hasToken || ![socket.authToken, socket.params].some(isFunction)) return settle();
 		socket._renewal.request((isRenewed) => {
-			if (isRenewed) this._renewalsLeft = 0;
+			if (isRenewed) {
+				this._hasRenewed = true;
+				this._refusals = 0;
+			}
 			if (!channel.isJoining() || joinRef !== channel.joinRef()) return;
 			if (isRenewed) channel._rejoin();
 			else settle();
-		}, Number(joinRef));
+		}, this._round);
 	}
-	handleRenewed() {
-		if (!this._refusals || !this._channel.isErrored()) return;
+	endPause() {
+		if (!(this._refusals || this._failures) || !this._channel.isErrored()) return;
 		this._channel._rejoinTimer.cancel();
 		this._channel._rejoin();
 	}
-	pauseMs() {
-		return this._isFetched && this._refusals ? 250 * 4 ** this._refusals : 0;
+	pauseAfter(response) {
+		if (!this._isFetched) return 0;
+		if (response?.right === "join") return Math.min(250 * 4 ** this._refusals, MAX_PAUSE_MS$1);
+		if (!this._isStale && !["params_error", "too many channels joined"].includes(response?.reason)) return 0;
+		this._failures += 1;
+		return Math.min(Math.max(this._failures - FREE_FAILURES, 0) * 4e3, MAX_PAUSE_MS$1);
 	}
 };
 // crates/channels/js/wingbeat/channel.js
@@ -825,7 +841,7 @@ var Channel = class {
 		}, socket.rejoinAfterMs);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
-		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseMs())).receive("timeout", () => this._handleJoinTimeout());
+		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseAfter(response))).receive("timeout", () => this._handleJoinTimeout());
 	}
 	join(timeout = this.timeout) {
 		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
@@ -1184,18 +1200,14 @@ const REFUSAL = "wingbeat.refusal";
 const FINAL_AFTER_MS = 1500;
 var Login = class {
 	isStale = false;
-	_skippedAt = -1e400;
+	hasToken = false;
+	skippedAt = -1e400;
 	_refusedAt = 1e400;
 	_asksInUrl = false;
 	_hasAsked = false;
-	takeSkipCache() {
-		const { isStale } = this;
-		if (isStale) this._skippedAt = Date.now();
-		this.isStale = false;
-		return isStale;
-	}
 	dial(transport, url, params, token) {
 		const isWebSocket = "protocol" in Object(transport.prototype);
+		this.hasToken = Boolean(token || params?.token);
 		if (isWebSocket) this._hasAsked = this._asksInUrl;
 		if (token) return new transport(url, [
 			"phoenix",
@@ -1212,8 +1224,8 @@ var Login = class {
 			return;
 		}
 		this._refusedAt = Math.min(this._refusedAt, Date.now());
-		const isFinal = !isTemporary && this._skippedAt - this._refusedAt >= FINAL_AFTER_MS;
-		this.isStale ||= !isFinal || Date.now() - this._skippedAt >= 3e4;
+		const isFinal = this.skippedAt - this._refusedAt >= FINAL_AFTER_MS && Date.now() - this.skippedAt < 3e4 && !isTemporary;
+		this.isStale ||= !isFinal;
 		return isFinal ? "final" : "refused";
 	}
 	reset() {
@@ -1372,13 +1384,18 @@ var Connector = class {
 	}
 	withCredentials(then, handleFailure) {
 		const attempt = this._attempt;
-		const skipCache = this.login.takeSkipCache();
-		const fail = (cause) => {
-			if (attempt !== this._attempt) return;
-			this.login.isStale ||= skipCache;
-			handleFailure(cause);
+		const calledAt = Date.now();
+		const skipCache = this.login.isStale;
+		this.login.isStale = false;
+		const fail = (cause) => attempt === this._attempt && handleFailure(cause);
+		const withParams = (params) => {
+			const withToken = (token) => {
+				if (attempt !== this._attempt) return;
+				if (skipCache) this.login.skippedAt = calledAt;
+				then(sendable(params), token);
+			};
+			whenGiven(this._socket.authToken, withToken, fail, skipCache);
 		};
-		const withParams = (params) => whenGiven(this._socket.authToken, (token) => attempt === this._attempt && then(sendable(params), token), fail, skipCache);
 		whenGiven(this._socket.params, withParams, fail, skipCache);
 	}
 	_dial(url, token) {
@@ -1654,15 +1671,24 @@ var Renewal = class {
 	_socket;
 	_running;
 	_next = [];
-	_beganAt = 0;
+	_freshRound = 0;
+	_missedAt = -1e400;
 	_round = 0;
 	_sent;
 	_deadline = new Deadline();
 	constructor(socket) {
 		this._socket = socket;
 	}
-	request(waiter, ref = 1e400) {
-		if (this._running?.length && ref <= this._beganAt) this._running.push(waiter);
+	reauth(waiter) {
+		if (!this._socket.isConnected()) this._missedAt = Date.now();
+		this.request((isRenewed) => {
+			if (isRenewed) this._endPauses();
+			waiter(isRenewed);
+		});
+	}
+	request(waiter, round = 1e400) {
+		if (round < this._freshRound) return waiter(true);
+		if (this._running?.length && round < this._round) this._running.push(waiter);
 		else this._next.push(waiter);
 		if (!this._running) this._begin();
 	}
@@ -1684,7 +1710,10 @@ var Renewal = class {
 		}
 	}
 	handleOpen() {
-		if (this._socket._connector.login.isStale && !this._running) this._begin();
+		const { login } = this._socket._connector;
+		login.isStale ||= login.skippedAt < this._missedAt;
+		this._missedAt = -1e400;
+		if (login.isStale && !this._running) this._begin();
 	}
 	handleClose() {
 		this._finish(this._round, false);
@@ -1695,7 +1724,6 @@ var Renewal = class {
 		const round = ++this._round;
 		socket._connector.login.isStale ||= this._running.length > 0;
 		if (!socket.isConnected()) return this._finish(round, false);
-		this._beganAt = socket._ref;
 		this._deadline.start(socket.timeout, () => this._finish(round, false));
 		this._send();
 	}
@@ -1732,9 +1760,13 @@ var Renewal = class {
 		const waiters = this._running;
 		this._running = void 0;
 		this._deadline.cancel();
+		if (isRenewed && waiters.length) this._freshRound = round;
+		else if (isRenewed) this._endPauses();
 		for (const waiter of waiters) waiter(isRenewed);
-		if (isRenewed) for (const channel of this._socket.channels) channel._rights.handleRenewed();
 		if (this._next.length && !this._running) this._begin();
+	}
+	_endPauses() {
+		for (const channel of this._socket.channels) channel._rights.endPause();
 	}
 };
 // crates/channels/js/wingbeat/socket.js
@@ -1802,7 +1834,7 @@ var Socket = class {
 		this._disconnect();
 	}
 	reauth() {
-		return new Promise((resolve) => this._renewal.request(resolve));
+		return new Promise((resolve) => this._renewal.reauth(resolve));
 	}
 	channel(topic, ...[params, options]) {
 		const channel = new Channel(topic, params, this);
@@ -1941,8 +1973,10 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	}
 	async function read(signal) {
 		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
-		const fresh = await (skipsCache ? token(true) : token());
-		if (skipsCache) skippedAt = Date.now();
+		const skips = skipsCache;
+		skipsCache = false;
+		const fresh = await (skips ? token(true) : token());
+		if (skips) skippedAt = Date.now();
 		if (fresh) query.set("token", fresh);
 		const response = await fetch(`${url}&${query}`, {
 			headers: { Accept: "text/event-stream" },
