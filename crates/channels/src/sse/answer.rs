@@ -7,7 +7,7 @@ use http::{HeaderValue, Method, StatusCode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use wingbeat_phoenix::from_json;
+use wingbeat_phoenix::{Payload, from_json};
 use wingbeat_transport::ResponseBody;
 
 use super::block;
@@ -63,17 +63,12 @@ struct RefusalReply {
 
 impl StreamRefusal {
     /// Converts the reply that refuses a join. `topic` is a JSON string, and `fields` is the JSON text that follows the
-    /// topic in the reply's event. `status` is `error`, or an HTTP status such as `503`.
+    /// topic in the reply's event. `status` comes from [`status_of_join`].
     pub(super) fn of_join(topic: &str, status: &str, fields: &[u8]) -> Self {
         let event = format!(r#"{{"topic":{topic}{}"#, String::from_utf8_lossy(fields));
         let Ok(ReplyEvent { payload: RefusalReply { response } }) = from_json(&event) else { return Self::closed() };
-        let RetryDetails { reason, retry_after_ms } = from_json(response.get()).unwrap_or_default();
-        let is_temporary = retry_after_ms.is_some() || reason.is_some_and(|reason| TEMPORARY.contains(&&*reason));
-        let status = if is_temporary {
-            StatusCode::SERVICE_UNAVAILABLE
-        } else {
-            status.parse().unwrap_or(StatusCode::FORBIDDEN)
-        };
+        let RetryDetails { retry_after_ms, .. } = from_json(response.get()).unwrap_or_default();
+        let status = status.parse().unwrap_or(StatusCode::FORBIDDEN);
         let body = format!(r#"{{"topic":{topic},"response":{response}}}"#).into();
         Self { status, body, retry_after_ms: retry_after_ms.unwrap_or_default() }
     }
@@ -83,15 +78,10 @@ impl StreamRefusal {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, body: "the connection has ended".into(), retry_after_ms: 0 }
     }
 
-    /// Whether the same request would be refused again.
-    pub(super) fn is_permanent(&self) -> bool {
-        self.status != StatusCode::TOO_MANY_REQUESTS && !self.status.is_server_error()
-    }
-
     /// Builds the response: an error status for a permanent refusal, or a short stream for a temporary one. `id` is
     /// the last event id that the client has sent.
     pub(super) fn respond(self, id: &EventId) -> Response {
-        if self.is_permanent() {
+        if is_permanent(self.status) {
             return with_json(self.status, self.body);
         }
         let refusal: Value = serde_json::from_slice(&self.body)
@@ -110,6 +100,18 @@ impl From<http::Response<Bytes>> for StreamRefusal {
         let RetryDetails { retry_after_ms, .. } = serde_json::from_slice(refusal.body()).unwrap_or_default();
         Self { status: refusal.status(), body: refusal.into_body(), retry_after_ms: retry_after_ms.unwrap_or_default() }
     }
+}
+
+/// The HTTP status for a reply that refuses a join. The reply's `status` is `error`, or a number such as `503`.
+pub(super) fn status_of_join(status: &str, response: &Payload) -> StatusCode {
+    let RetryDetails { reason, retry_after_ms } = response.parse().unwrap_or_default();
+    let is_temporary = retry_after_ms.is_some() || reason.is_some_and(|reason| TEMPORARY.contains(&&*reason));
+    if is_temporary { StatusCode::SERVICE_UNAVAILABLE } else { status.parse().unwrap_or(StatusCode::FORBIDDEN) }
+}
+
+/// Whether a request that was refused with `status` would be refused again.
+pub(super) fn is_permanent(status: StatusCode) -> bool {
+    status != StatusCode::TOO_MANY_REQUESTS && !status.is_server_error()
 }
 
 /// The response for a stream of events. Its header fields keep proxies from buffering or compressing the stream.

@@ -14,7 +14,7 @@ pub(super) enum LineKind {
     Event,
     /// The reply that accepts a join.
     Accepted,
-    /// The reply that refuses a join. The head's `detail` is the status of the reply.
+    /// The reply that refuses a join. The head's `detail` is the HTTP status of the refusal.
     Refused,
     /// `phx_history` for a client that is new in the topic. The head's `detail` is the position at which the client
     /// starts.

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Payload, Ref, Serializer, V2Json, events};
 
+use super::answer::status_of_join;
 use super::head::{LineHead, LineKind};
 use crate::reason::Reason;
 
@@ -106,8 +107,13 @@ fn is_kick(close: &Payload) -> bool {
 fn write_reply(topic: &str, message_ref: &str, status: &str, response: &Payload, output: &mut Vec<u8>) {
     match message_ref {
         events::JOIN => {
-            let (kind, shown) = if status == "ok" { (LineKind::Accepted, "ok") } else { (LineKind::Refused, "error") };
-            LineHead::write(kind, status, topic, output);
+            let shown = if status == "ok" {
+                LineHead::write(LineKind::Accepted, status, topic, output);
+                "ok"
+            } else {
+                LineHead::write(LineKind::Refused, status_of_join(status, response).as_str(), topic, output);
+                "error"
+            };
             output.extend_from_slice(br#","event":"phx_reply","payload":{"response":"#);
             write_payload(response, output);
             write!(output, r#","status":"{shown}"}}}}"#).expect("a vector takes any bytes");

@@ -11,7 +11,7 @@ use serde_json::json;
 use wingbeat_phoenix::{events, from_json};
 use wingbeat_websocket::{CloseCode, CloseFrame};
 
-use super::answer::StreamRefusal;
+use super::answer::{StreamRefusal, is_permanent};
 use super::block;
 use super::event_id::{EventId, UNKNOWN};
 use super::head::{END_OF_HEAD, LineHead, LineKind};
@@ -101,7 +101,10 @@ impl Translator {
             match (head.kind, topic) {
                 (LineKind::Heartbeat, _) => return Ok(AwaitedMessages::Nothing),
                 (LineKind::Refused, _) => {
-                    self.preview_refusal(topic, StreamRefusal::of_join(&name, head.detail, rest))?
+                    self.handle_refusal(topic, head.detail);
+                    if !self.goes_on_without(topic) {
+                        return Err(StreamRefusal::of_join(&name, head.detail, rest));
+                    }
                 }
                 (LineKind::Accepted, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Accepted,
                 (LineKind::Start | LineKind::History, Some(topic))
@@ -127,11 +130,11 @@ impl Translator {
 
     /// A client reconnects with the same URL. If it has been in the refused topic before, it therefore loses only that
     /// topic. Otherwise a removal from one topic would keep it out of all others.
-    fn preview_refusal(&mut self, topic: Option<usize>, refusal: StreamRefusal) -> Result<(), StreamRefusal> {
-        if let Some(topic) = topic.filter(|topic| refusal.is_permanent() && self.id.position(*topic).is_some()) {
+    fn handle_refusal(&mut self, topic: Option<usize>, status: &str) {
+        let is_lost = status.parse().is_ok_and(is_permanent);
+        if let Some(topic) = topic.filter(|topic| is_lost && self.id.position(*topic).is_some()) {
             self.topics[topic].stage = StreamJoinStage::Removed;
         }
-        if self.goes_on_without(topic) { Ok(()) } else { Err(refusal) }
     }
 
     /// Whether the client was removed from `topic`, and has another one left.
@@ -212,6 +215,7 @@ impl Translator {
             (LineKind::Accepted, Some(topic)) if self.id.position(topic).is_none() => _ = self.id.set(topic, UNKNOWN),
             (LineKind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
             (LineKind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
+            (LineKind::Refused, _) => self.handle_refusal(topic, detail),
             (LineKind::Kicked, Some(topic)) => self.topics[topic].stage = StreamJoinStage::Removed,
             _ => {}
         }
