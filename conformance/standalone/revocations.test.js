@@ -120,6 +120,34 @@ describe("revocations", { concurrency: 4 }, () => {
     assert.equal((await readmitted.until(3)).events[0], "phx_reply ok");
   });
 
+  test("a stream also goes on if the refusal comes after its response has begun", limit, async (t) => {
+    const node = await serve(t, `${FLAGS} --allow hall=presence`);
+    const token = sign({ sub: "7" });
+    const open = await stream(node, token);
+    await tell(node, 1);
+    const { id } = await open.until(1);
+    await api(node, "revoke", { id: 7, topic: "team:1" });
+    // The status of a stream does not wait behind a list of this size.
+    const info = { text: "x".repeat(4_000) };
+    for (let sub = 100; sub < 125; sub++) await (await User.connect(node, sign({ sub, info }))).join("hall");
+    await tell(node, 2);
+    const again = await stream(node, token, id, ["hall", ...TOPICS]);
+    assert.deepEqual((await again.until(2)).events, ["phx_reply error"]);
+  });
+
+  test("a fresh token of the socket does not revive the info of a join's revoked token", limit, async (t) => {
+    const node = await serve(t, "--allow team:*=presence");
+    const token = sign({ sub: "7", iat: now() - 5, info: { role: "admin" } });
+    await api(node, "revoke", { id: 7, topic: "team:1" });
+    const user = await User.connect(node, sign({ sub: "7", info: { role: "guest" } }));
+    const roles = [];
+    for (const topic of TOPICS) {
+      await user.join(topic, { token });
+      roles.push((await api(node, `presence?topic=${topic}`)).presences[7].metas[0].role);
+    }
+    assert.deepEqual(roles, ["guest", "admin"]);
+  });
+
   const long = { ...limit, skip: !process.env.WINGBEAT_ALL && "needs WINGBEAT_ALL" };
   test("revocations for topics leave space for those of whole users", long, async (t) => {
     const node = await serve(t, "", { WINGBEAT_API_RATE: "off" });

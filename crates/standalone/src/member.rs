@@ -108,13 +108,15 @@ impl Channel for Member {
 impl Member {
     /// Adds the rights of `token` to this channel, and ends the channel when the token expires.
     async fn accept(&mut self, token: &str, cx: &mut Context<Self>) -> Result<(), Refusal> {
-        let claims = cx.state().verify(Some(token), cx.endpoint()).await?;
+        let mut claims = cx.state().verify(Some(token), cx.endpoint()).await?;
         if cx.socket_id() != Some(&claims.sub) {
             let claim = &cx.state().names.user;
             return Err(Refusal::reason(format!(
                 "the token of a join needs the same {claim} as the token of its socket"
             )));
         }
+        // The `info` of a join's token describes the user in this topic, such as a role, so it ends with the rights.
+        claims.info.take_if(|_| is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at));
         cx.expire_at(claims.expires_at);
         self.claims = Some(Box::new(claims));
         Ok(())
