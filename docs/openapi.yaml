@@ -281,7 +281,7 @@ components:
       maxLength: 1024
       not:
         anyOf:
-          - { type: string, pattern: '^phx_|\*|\{sub\}' }
+          - { type: string, pattern: '^phx_|\*(:|$)|\{[^0-9{}]*\}' }
           - const: phoenix
     Event:
       type: string

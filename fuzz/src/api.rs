@@ -9,7 +9,7 @@ use crate::api_request::{ApiMessage, InvalidField, batch, broadcast, disconnect,
 pub fn api(data: &[u8]) {
     if let Ok(request) = revoke(data) {
         assert!(request.ids.iter().all(|id| !id.is_empty()));
-        assert!(request.topic.is_none_or(|topic| !topic.is_empty() && !topic.contains('*')));
+        assert!(request.topic.is_none_or(|topic| !topic.is_empty() && !topic.ends_with('*')));
     }
     let single = broadcast(data, 512 << 10);
     let others = [disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];

@@ -152,8 +152,12 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), String> {
     check_own(topic, topic == events::PHOENIX || topic.starts_with(PROTOCOL))
 }
 
+/// Refuses a topic that looks like a pattern, because the call would succeed and remove nobody. Real topics can have a
+/// star within a name, or a UUID in braces.
 fn check_single_topic(topic: &str) -> Result<(), String> {
-    if topic.contains('*') || topic.contains("{sub}") {
+    let mut in_braces = topic.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
+    let has_placeholder = in_braces.any(|(name, _)| !name.bytes().any(|byte| byte.is_ascii_digit()));
+    if has_placeholder || topic.split(':').any(|segment| segment.ends_with('*')) {
         return Err(format!("expected one topic, found the pattern {:?}", shorten(topic)));
     }
     check_topic(topic)
