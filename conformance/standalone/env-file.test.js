@@ -33,6 +33,7 @@ const FORMS = [
   ['$1="$2"', /quotes/],
   ["$1='$2'", /quotes/],
   ['$1="$2" # never inbox:*', /a comment/],
+  ['$1="$2" #never inbox:*', /a comment/],
   ["$1=$2\r", /a line end/],
   ['$1="$2"\r', /quotes|a line end/],
 ];

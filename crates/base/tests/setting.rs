@@ -40,6 +40,7 @@ fn a_list_has_spaces_or_commas_and_no_syntax_of_an_env_file() {
         ("place:52,*", "place:52,*"),
         ("irc:#rust $SYS:*", "irc:#rust|$SYS:*"),
         ("#general,lang:c#", "#general|lang:c#"),
+        ("lang:go lang:c#,#general", "lang:go|lang:c#|#general"),
     ] {
         assert_eq!(list(text).unwrap().join("|"), expected);
     }
@@ -72,7 +73,12 @@ fn text_that_stands_for_a_secret_is_refused() {
         ("placeholder", &["$(openssl rand -hex 32)", "${{ secrets.KEY }}", "{{ .Values.key }}", "app-${STAGE}"]),
         ("placeholder", &["@,${NEXT}", "\"@,$NEXT\"", "${API_KEY}\r"]),
         ("comment", &["# put the key here", "SECRET # replace this before the launch", "@ # old,replace-it"]),
-        ("quotes", &["\"\"", "\"@,\""]),
+        ("comment", &["SECRET# replace this before the launch", "SECRET ; replace this before the launch"]),
+        ("comment", &["#TODO", "#put-the-key-here", "#32 random bytes from openssl rand -hex"]),
+        ("comment", &["@# since May, ops", "@#prod,staging", "@ #2 since May, ask the team for it", "@ ; old, new"]),
+        ("placeholder", &["prod-$SERVICE_KEY", "${THE_SHARED_SECRET:-${KEY}}", "`cat /run/secrets/api_key`"]),
+        ("quotes", &["\"\"", "\"@,\"", "\"@\",\"\""]),
+        ("path", &["/opt/shop/hs256.key", "./keys/JWT_SECRET", "config/api.txt", r"D:\keys\api_key", "%d/api_key"]),
         ("path", &["$CREDENTIALS_DIRECTORY/wingbeat_api_key", "${HOME}/keys/of/the/server"]),
         ("path", &["/run/secrets/API_KEY_2", "'./keys/api'", "Cargo.toml", "@, /etc/key", "/etc/key # mounted"]),
     ] {
@@ -95,7 +101,13 @@ fn a_key_that_cannot_be_guessed_stays_as_it_is() {
         ("a#@", None),
         ("$@", None),
         ("/@", None),
-        ("my #1 @", None),
+        ("my #1 @", Some(Leak::Comment)),
+        ("otter#lamp river cloud tiger", Some(Leak::Comment)),
+        ("a #x@", Some(Leak::Comment)),
+        ("#w*:o!+ h%){L; U`j>u^F=c~e", Some(Leak::Comment)),
+        ("${KEY:-@}", Some(Leak::Placeholder)),
+        ("a#@,otter-lamp-river-cloud", None),
+        ("otter-lamp/river-cloud.tiger", None),
     ] {
         let text = text.replace('@', KEY);
         assert_eq!(secret::list(&text).unwrap().join(","), text);

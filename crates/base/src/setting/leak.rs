@@ -5,8 +5,8 @@ use std::string::String;
 
 const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
 
-/// The brackets of placeholders: those of shells, of Kubernetes, and of templates.
-const BRACKETS: [(&str, &str); 4] = [("${{", "}}"), ("${", "}"), ("$(", ")"), ("{{", "}}")];
+/// The brackets of placeholders: those of shells, of Kubernetes, and of templates. `${A:-${B}}` takes two rounds.
+const BRACKETS: [(&str, &str); 5] = [("${{", "}}"), ("${", "}"), ("${", "}"), ("$(", ")"), ("{{", "}}")];
 
 /// Syntax of an env file that has arrived as a part of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,8 +30,9 @@ impl Leak {
     #[must_use]
     pub fn find(text: &str) -> Option<Self> {
         let bare = unquoted(text);
-        // systemd turns `"value" # comment` into `value# comment`.
-        if !split_comment(text).1.is_empty() || text.contains("# ") {
+        // systemd turns `"value" #a comment` into `value#a comment`. But topics have `:#`, and URLs `/#`.
+        let has_words = |(before, after): (&str, &str)| !before.ends_with([':', '/']) && has_spaces(after);
+        if !split_comment(text).1.is_empty() || text.split_once('#').is_some_and(has_words) {
             Some(Self::Comment)
         } else if without_placeholders(bare) != bare {
             Some(Self::Placeholder)
@@ -49,13 +50,24 @@ impl Leak {
     }
 }
 
-/// Splits `text` before the first word that begins with `#`. A number, as in `Shop #1`, begins no comment.
+/// Splits `text` before its comment. A number, as in `Shop #1`, begins none.
 pub(super) fn split_comment(text: &str) -> (&str, &str) {
     let begins_comment = |at: &usize| {
-        text[..*at].chars().next_back().is_none_or(char::is_whitespace)
-            && !text[at + 1..].starts_with(|next: char| next.is_ascii_digit())
+        let (before, rest) = text.split_at(*at);
+        let begins_word = before.chars().next_back().is_none_or(char::is_whitespace);
+        let Some(after) = rest.strip_prefix('#') else {
+            return begins_word && (rest.starts_with("; ") || rest.starts_with("// "));
+        };
+        let is_number = !before.trim().is_empty() && after.starts_with(|next: char| next.is_ascii_digit());
+        // systemd turns `"value" # comment` into `value# comment`.
+        after.starts_with(' ') || begins_word && !is_number
     };
-    text.split_at(text.match_indices('#').map(|(at, _)| at).find(begins_comment).unwrap_or(text.len()))
+    text.split_at(text.match_indices(['#', ';', '/']).map(|(at, _)| at).find(begins_comment).unwrap_or(text.len()))
+}
+
+/// Whether `text` has several words.
+pub(super) fn has_spaces(text: &str) -> bool {
+    text.trim().contains(char::is_whitespace)
 }
 
 /// Removes white space and a pair of quotes around `text`.
@@ -69,10 +81,10 @@ pub(super) fn without_placeholders(text: &str) -> String {
     let (first, path) = text.split_at(text.find('/').unwrap_or(text.len()));
     let name = first.strip_prefix('$').or_else(|| first.strip_prefix('%')?.strip_suffix('%'));
     // `$SYS/load` can be a topic.
-    if name.is_some_and(|name| is_variable(name) && (path.is_empty() || name.contains('_') || name == "HOME")) {
+    if name.is_some_and(|name| is_variable(name) && (path.is_empty() || is_long(name) || name == "HOME")) {
         return path.into();
     }
-    BRACKETS.iter().fold(text.into(), |text: String, (open, close)| {
+    BRACKETS.iter().fold(without_long_variables(text), |text, (open, close)| {
         let mut pieces = text.split(open);
         let mut kept = String::from(pieces.next().unwrap_or_default());
         for piece in pieces {
@@ -83,6 +95,22 @@ pub(super) fn without_placeholders(text: &str) -> String {
         }
         kept
     })
+}
+
+/// Removes each `$LONG_NAME`. A shorter name may be a part of a random key.
+fn without_long_variables(text: &str) -> String {
+    let mut pieces = text.split('$');
+    let mut kept = String::from(pieces.next().unwrap_or_default());
+    for piece in pieces {
+        let after = piece.trim_start_matches(|letter: char| letter.is_ascii_uppercase() || letter == '_');
+        let name = &piece[..piece.len() - after.len()];
+        kept.extend(if is_long(name) { ["", after] } else { ["$", piece] });
+    }
+    kept
+}
+
+fn is_long(name: &str) -> bool {
+    name.len() >= 7 && name.contains('_')
 }
 
 fn is_variable(name: &str) -> bool {

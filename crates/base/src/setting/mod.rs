@@ -37,9 +37,10 @@ pub fn list(text: &str) -> Result<Vec<&str>, String> {
         let is_one = word.contains('=') || word.contains(",*");
         values.extend(word.split(|letter| letter == ',' && !is_one).filter(|value| !value.is_empty()));
     }
-    // `#general #random` and `lang:c#` are topics. Read as values, they open no topic without a `#`.
-    let has_comment = values.iter().any(|value| may_begin_comment(value))
-        && !values.iter().all(|value| value.contains('#') && *value != "#");
+    // `#general #random` and `lang:go lang:c#` are topics. As comments, they would open no topic without a `#`.
+    let has_spaced_mark = text.split_whitespace().any(|word| word.starts_with('#'));
+    let mut suspects = values.iter().skip_while(|value| !has_spaced_mark && !may_begin_comment(value));
+    let has_comment = suspects.any(|value| !value.contains('#') || *value == "#");
     let mut leaks = values.iter().copied().chain([text]).filter_map(Leak::find);
     let other = leaks.find(|leak| matches!(leak, Leak::Placeholder | Leak::Quotes));
     match has_comment.then_some(Leak::Comment).or(other) {

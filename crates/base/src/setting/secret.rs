@@ -8,7 +8,7 @@ use std::string::String;
 use std::vec::Vec;
 use std::{fmt, format};
 
-use super::leak::{split_comment, unquoted, without_placeholders};
+use super::leak::{has_spaces, split_comment, unquoted, without_placeholders};
 use super::{Leak, files};
 
 /// A secret needs this many bytes beside its comment and its placeholders, which others can guess.
@@ -51,7 +51,8 @@ impl fmt::Debug for Secret {
 /// The text is a path, or little else than a comment or a placeholder.
 pub fn check(text: &str) -> Result<(), String> {
     // A random key may begin with `#`, but has no spaces.
-    let bare = unquoted(if text.trim().contains(char::is_whitespace) { split_comment(text).0 } else { text });
+    let may_have_comment = has_spaces(text) || text.trim().strip_prefix('#').is_some_and(|rest| is_words(rest, "-_"));
+    let bare = unquoted(if may_have_comment { split_comment(text).0 } else { text });
     let own = without_placeholders(bare);
     if is_path(&own) {
         return Err("expected a secret, found the path of a file; give the path in the variable whose name ends in \
@@ -60,6 +61,9 @@ pub fn check(text: &str) -> Result<(), String> {
     }
     let min_bytes = if own == unquoted(text) { 1 } else { MIN_OWN_BYTES };
     match Leak::find(text) {
+        _ if looks_random(text) => Ok(()),
+        // Only a shell runs the command between backticks.
+        Some(Leak::Quotes) if text.starts_with('`') && has_spaces(text) => Err(guessable(Leak::Placeholder)),
         Some(leak) if leak != Leak::LineEnd && own.len() < min_bytes => Err(guessable(leak)),
         _ => Ok(()),
     }
@@ -70,16 +74,14 @@ pub fn check(text: &str) -> Result<(), String> {
 /// # Errors
 /// As [`check`], or a part of a comment would become a secret of its own.
 pub fn list(text: &str) -> Result<Vec<&str>, String> {
-    let comment = split_comment(text).1;
-    // In `OLD, #NEW`, the `#` begins a key.
-    let has_only_words = text.split(',').all(|key| !key.trim().contains(char::is_whitespace));
-    if comment.is_empty() {
-        check(text)?;
-    } else if comment.contains(',') && !has_only_words {
+    if comment_has_key(text) {
         return Err(guessable(Leak::Comment));
     }
+    if split_comment(text).1.is_empty() {
+        check(text)?;
+    }
     // In `"OLD,NEW"`, each secret has only one of the quotes.
-    unquoted(text).split(',').try_for_each(check)?;
+    unquoted(text).split(',').chain(text.split(',')).try_for_each(check)?;
     if unquoted(text) != text.trim() && text.split(',').any(|key| key.trim().chars().count() == 1) {
         return Err(guessable(Leak::Quotes));
     }
@@ -112,12 +114,51 @@ fn guessable(leak: Leak) -> String {
     format!("expected a secret, found text that others can guess; {leak}")
 }
 
-/// A key in base64 can begin with a slash, too. But it has capitals or digits, and names no file.
+/// Whether a comma in a comment would make the words after it a secret.
+fn comment_has_key(text: &str) -> bool {
+    // The mark may also be a part of a key, as in `OLD, #NEW`. Then the keys after it decide.
+    let after_mark = text.split_once(['#', ';']).map_or("", |(_, after)| after);
+    let is_prose =
+        |key: &str| (1..MIN_OWN_BYTES).contains(&key.trim().len()) || key.starts_with(' ') && has_spaces(key);
+    split_comment(text).1.contains(',') && text.split(',').any(has_spaces)
+        || after_mark.split(',').skip(1).any(is_prose)
+}
+
+/// A key in base64 can begin with a slash, too. But it has capitals or digits, no `.`, `_` or `-`, and names no file.
 fn is_path(text: &str) -> bool {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_lowercase() || b"/._-~".contains(&byte));
+    // `@` is the mark of curl for a file, and `%d` that of systemd for the folder of credentials.
+    let path = text.strip_prefix("%d").unwrap_or(text).trim_start_matches(['@', '.', '~']).replace('\\', "/");
+    let has_root = path.starts_with('/') || path.starts_with("secrets/") || path.get(1..3) == Some(":/");
+    let has_extension = path.contains('/') && [".key", ".pem", ".txt"].iter().any(|end| path.ends_with(end));
+    let has_names = path.bytes().all(|byte| byte.is_ascii_lowercase() || b"/._-~".contains(&byte))
+        || path.contains(['.', '_', '-']) && is_words(&path, "/._-:");
     // Windows would look for `//NAME` in the network.
     let is_local = text.len() - text.trim_start_matches(['/', '\\']).len() < 2;
     FOLDERS.iter().any(|folder| text.starts_with(folder))
-        || is_plain && text.trim_start_matches(['.', '~']).starts_with('/')
+        || has_root && has_names && path.len() > 3
+        || has_extension && !looks_random(text)
         || is_local && Path::new(text).is_file()
+}
+
+/// Whether `text` has only short words, with one of `separators` between them.
+fn is_words(text: &str, separators: &str) -> bool {
+    let is_word = |word: &str| {
+        let has = |is_case: fn(char) -> bool| word.chars().skip(1).any(is_case);
+        word.len() < 15
+            && word.chars().all(char::is_alphanumeric)
+            && !(has(char::is_uppercase) && has(char::is_lowercase))
+    };
+    text.split(|letter| separators.contains(letter)).all(is_word) && !looks_random(text)
+}
+
+/// Unlike names and prose, random text has many different symbols, or changes often between letters and digits or
+/// from a small letter to a capital.
+fn looks_random(text: &str) -> bool {
+    let is_change = |pair: &&[u8]| {
+        pair.iter().any(u8::is_ascii_digit) && pair.iter().any(u8::is_ascii_alphabetic)
+            || pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase()
+    };
+    let changes = text.as_bytes().windows(2).filter(is_change).count();
+    let symbols = ('!'..='~').filter(|symbol| symbol.is_ascii_punctuation() && text.contains(*symbol)).count();
+    text.len() >= MIN_OWN_BYTES && (changes >= (text.len() / 8).max(4) || symbols >= 12)
 }
