@@ -22,7 +22,8 @@ services:
       WINGBEAT_JWT_SECRET: ${WINGBEAT_JWT_SECRET:?expected at least 32 random bytes; see the top of compose.yaml}
       WINGBEAT_API_KEY: ${WINGBEAT_API_KEY:?expected at least 16 random characters; see the top of compose.yaml}
       WINGBEAT_API_LISTEN: 0.0.0.0:4001
-      WINGBEAT_POSTGRES: postgres://wingbeat@postgres/wingbeat
+      # The URL has a port and a mode, because .env may have PGPORT and PGSSLMODE for another database.
+      WINGBEAT_POSTGRES: postgres://wingbeat@postgres:5432/wingbeat?sslmode=disable
       PGPASSWORD: &password ${POSTGRES_PASSWORD:?expected a random password; see the top of compose.yaml}
       # These can also come from your shell.
       WINGBEAT_PUBLIC:

@@ -120,6 +120,31 @@ test("a key from a file works, and keeps its quotes and its #", limit, async (t)
   assert.equal((await run(["token", "verify", token], { WINGBEAT_SECRET: secret })).stdout, "7\n");
 });
 
+test("a slip in an env file has a message that shows no secret", limit, async () => {
+  for (const [env, expected, cause] of [
+    [{ WINGBEAT_ISSUER: `login\nWINGBEAT_SECRET=${SECRET}\n` }, false, /WINGBEAT_ISSUER: .*close its quotes/],
+    [{ WINGBEAT_INSPECT: "false#not-in-production" }, false, /a comment/],
+    [{ SUPABASE_SECRET_KEY: `${SECRET}# since May, ops` }, false, /others can guess; a comment/],
+    [{ SUPABASE_SECRET_KEY: `"sb_publishable_${SECRET}"` }, false, /found a publishable key/],
+    [{ SUPABASE_ANON_KEY: `"sb_secret_${SECRET}"` }, false, /found a secret key/],
+    [{ WINGBEAT_AUDIENCE: "[web,app]" }, true, /WINGBEAT_AUDIENCE: the value is no JSON list/],
+    [{ WINGBEAT_USER_CLAIM: "" }, true, /WINGBEAT_USER_CLAIM is empty/],
+  ]) {
+    const { isOk, stdout, stderr } = await check({ ...KEYS, ...env }, "--supabase");
+    assert.match(stderr, cause);
+    assert.equal(isOk, expected, stderr);
+    assert.ok(!`${stdout}${stderr}`.includes(SECRET), stderr);
+  }
+});
+
+test("the start does not print the inspector's token from a variable or a file", limit, async (t) => {
+  for (const env of [{ WINGBEAT_INSPECT: SECRET }, { WINGBEAT_INSPECT_FILE: write("inspect", SECRET) }]) {
+    const server = await serve(t, "", env);
+    await server.untilPrints(/inspecting at/);
+    assert.ok(!server.output.includes(SECRET), server.output);
+  }
+});
+
 test("the start prints the rules of --check, which are those of the manual", limit, async (t) => {
   const [, flags, printed] = /^\$ wingbeat serve --check (.*?)\n(.*?)```/ms.exec(read("docs/guide/environment.md"));
   const line = flags.replaceAll("'", "");
@@ -135,10 +160,15 @@ test("--check opens no port, contacts nobody, and refuses what a start refuses",
   await once(other.listen(0, "127.0.0.1"), "listening");
   t.after(() => other.close().closeAllConnections());
   const at = `127.0.0.1:${other.address().port}`;
-  const flags = `--listen ${at} --metrics ${at} --api-listen ${at} --unix sock --jwks http://${at} --issuer a --audience b`;
+  const flags = `--listen ${at} --unix sock --jwks http://${at} --issuer a --audience b`;
   for (const broker of ["nats", "redis", "postgres"]) {
     await rules({ ...KEYS, ...HOOK }, ...flags.split(" "), `--webhook=http://${at}`, `--${broker}=${broker}://ann@${at}`);
     assert.equal((await check(KEYS, `--${broker}=${broker}://127.0.0.1:port`)).isOk, false);
+  }
+  for (const flag of ["--metrics", "--api-listen"]) {
+    await rules(KEYS, "--listen=127.0.0.1:0", flag, at);
+    await rules(KEYS, "--unix=sock", flag, "127.0.0.1:4000");
+    await assert.rejects(rules(KEYS, "--listen", at, flag, at), /a port of its own|another port/);
   }
   // The listener accepts connections in their order, so it has counted all earlier ones after this request.
   await fetch(`http://${at}`);
@@ -154,10 +184,12 @@ test("the image follows PORT, and Compose keeps its address and passes the rest 
   assert.match(await rules({ ...image, PORT: "8080" }), /address: 0.0.0.0:8080/);
 
   const { env_file: files, environment } = parse(read("compose.yaml")).services.wingbeat;
-  const own = { PORT: "3000", WINGBEAT_LISTEN: "127.0.0.1:1", WINGBEAT_ALLOW: "doc:*", WINGBEAT_REVOKE_FOR: "2h" };
+  const own = { PORT: "3000", PGSSLMODE: "require", WINGBEAT_LISTEN: "127.0.0.1:1", WINGBEAT_ALLOW: "doc:*", WINGBEAT_REVOKE_FOR: "2h" };
   const ofFiles = files.map(({ path }) => (path === ".env" ? own : assigned(read(path))));
   const pinned = Object.fromEntries(Object.entries(environment).filter(([, value]) => value && !value.startsWith("$")));
-  const given = await rules(Object.assign(image, ...ofFiles, pinned), "--postgres=postgres://ann@127.0.0.1:1");
+  const url = pinned.WINGBEAT_POSTGRES.replace(/@\w+(:\d+)?/, "@127.0.0.1:1");
+  const given = await rules(Object.assign(image, ...ofFiles, pinned), `--postgres=${url}`);
+  assert.match(given, /"default", no TLS\n/);
   assert.match(given, /address: 0.0.0.0:4000.*each token: doc:\*\n {2}revocations: 2h.*history: inbox:\*/s);
 });
 

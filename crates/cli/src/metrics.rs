@@ -64,11 +64,7 @@ impl Exporter {
     /// the server's other addresses.
     pub(crate) fn serve(self, probes: Router, others: &[SocketAddr]) -> Result<JoinHandle<()>, String> {
         let Self { metrics, socket, address, started_at } = self;
-        // Refuse an address that the server already listens on. With `--shared-port`, both listeners would start
-        // without an error, and each would get some of the connections.
-        if let Some(other) = others.iter().find(|other| overlap(address, **other)) {
-            return Err(format!("--metrics: expected a port of its own, found that of {other}"));
-        }
+        check_port(address, others)?;
         let listener = socket.listen(BACKLOG).map_err(|error| cannot_listen(address, &error))?;
         tokio::spawn(keep_up(metrics.clone()));
         Ok(tokio::spawn(async move {
@@ -76,6 +72,15 @@ impl Exporter {
                 tracing::error!(%error, "the metrics server has stopped");
             }
         }))
+    }
+}
+
+/// Refuses an address that the server uses otherwise. With `--shared-port`, both listeners would start without an
+/// error, and each would get some of the connections.
+pub(crate) fn check_port(address: SocketAddr, others: &[SocketAddr]) -> Result<(), String> {
+    match others.iter().find(|other| address.port() != 0 && overlap(address, **other)) {
+        Some(other) => Err(format!("--metrics: expected a port of its own, found that of {other}")),
+        None => Ok(()),
     }
 }
 

@@ -9,7 +9,7 @@ use wingbeat::ApiOptions;
 use wingbeat::prelude::*;
 use wingbeat::token::Tokens;
 use wingbeat::transport::{Signal, Signals};
-use wingbeat_base::setting::{self, secret};
+use wingbeat_base::setting::{self, Leak, secret};
 use wingbeat_chat::Server;
 use wingbeat_standalone::{CheckedOptions, Options as Standalone};
 
@@ -20,7 +20,7 @@ use crate::metrics::{self, Exporter};
 use crate::nodes::BrokerArgs;
 use crate::secret::{Secret, all_keys};
 use crate::supabase::{JwksFile, Realtime, SupabaseArgs};
-use crate::{output, rules};
+use crate::{output, rules, variables};
 
 /// Serves the chat or the standalone server.
 #[derive(Args, Debug)]
@@ -100,9 +100,14 @@ struct CheckedServer<'a> {
 impl Serve {
     /// Runs the server until a signal stops it. An error message has one line.
     pub(crate) fn run(self) -> Result<(), BoxError> {
+        variables::check_lines()?;
         let mut rules = Vec::new();
         let config = self.listen.apply(Config::from_env()?, &mut rules)?;
         let metrics = self.metrics_address()?;
+        let has_port = config.transport.listeners.iter().any(|listener| listener.unix_path().is_none());
+        if let Some(address) = metrics.filter(|_| has_port) {
+            metrics::check_port(address, &[config.transport.listen])?;
+        }
         rules.extend(metrics.map(|address| format!("metrics: {address}")));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
@@ -156,6 +161,10 @@ impl Serve {
         let token = match setting::switch(text) {
             Some(false) => return Ok(None),
             Some(true) => "",
+            // systemd turns `"false" #comment` into `false#comment`, which must not turn the inspector on.
+            None if text.split_once('#').is_some_and(|(word, _)| word.len() > 1 && setting::switch(word).is_some()) => {
+                return Err(format!("--inspect or WINGBEAT_INSPECT: {}", Leak::Comment).into());
+            }
             None => text,
         };
         secret::check(token).map_err(|why| format!("--inspect or WINGBEAT_INSPECT: {why}"))?;
@@ -172,6 +181,17 @@ impl Serve {
             count => format!("HTTP API: {count} keys, on {port}"),
         });
         Ok(keys)
+    }
+}
+
+/// The output of a service goes into logs, so the address shows only a token of the command line.
+fn inspector_address(place: &str, access: &Access) -> String {
+    let address = inspect::address(place, access);
+    let has_variable =
+        variables::value("WINGBEAT_INSPECT").or_else(|| variables::value("WINGBEAT_INSPECT_FILE")).is_some();
+    match address.split_once("#token=") {
+        Some((page, _)) if has_variable => format!("{page}#token=TOKEN"),
+        _ => address,
     }
 }
 
@@ -204,7 +224,7 @@ async fn serve(checked: CheckedServer<'_>, exporter: Option<Exporter>) -> Result
         lines.extend(places.iter().filter(|place| place.starts_with("http")).flat_map(|place| example.lines(place)));
     }
     if let Some(access) = &inspect {
-        lines.extend(places.iter().map(|place| format!("inspecting at {}", inspect::address(place, access))));
+        lines.extend(places.iter().map(|place| format!("inspecting at {}", inspector_address(place, access))));
     }
     lines.extend(exporter.as_ref().map(|exporter| format!("metrics at http://{}/metrics", exporter.address())));
     let exporting = exporter.map(|exporter| exporter.serve(readiness, server.running().local_addrs())).transpose()?;

@@ -18,6 +18,9 @@ const DEVELOPMENT_KEY_AGE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The role of a backend. As on Supabase, it may use every private channel.
 const SERVICE_ROLE: &str = "service_role";
 
+/// An env file may leave these around a key.
+const QUOTES: [char; 2] = ['"', '\''];
+
 /// Options for Supabase clients and their tokens.
 #[derive(Args, Debug)]
 pub(crate) struct SupabaseArgs {
@@ -94,7 +97,7 @@ impl SupabaseArgs {
     /// Adds the API keys to `keys`. Fails if the anonymous key and a secret key are swapped, because the anonymous key
     /// is public: the server prints it, and every web page contains it.
     fn with_api_keys(&self, keys: Keys, anon_key: &str) -> Result<Keys, String> {
-        if anon_key.starts_with("sb_secret_") {
+        if anon_key.trim_start_matches(QUOTES).starts_with("sb_secret_") {
             return Err(
                 "--supabase-anon-key: expected a publishable key, found a secret key; use --supabase-secret-key".into(),
             );
@@ -102,7 +105,7 @@ impl SupabaseArgs {
         secret::check(anon_key).map_err(|why| format!("--supabase-anon-key: {why}"))?;
         let secret_keys = all_keys(&self.supabase_secret_key).map_err(|why| format!("--supabase-secret-key: {why}"))?;
         secret_keys.into_iter().try_fold(keys.with_api_key(anon_key, "anon"), |keys, key| {
-            if key.trim().starts_with("sb_publishable_") {
+            if key.trim().trim_start_matches(QUOTES).starts_with("sb_publishable_") {
                 return Err(
                     "--supabase-secret-key: expected a secret key, found a publishable key; use --supabase-anon-key"
                         .into(),

@@ -35,6 +35,18 @@ pub(crate) fn value(name: &str) -> Option<String> {
     env::var_os(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
 }
 
+/// Refuses a variable that holds further lines of its env file. Their settings are lost, and an error or the rules
+/// would show their secrets.
+pub(crate) fn check_lines() -> Result<(), String> {
+    let is_setting = |text: &str| ["WINGBEAT_", "SUPABASE_", "PGPASSWORD"].iter().any(|start| text.starts_with(start));
+    let has_lines = |text: String| text.lines().skip(1).any(|line| is_setting(line) && line.contains('='));
+    let mut names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    match names.find(|name| is_setting(name) && value(name).is_some_and(has_lines)) {
+        Some(name) => Err(format!("{name}: expected one value, found further lines of an env file; close its quotes")),
+        None => Ok(()),
+    }
+}
+
 /// Returns a warning for each secret and each variable that has syntax of an env file. A reader may still refuse it.
 pub(crate) fn leaks(command: &Command, matches: &ArgMatches) -> Vec<String> {
     if let Some((name, inner)) = matches.subcommand() {

@@ -7,6 +7,8 @@ use wingbeat::client::{DialOptions, TlsOptions};
 use wingbeat::jwt::Jwks;
 use wingbeat_tls::{PemFile, Policy};
 
+use crate::options::named;
+
 #[derive(Args, Default, PartialEq)]
 pub(crate) struct JwksTlsArgs {
     /// Trusts only the certificate authorities (CAs) in this PEM file for --jwks
@@ -125,7 +127,6 @@ impl Destination<'_> {
     }
 
     fn error(&self, suffix: &str, why: &str) -> String {
-        let flag = format!("{}{suffix}", self.flag);
-        format!("--{flag} or WINGBEAT_{}: {why}", flag.to_uppercase().replace('-', "_"))
+        named(&format!("{}{suffix}", self.flag))(why.into())
     }
 }

@@ -40,7 +40,7 @@ pub(super) struct VerifierOptions {
     audience_claim: Option<String>,
     /// Reads the id of the user from this claim, such as user_id [default: sub]
     #[arg(long, value_name = "CLAIM", env = "WINGBEAT_USER_CLAIM")]
-    user_claim: Option<String>,
+    pub(super) user_claim: Option<String>,
 }
 
 /// The parts of a verifier. Unlike a verifier with a provider, they fetch nothing.
@@ -126,7 +126,14 @@ impl VerifierOptions {
 fn names(flag: &str, given: &[String]) -> Result<Vec<String>, String> {
     let mut names = Vec::new();
     for text in given {
-        let listed: Vec<String> = serde_json::from_str(text).unwrap_or_else(|_| vec![text.clone()]);
+        let listed: Vec<String> = serde_json::from_str(text).unwrap_or_else(|_| {
+            if text.starts_with('[') {
+                let why =
+                    "the value is no JSON list, and counts as one name; in a shell, put single quotes around a list";
+                tracing::warn!("{}", named(flag)(why.into()));
+            }
+            vec![text.clone()]
+        });
         if listed.is_empty() || listed.iter().any(String::is_empty) {
             return Err(named(flag)(format!("expected the {flag} of your tokens, found nothing")));
         }

@@ -143,7 +143,9 @@ impl Options {
         let address = values::address(address).map_err(named("api-listen"))?;
         // The two addresses must differ. With a shared port, both listeners would start without an error, and each
         // would get some of the connections that are meant for the other.
-        if config.transport.shared_port && address == config.transport.listen && address.port() != 0 {
+        let listeners = &config.transport.listeners;
+        let has_port = listeners.is_empty() || listeners.iter().any(|listener| listener.unix_path().is_none());
+        if has_port && address == config.transport.listen && address.port() != 0 {
             return Err(
                 named("api-listen")(format!("expected another port than that for clients, found {address}")).into()
             );
@@ -221,6 +223,7 @@ impl Options {
     fn warn_of_empty_variables(&self) {
         for (name, is_unset, effect) in [
             ("WINGBEAT_ISSUER", self.keys.issuer.is_empty(), "tokens may have any issuer"),
+            ("WINGBEAT_USER_CLAIM", self.keys.user_claim.is_none(), "the id of a user is in the claim sub"),
             ("WINGBEAT_ORIGIN", self.origin.is_empty(), "all pages may connect"),
             ("WINGBEAT_API_LISTEN", self.api_listen.is_none(), "the HTTP API is on the port for clients"),
         ] {
@@ -284,6 +287,6 @@ fn is_empty(variable: &OsStr) -> bool {
 }
 
 /// Returns a function that puts the names of a flag and of its environment variable before an error.
-fn named(flag: &str) -> impl Fn(String) -> String {
+pub(crate) fn named(flag: &str) -> impl Fn(String) -> String {
     move |why| format!("--{flag} or WINGBEAT_{}: {why}", flag.to_uppercase().replace('-', "_"))
 }
