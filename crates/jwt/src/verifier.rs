@@ -267,7 +267,7 @@ impl Verifier {
 impl Verifier {
     /// Also accepts the signatures of the secrets and public keys that `other` was created with.
     #[must_use]
-    pub fn with_keys_of(mut self, other: &Self) -> Self {
+    pub fn or_keys_of(mut self, other: &Self) -> Self {
         self.keys = self.keys.iter().chain(&*other.keys).cloned().collect();
         self
     }

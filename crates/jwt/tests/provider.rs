@@ -41,8 +41,8 @@ async fn own_keys_beside_a_provider_neither_wait_for_it_nor_turn_a_public_key_in
     let (provider, verifier, of_provider) = started().await;
     let of_backend = Signer::new("backend", ES256);
     let verifier = verifier
-        .with_keys_of(&Verifier::from_pem(&of_backend.pem).unwrap())
-        .with_keys_of(&Verifier::from_secret(SECRET).unwrap());
+        .or_keys_of(&Verifier::from_pem(&of_backend.pem).unwrap())
+        .or_keys_of(&Verifier::from_secret(SECRET).unwrap());
     provider.answer(Answer::Silence);
     for (token, expected) in [
         (of_provider.token(), ""),

@@ -122,14 +122,15 @@ async fn the_rules_are_those_of_the_http_api_and_a_payload_arrives_unchanged() {
     let names = Vec::from_iter(words.split(' ').map(String::from).chain([0, 1024, 1025].map(|n| "ż".repeat(n))));
     let nested = |levels: usize| format!(r#"{{"[\u0000\\u":{}1{}}}"#, "[".repeat(levels - 1), "]".repeat(levels - 1));
     let (deepest, too_deep) = (nested(100), nested(101));
-    let payloads = ["", "{", "[]", "null", "1", r#"{"b": 1.0, "a": "\u0000𝄞"}"#, &deepest, &too_deep];
+    // The exception is `[]`, which only the HTTP API reads as an empty object.
+    let payloads = ["", "{", "[1]", "null", "1", r#"{"b": 1.0, "a": "\u0000𝄞"}"#, &deepest, &too_deep];
     let cases = names.iter().flat_map(|name| [(&**name, "e", "{}"), ("t", name, "{}")]);
     for (topic, event, payload) in cases.chain(payloads.map(|payload| ("t", "e", payload))) {
         let mut heard = node.subscribe(topic).await;
         let arguments = [&topic, &event, &payload].map(|text| (text as _, Type::TEXT));
         let sent = sql.0.query_typed("SELECT wingbeat.broadcast($1, $2, $3)", &arguments).await;
         let request = format!(r#"{{"topic":{},"event":{},"payload":{payload}}}"#, json!(topic), json!(event));
-        assert_eq!(sent.is_ok(), http_api::broadcast(request.as_bytes()).is_ok(), "{request}: {sent:?}");
+        assert_eq!(sent.is_ok(), http_api::broadcast(request.as_bytes(), usize::MAX).is_ok(), "{request}: {sent:?}");
         if sent.is_ok() {
             let broadcast = next(&mut heard).await;
             assert_eq!((broadcast.event(), broadcast.payload().as_json()), (event, Some(payload)));

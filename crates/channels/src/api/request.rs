@@ -114,6 +114,7 @@ pub(crate) fn batch(body: &[u8]) -> Result<Vec<ApiMessage>, InvalidField> {
 pub(crate) fn revoke(body: &[u8]) -> Result<RevokeRequest, InvalidField> {
     let text = text(body)?;
     let [id, ids, topic] = fields(&text, "", ["id", "ids", "topic"])?;
+    #[allow(clippy::redundant_closure_for_method_calls, reason = "the method's path would fix the field's lifetime")]
     let mut ids = id.or_list(&ids, |id| id.id())?;
     ids.sort_unstable();
     ids.dedup();

@@ -61,7 +61,7 @@ impl VerifierParts {
         let provider =
             self.provider.and_then(|jwks| Some(Verifier::from_jwks(jwks, issuers.next()?, audiences.next()?)));
         let provider = provider.transpose().map_err(|error| named("jwks")(error.to_string()))?;
-        let verifier = provider.into_iter().chain(self.own).reduce(|first, other| first.with_keys_of(&other));
+        let verifier = provider.into_iter().chain(self.own).reduce(|first, other| first.or_keys_of(&other));
         let verifier = issuers.fold(verifier.ok_or(NO_KEY)?, Verifier::with_issuer);
         let verifier = audiences.fold(verifier, Verifier::with_audience);
         Ok(self.audience_claim.iter().fold(verifier, Verifier::with_audience_claim))
