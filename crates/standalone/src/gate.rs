@@ -174,6 +174,7 @@ mod tests {
         assert_eq!(["org:a:guest", "org:b:admin", "org:a:admin"].map(|topic| rights(topic).join), [true, true, false]);
         assert_eq!(rights("doc:1"), Rights { join: true, presence: true, send: true });
         assert_eq!(rights("doc:2"), Rights { join: true, presence: true, send: false });
+        assert_eq!(rights("doc:1") | rights("doc:1"), rights("doc:1"));
     }
 
     #[test]

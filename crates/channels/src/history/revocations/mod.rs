@@ -289,6 +289,7 @@ mod tests {
         let (mut map, now) = map();
         map.merge("ada", at(30), Message(1), now);
         map.expire(Moment { wall: time(130), ..now });
+        assert_eq!(map.bytes(), 179);
         assert!(!map.accept("ada", None, time(130)));
         assert_eq!([536, 537].map(|max_bytes| map.has_space(&["ada", "bob", "eve"], max_bytes)), [false, true]);
     }
@@ -324,6 +325,38 @@ mod tests {
         assert_eq!(map.take_due(1_000, later, || 0), messages(["left out", "own"]));
         map.handle_notice(later.instant);
         assert_eq!(map.take_due(1_000, later, || 0).len(), 4);
+    }
+
+    #[test]
+    fn a_checkpoint_and_a_new_log_get_all_revocations_also_beyond_the_limit_of_the_api() {
+        let (mut map, now) = map();
+        let ids = Vec::from_iter((10..58).map(|n| format!("{n}{}", "x".repeat(1 << 20))));
+        ids.iter().for_each(|id| map.merge(id, at(30), Message(5), now));
+        assert!(map.after(Some(&ids[0])).eq(ids[1..].iter().map(|id| (id.as_str(), at(30)))));
+        map.check_log(5, 5, now.instant);
+        assert!(!map.is_writing());
+        map.handle_restart();
+        map.check_log(1, 0, now.instant);
+        assert!(map.is_writing());
+    }
+
+    #[test]
+    fn the_log_is_checked_again_after_a_second_or_on_request() {
+        for (millis, is_requested, expected) in [(999, false, 0), (0, true, 1), (1_000, false, 1), (9_000, false, 1)] {
+            let (mut map, now) = map();
+            map.merge("ada", at(30), Message(5), now);
+            map.check_log(1, 0, now.instant);
+            if is_requested {
+                map.request_check();
+            }
+            let later = Moment { instant: now.instant + Duration::from_millis(millis), ..now };
+            map.check_log(6, 0, later.instant);
+            let much_later = Moment { instant: later.instant + RETRY_AFTER, ..now };
+            assert_eq!(map.take_due(1, much_later, || 7).len(), expected, "{millis}");
+            map.merge("bob", at(30), Message(7), much_later);
+            map.check_log(8, 0, much_later.instant);
+            assert!(map.take_due(1_000, much_later, || 0).contains(&at(30).to_message("bob", now.wall).unwrap()));
+        }
     }
 
     #[test]
