@@ -124,6 +124,7 @@ test("a slip in an env file has a message that shows no secret", limit, async ()
   for (const [env, expected, cause] of [
     [{ WINGBEAT_ISSUER: `login\nWINGBEAT_SECRET=${SECRET}\n` }, false, /WINGBEAT_ISSUER: .*close its quotes/],
     [{ WINGBEAT_INSPECT: "false#not-in-production" }, false, /a comment/],
+    [{ WINGBEAT_INSPECT: "0#not-in-production" }, false, /a comment/],
     [{ SUPABASE_SECRET_KEY: `${SECRET}# since May, ops` }, false, /others can guess; a comment/],
     [{ SUPABASE_SECRET_KEY: `"sb_publishable_${SECRET}"` }, false, /found a publishable key/],
     [{ SUPABASE_ANON_KEY: `"sb_secret_${SECRET}"` }, false, /found a secret key/],

@@ -115,6 +115,22 @@ fn a_key_that_cannot_be_guessed_stays_as_it_is() {
     }
 }
 
+#[test]
+fn a_placeholder_or_a_comment_is_no_secret_even_if_its_words_look_random() {
+    for text in [
+        "${K8S_E2E_API_KEY}",
+        "prod-${AUTH0_M2M_HS256_SECRET}",
+        "${KEY:-${K8S_E2E_API_KEY}}",
+        "$(myAppJwtSigningKey)",
+        "{{ .Values.auth0.jwtSecret | b64enc }}",
+        r#"$(node -e "console.log(require('crypto').randomBytes(32).toString('hex'))")"#,
+        "# the k8s e2e key for auth0 v2",
+    ] {
+        assert!(secret::check(text).is_err_and(|why| why.contains("others can guess")), "{text}");
+    }
+    assert!(list("prices:* -- never inbox:*").is_err());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(7), cases: 2_000, ..ProptestConfig::default() })]
 

@@ -158,11 +158,16 @@ impl Serve {
 
     fn inspector_access(&self, rules: &mut Vec<String>) -> Result<Option<Access>, BoxError> {
         let text = self.inspect.as_deref().unwrap_or("false");
+        // A random token may begin with `0#`, but has more than words after that.
+        let is_switch_and_comment = |(word, rest): (&str, &str)| {
+            let has_only_words = rest.chars().all(|letter| letter.is_alphabetic() || "-_ ".contains(letter));
+            setting::switch(word).is_some() && (word.len() > 1 || has_only_words)
+        };
         let token = match setting::switch(text) {
             Some(false) => return Ok(None),
             Some(true) => "",
             // systemd turns `"false" #comment` into `false#comment`, which must not turn the inspector on.
-            None if text.split_once('#').is_some_and(|(word, _)| word.len() > 1 && setting::switch(word).is_some()) => {
+            None if text.split_once('#').is_some_and(is_switch_and_comment) => {
                 return Err(format!("--inspect or WINGBEAT_INSPECT: {}", Leak::Comment).into());
             }
             None => text,

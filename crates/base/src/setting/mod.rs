@@ -52,7 +52,10 @@ pub fn list(text: &str) -> Result<Vec<&str>, String> {
 
 /// People also write a comment without a space before it, or with the mark of another format. `irc:#rust` is a topic.
 fn may_begin_comment(word: &str) -> bool {
-    word.replace(":#", "").contains('#') || word.starts_with(';') || word.ends_with([';', '#']) || word == "//"
+    word.replace(":#", "").contains('#')
+        || word.starts_with(';')
+        || word.ends_with([';', '#'])
+        || matches!(word, "//" | "--")
 }
 
 /// The error for a value that is no secret. It names the cause if the value has syntax of an env file.

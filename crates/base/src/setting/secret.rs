@@ -60,10 +60,13 @@ pub fn check(text: &str) -> Result<(), String> {
             .into());
     }
     let min_bytes = if own == unquoted(text) { 1 } else { MIN_OWN_BYTES };
+    // Only a shell runs a command.
+    let is_command = text.starts_with('`') && text.ends_with('`') || bare.starts_with("$(") && bare.ends_with(')');
+    // The name of a placeholder may look random, too, but only its default can be a secret.
+    let default = without_placeholders(bare.split_once(":-").map_or("", |(_, default)| default));
     match Leak::find(text) {
-        _ if looks_random(text) => Ok(()),
-        // Only a shell runs the command between backticks.
-        Some(Leak::Quotes) if text.starts_with('`') && has_spaces(text) => Err(guessable(Leak::Placeholder)),
+        _ if is_command && has_spaces(text) => Err(guessable(Leak::Placeholder)),
+        _ if looks_random(if own == bare { text } else { &default }) => Ok(()),
         Some(leak) if leak != Leak::LineEnd && own.len() < min_bytes => Err(guessable(leak)),
         _ => Ok(()),
     }
@@ -160,5 +163,6 @@ fn looks_random(text: &str) -> bool {
     };
     let changes = text.as_bytes().windows(2).filter(is_change).count();
     let symbols = ('!'..='~').filter(|symbol| symbol.is_ascii_punctuation() && text.contains(*symbol)).count();
-    text.len() >= MIN_OWN_BYTES && (changes >= (text.len() / 8).max(4) || symbols >= 12)
+    let is_prose = text.matches(' ').count() > text.len() / 7;
+    text.len() >= MIN_OWN_BYTES && !is_prose && (changes >= (text.len() / 8).max(4) || symbols >= 12)
 }
