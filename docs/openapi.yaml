@@ -281,7 +281,7 @@ components:
       maxLength: 1024
       not:
         anyOf:
-          - { type: string, pattern: '^phx_|\*(:|$)|\{[^0-9{}]*\}' }
+          - { type: string, pattern: '^phx_|\*(:|$)|\{[0-9A-Fa-f-]*[^0-9A-Fa-f{}-][^{}]*\}' }
           - const: phoenix
     Event:
       type: string

@@ -157,7 +157,7 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), String> {
 /// star within a name, or a UUID in braces.
 fn check_single_topic(topic: &str) -> Result<(), String> {
     let mut in_braces = topic.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
-    let has_placeholder = in_braces.any(|(name, _)| !name.bytes().any(|byte| byte.is_ascii_digit()));
+    let has_placeholder = in_braces.any(|(name, _)| name.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-'));
     if has_placeholder || topic.split(':').any(|segment| segment.ends_with('*')) {
         return Err(format!("expected one topic, found the pattern {:?}", shorten(topic)));
     }

@@ -90,6 +90,7 @@ fn a_revocation_has_one_id_or_several_and_at_most_one_plain_topic() {
         (json!({ "ids": [], "topic": "team:*" }), json!("topic")),
         (json!({ "id": 7, "topic": "inbox:{sub}" }), json!("topic")),
         (json!({ "id": 7, "topic": "group:{cognito:groups}" }), json!("topic")),
+        (json!({ "id": 7, "topic": "org:{auth0_org}" }), json!("topic")),
         (json!({ "id": 7, "topic": "org:*:chat" }), json!("topic")),
         (json!({ "id": 7, "topic": "team:m*a*s*h" }), json!([["7"], "team:m*a*s*h"])),
         (json!({ "id": 7, "topic": "doc:{af-4e}" }), json!([["7"], "doc:{af-4e}"])),
