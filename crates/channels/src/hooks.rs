@@ -159,7 +159,9 @@ pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, Broadcas
 impl Inbound {
     /// Whether the inbox of a worker would refuse a broadcast now.
     pub fn is_full(&self) -> bool {
-        self.local.workers().is_some_and(|workers| crate::worker::post::check_inboxes(workers) == Err(SendError::Busy))
+        self.local
+            .workers()
+            .is_some_and(|workers| crate::worker::post::check_inboxes(workers, usize::MAX) == Err(SendError::Busy))
     }
 
     /// The memory of the node.

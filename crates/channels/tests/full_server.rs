@@ -162,6 +162,8 @@ fn a_broadcast_that_fills_an_inbox_alone_leaves_space_for_small_ones() {
     workers.run(workers.ids().next().expect("one"), move |_| _ = released.recv()).expect("space");
     let is_sent = |bytes| handle.broadcast("news", "goal", json!({ "x": "x".repeat(bytes) })).is_ok();
     assert_eq!([2_200_000, 2_200_000, 10].map(is_sent), [true, false, true]);
+    let takes_batch = |bytes| workers.ids().all(|worker| workers.check(worker, bytes).is_ok());
+    assert_eq!([2_200_000, 10].map(takes_batch), [false, true]);
     drop(release);
     assert_eq!([(); 2].map(|()| member.recv_text().len() > 1000), [true, false]);
 }

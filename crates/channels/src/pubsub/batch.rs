@@ -66,7 +66,7 @@ impl PubSub {
         if let Some((cluster, driver)) = self.cluster().zip(histories.and_then(|histories| histories.driver())) {
             return self.push_entry(messages, attempt, cluster, driver).map(Some);
         }
-        self.check_queues(histories)?;
+        self.check_queues(&messages, histories)?;
         if let Some(first) = messages.first() {
             let parts = messages.iter().map(|it| (&it.topic, it.event.as_str(), PayloadRef::Json(&it.payload)));
             self.warn_if_too_large_for_broker(&first.topic, parts);
@@ -93,11 +93,13 @@ impl PubSub {
     }
 
     /// Checks that neither the inbox of a worker nor a queue of `histories` is full.
-    fn check_queues(&self, histories: Option<&Arc<Histories>>) -> Result<(), SendError> {
+    fn check_queues(&self, messages: &[BatchMessage], histories: Option<&Arc<Histories>>) -> Result<(), SendError> {
         if histories.is_some_and(|histories| histories.feed().is_full()) {
             return Err(SendError::Busy);
         }
-        self.workers().map_or(Ok(()), post::check_inboxes)
+        // Twice the payload is enough for the other parts of a large message.
+        let max_bytes = messages.iter().map(|message| 2 * message.payload.get().len()).max().unwrap_or(0);
+        self.workers().map_or(Ok(()), |workers| post::check_inboxes(workers, max_bytes))
     }
 
     /// Delivers a message on this node, even if a queue is full. Errors are ignored: delivery fails only for a worker

@@ -176,16 +176,17 @@ impl Poster {
     #[inline]
     fn for_each(&self, to: WorkerSet, post: impl Fn(WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
         if to == WorkerSet::NONE {
-            let has_ended = self.workers.check(first(&self.workers)) == Err(SendError::Closed);
+            let has_ended = self.workers.check(first(&self.workers), 0) == Err(SendError::Closed);
             return if has_ended { Err(SendError::Closed) } else { Ok(()) };
         }
         self.workers.ids().filter(|worker| to.contains(worker.index())).map(post).fold(Ok(()), Result::and)
     }
 }
 
-/// Checks that no inbox is full, before the first [part of a batch](WorkerEvent::BatchPart).
-pub(crate) fn check_inboxes(workers: &Workers) -> Result<(), SendError> {
-    workers.ids().try_for_each(|worker| workers.check(worker))
+/// Checks that no inbox is full for messages of up to `max_bytes`, before the first
+/// [part of a batch](WorkerEvent::BatchPart).
+pub(crate) fn check_inboxes(workers: &Workers, max_bytes: usize) -> Result<(), SendError> {
+    workers.ids().try_for_each(|worker| workers.check(worker, max_bytes))
 }
 
 /// The first worker. It gets the jobs that any worker could run.

@@ -509,16 +509,16 @@ impl Workers {
         self.closing.borrow().serving == 0 && TaskCounts::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
     }
 
-    /// Returns what [`run`](Self::run) would return now, without waking the worker.
+    /// Checks, without waking `worker`, that it would take jobs with messages of up to `max_bytes` now.
     ///
     /// # Errors
     /// As [`run`](Self::run).
     #[doc(hidden)]
-    pub fn check(&self, worker: WorkerId) -> Result<(), SendError> {
+    pub fn check(&self, worker: WorkerId, max_bytes: usize) -> Result<(), SendError> {
         match self.inbox(worker) {
             inbox if inbox.is_current() => Ok(()),
             inbox if inbox.0.sender.is_closed() => Err(SendError::Closed),
-            inbox if inbox.is_full_for(0) || inbox.is_full_for(LARGE_BYTES) => Err(SendError::Busy),
+            inbox if inbox.is_full_for(0) || inbox.is_full_for(max_bytes.min(LARGE_BYTES)) => Err(SendError::Busy),
             _ => Ok(()),
         }
     }
