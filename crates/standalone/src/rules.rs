@@ -70,7 +70,8 @@ impl<'a> Placeholders<'a> {
     }
 }
 
-/// A value with a colon is none. In `inbox:{sub}:*`, the user `a:b` would otherwise own topics of the user `a`.
+/// Whether `value` can fill a placeholder. It must have no colon, because with `inbox:{sub}:*`, the user `a:b` would own
+/// topics of the user `a`.
 fn is_segment(value: &str) -> bool {
     !value.is_empty() && !value.contains(':')
 }
