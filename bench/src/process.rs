@@ -1,5 +1,7 @@
 //! CPU time and memory of a process, read from `/proc`, and the cores on which processes run.
 
+use std::collections::HashMap;
+use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Error};
 use std::time::Duration;
@@ -28,16 +30,50 @@ impl Usage {
 
     fn of_threads(pid: u32) -> io::Result<Self> {
         let mut usage = Self::default();
-        for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-            let schedstat = fs::read_to_string(thread?.path().join("schedstat"))?;
-            let mut fields = schedstat.split_whitespace().map_while(|field| field.parse().ok());
-            let (Some(ran), Some(waited)) = (fields.next(), fields.next()) else {
-                return Err(Error::other("schedstat is not as expected"));
-            };
-            usage.ran += Duration::from_nanos(ran);
-            usage.waited += Duration::from_nanos(waited);
+        for thread in threads(pid)?.values() {
+            usage.ran += thread.ran;
+            usage.waited += thread.waited;
         }
-        if usage.ran.is_zero() { Err(Error::other("schedstat is not kept")) } else { Ok(usage) }
+        Ok(usage)
+    }
+}
+
+/// The usage of each current thread of `pid`, by the thread's ID.
+fn threads(pid: u32) -> io::Result<HashMap<OsString, Usage>> {
+    let mut threads = HashMap::new();
+    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+        let thread = thread?;
+        // The thread may have ended meanwhile.
+        let Ok(schedstat) = fs::read_to_string(thread.path().join("schedstat")) else { continue };
+        let mut fields = schedstat.split_whitespace().map_while(|field| field.parse().ok()).map(Duration::from_nanos);
+        let (Some(ran), Some(waited)) = (fields.next(), fields.next()) else {
+            return Err(Error::other("schedstat is not as expected"));
+        };
+        threads.insert(thread.file_name(), Usage { ran, waited });
+    }
+    if threads.values().all(|usage| usage.ran.is_zero()) {
+        Err(Error::other("schedstat is not kept"))
+    } else {
+        Ok(threads)
+    }
+}
+
+/// Measures the CPU time of a process whose idle threads may end. The difference of two [`Usage`]s would then be too
+/// low by all the time that such a thread has ever used.
+#[derive(Debug)]
+pub(crate) struct CpuMeter {
+    pid: u32,
+    before: HashMap<OsString, Usage>,
+}
+
+impl CpuMeter {
+    pub(crate) fn start(pid: u32) -> io::Result<Self> {
+        Ok(Self { pid, before: threads(pid)? })
+    }
+
+    pub(crate) fn stop(self) -> io::Result<Duration> {
+        let before = |id: &OsString| self.before.get(id).map_or(Duration::ZERO, |usage| usage.ran);
+        Ok(threads(self.pid)?.iter().map(|(id, usage)| usage.ran.saturating_sub(before(id))).sum())
     }
 }
 

@@ -257,11 +257,12 @@ fn the_typed_application_answers_and_measures_each_push() {
 fn the_floor_delivers_notifications_singly_and_in_batches() {
     let (_server, target) = start_with(SERVERS[0], &["--notifications"]);
     let mut users = Users::new(target, Protocol::Floor);
-    assert_eq!(users.connect(150).expect("all connect").0.messages, 120);
-    for (messages, connections) in [(1, 1), (1, 10), (100, 1)] {
-        assert_eq!(
-            users.notify(Calls { messages, connections }, 200, Duration::MAX).expect("all arrive").messages,
-            200
-        );
+    users.connect(150).expect("all connect");
+    for calls in [Calls::Single, Calls::Parallel, Calls::Batch, Calls::Curl, Calls::Requests] {
+        assert_eq!(users.notify(calls, 400, Duration::MAX).expect("all arrive"), 400, "{calls:?}");
     }
+    users.disconnect();
+    let mut users = users.with_connections_each(3);
+    users.connect(2).expect("new users connect");
+    assert_eq!(users.notify(Calls::Single, 4, Duration::MAX).expect("each connection gets its copy"), 12);
 }

@@ -21,11 +21,12 @@ struct Arguments {
     /// Print one Markdown table at the end.
     #[arg(long, conflicts_with = "json")]
     markdown: bool,
-    /// Rounds per cell. Each round runs every server once.
+    /// Rounds per cell. Each round runs every server once. `notifications` has 21 by default.
+    #[arg(default_value_if("name", "notifications", "21"))]
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Seconds of each measurement.
-    #[arg(long, default_value_t = 1.0)]
+    /// Seconds of each measurement. `notifications` has 0.1 by default.
+    #[arg(long, default_value_t = 1.0, default_value_if("name", "notifications", "0.1"))]
     seconds: f64,
     /// Measure only cells whose name contains this text. Repeat it to select more cells.
     #[arg(long)]
@@ -48,9 +49,16 @@ struct Arguments {
     /// Path of the program `wingbeat` for `notifications`. Default: built by cargo.
     #[arg(long)]
     wingbeat: Option<PathBuf>,
+    /// The servers that `notifications` measures beside the builds of Wingbeat, separated by commas. Default: all.
+    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["bun", "nchan", "socket.io", "floor"])]
+    beside: Vec<String>,
+    /// In `notifications`, give each build of Wingbeat a Redis, and also measure that. Leaves out the other servers.
+    #[arg(long, conflicts_with = "beside")]
+    redis: bool,
     /// Another server to compare: "NAME=PROGRAM ARGUMENTS". The program must accept `--listen ADDRESS`, print
     /// `listening on ADDRESS`, and serve in its own process. For `channels` and `presence` it must have the channels
-    /// of the reference app. For `tls` it must speak TLS, with an ECDSA key on P-256.
+    /// of the reference app. For `tls` it must speak TLS, with an ECDSA key on P-256. For `notifications` it is
+    /// another build of `wingbeat`, which gets the same arguments as ours if it has none.
     #[arg(long, value_parser = other)]
     other: Vec<Other>,
     /// A folder with the programs `echo`, `reference-app`, `typed` and `wingbeat` of another version of Wingbeat. Each
@@ -90,6 +98,8 @@ fn main() -> ExitCode {
         },
         app: arguments.app,
         wingbeat: arguments.wingbeat,
+        beside: arguments.beside,
+        has_redis: arguments.redis,
         others: arguments.other,
         baseline: arguments.baseline,
     };

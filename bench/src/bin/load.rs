@@ -13,9 +13,10 @@ use wingbeat_bench::load::channels::{ChannelEchoLoad, ChannelFanoutLoad, Channel
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
 use wingbeat_bench::load::idle::{IdleLoad, IdleTransport};
+use wingbeat_bench::load::notifications::{API_KEY, Calls, JWT_SECRET, Protocol, Users};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::presence::PresenceLoad;
-use wingbeat_bench::load::report::Report;
+use wingbeat_bench::load::report::{Meter, Report, histogram};
 use wingbeat_bench::load::slow::SlowLoad;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
@@ -168,6 +169,20 @@ enum Mode {
         #[arg(long, default_value_t = 1000)]
         members: usize,
     },
+    /// Notifications through the HTTP API of `wingbeat serve --allow 'inbox:{sub}' --history 'inbox:*'`.
+    #[command(after_help = format!(
+        "The server needs WINGBEAT_JWT_SECRET={JWT_SECRET} WINGBEAT_API_KEY={API_KEY} WINGBEAT_API_RATE=1000000/s"
+    ))]
+    Notifications {
+        /// How the backend calls the API.
+        #[arg(long, value_enum, default_value = "single")]
+        calls: Calls,
+        #[arg(long, default_value_t = 2000)]
+        users: usize,
+        /// Notifications in all.
+        #[arg(long, default_value_t = 20_000)]
+        count: usize,
+    },
     /// Many clients that connect and join at the same time.
     JoinStorm {
         #[arg(long, default_value = SOCKET_PATH)]
@@ -262,6 +277,12 @@ fn run(mode: Mode, target: &Target) -> io::Result<Report> {
         }
         Mode::JoinStorm { path, connections, in_flight, unchecked } => {
             StormLoad { path, connections, in_flight, is_checked: !unchecked, missed: None }.run(target)
+        }
+        Mode::Notifications { calls, users, count } => {
+            let mut load = Users::new(*target, Protocol::Wingbeat);
+            load.connect(users)?;
+            let meter = Meter::start(target.pid, 0)?;
+            meter.stop(load.notify(calls, count, Duration::MAX)? as u64, &histogram())
         }
         Mode::Idle { .. } | Mode::ChanIdle { .. } | Mode::Slow { .. } => Err(io::Error::other("memory is not a load")),
         Mode::Presence { .. } => Err(io::Error::other("it ends when all see all")),

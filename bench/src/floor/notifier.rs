@@ -22,8 +22,8 @@ pub struct Notifier {
     listener: TcpListener,
     address: SocketAddr,
     connections: Slab<Connection>,
-    /// The connection of each user.
-    users: Vec<Option<usize>>,
+    /// The connections of each user. Closed ones stay in the list, because the load never notifies a user who has left.
+    users: Vec<Vec<usize>>,
     /// The buffer for the frame of a notification. All these frames have the same header, so only the payload is
     /// overwritten.
     frame: Vec<u8>,
@@ -99,8 +99,8 @@ impl Notifier {
         let mut pieces = Vec::new();
         let used = echo_in_place(input, &mut pieces, MovePayloads::All);
         if let Some(user) = find_user(&input[..used]) {
-            self.users.resize(self.users.len().max(user + 1), None);
-            self.users[user] = Some(index);
+            self.users.resize(self.users.len().max(user + 1), Vec::new());
+            self.users[user].push(index);
         }
         self.connections[index].send(input, &pieces)?;
         Ok(used)
@@ -121,9 +121,11 @@ impl Notifier {
         self.connections[index].stream.write_all(&self.response)?;
         let header_len = self.frame.len() - MESSAGE_BYTES;
         for message in messages {
-            let user = find_user(message).and_then(|user| self.connections.get_mut((*self.users.get(user)?)?));
+            let user = find_user(message).and_then(|user| self.users.get(user)).ok_or(ErrorKind::NotFound)?;
             self.frame[header_len..].copy_from_slice(&message[..MESSAGE_BYTES]);
-            user.ok_or(ErrorKind::NotFound)?.stream.write_all(&self.frame)?;
+            for &index in user {
+                self.connections.get_mut(index).ok_or(ErrorKind::NotFound)?.stream.write_all(&self.frame)?;
+            }
         }
         Ok(range.end)
     }

@@ -70,7 +70,7 @@ pub enum Name {
     History,
     /// Server-sent events, compared with WebSockets: memory, CPU time per delivery, and the time of a drain.
     Sse,
-    /// Logins with a JWT, and notifications through the HTTP API, compared with the floor and Socket.IO on Node.
+    /// Logins with a JWT, and notifications through the HTTP API, compared with Bun, Nchan, Socket.IO and the floor.
     Notifications,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
     Presence,
@@ -148,6 +148,10 @@ pub struct Suite {
     pub app: Option<PathBuf>,
     /// The path of the program `wingbeat`. If `None`, cargo builds it.
     pub wingbeat: Option<PathBuf>,
+    /// The servers that [`Name::Notifications`] measures beside the builds of Wingbeat. Without names, it measures all.
+    pub beside: Vec<String>,
+    /// Whether [`Name::Notifications`] measures only builds of Wingbeat, each with its own Redis.
+    pub has_redis: bool,
     /// More servers to compare.
     pub others: Vec<Other>,
     /// A folder with the programs of another version of Wingbeat, to compare each cell with.

@@ -140,7 +140,8 @@ fn announce(what: &str) {
     eprintln!("building {what}");
 }
 
-fn program_folder() -> io::Result<PathBuf> {
+/// The folder of this program.
+pub(super) fn program_folder() -> io::Result<PathBuf> {
     let own = std::env::current_exe()?;
     Ok(own.parent().ok_or_else(|| Error::other("our own program lies nowhere"))?.to_owned())
 }

@@ -3,7 +3,7 @@
 //! `WINGBEAT_THREADS`.
 
 use std::io::{self, BufRead, BufReader, Error};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -16,6 +16,9 @@ use crate::process::{Usage, cores, pin};
 const IDLE_FOR: Duration = Duration::from_millis(20);
 /// The longest wait for a server to become idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The longest wait for a server that does not print its address to listen.
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The cores for servers and the load generator.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +70,7 @@ pub(super) struct Server {
     child: Child,
     address: SocketAddr,
     /// The server's standard output. It is kept open, because a write to a closed pipe would end the server.
-    _stdout: BufReader<ChildStdout>,
+    _stdout: Option<BufReader<ChildStdout>>,
 }
 
 impl Server {
@@ -88,7 +91,7 @@ impl Server {
         let address = line.trim().strip_prefix("listening on ");
         match address.and_then(|address| address.trim_start_matches("http://").parse().ok()) {
             Some(address) => {
-                let server = Self { child, address, _stdout: stdout };
+                let server = Self { child, address, _stdout: Some(stdout) };
                 wait_until_idle(server.child.id())?;
                 Ok(server)
             }
@@ -98,6 +101,24 @@ impl Server {
                 Err(Error::other(format!("{} does not listen; it says {line:?}", program.name)))
             }
         }
+    }
+
+    /// Takes over a server that does not print its address, and waits until it listens on `address` and is idle.
+    pub(super) fn adopt(child: Child, address: SocketAddr) -> io::Result<Self> {
+        let mut server = Self { child, address, _stdout: None };
+        let begun = Instant::now();
+        while let Err(error) = TcpStream::connect(address) {
+            if server.child.try_wait()?.is_some() || begun.elapsed() > LISTEN_TIMEOUT {
+                return Err(Error::other(format!("the server does not listen on {address}: {error}")));
+            }
+            sleep(IDLE_FOR);
+        }
+        wait_until_idle(server.pid())?;
+        Ok(server)
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.child.id()
     }
 
     pub(super) fn target(&self) -> Target {

@@ -7,10 +7,12 @@ use std::time::UNIX_EPOCH;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use clap::ValueEnum;
 use ring::hmac;
 use serde_json::{Value, json};
+use socket2::SockRef;
 
-use super::{API_KEY, JWT_SECRET};
+use super::{API_KEY, JWT_SECRET, Protocol};
 use crate::load::target::Target;
 
 pub(super) const EVENT: &str = "notice";
@@ -41,33 +43,91 @@ impl Notification {
     }
 }
 
-/// A connection to the HTTP API.
-pub(super) struct Caller(TcpStream);
+/// How the backend calls the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Calls {
+    /// One request at a time, on a connection that stays open.
+    Single,
+    /// One request at a time on each of 16 such connections.
+    Parallel,
+    /// 100 notifications in each request, on one such connection.
+    Batch,
+    /// A new connection for each request, with the headers of PHP's curl.
+    Curl,
+    /// The same with the headers of Python's `requests`, which writes the head and the body separately.
+    Requests,
+}
+
+impl Calls {
+    /// The notifications in one request.
+    pub(super) fn messages(self) -> usize {
+        if self == Self::Batch { 100 } else { 1 }
+    }
+
+    /// The HTTP connections, each with one request in flight.
+    pub(super) fn connections(self) -> usize {
+        if self == Self::Parallel { 16 } else { 1 }
+    }
+
+    /// The headers that the HTTP client adds by itself.
+    fn headers(self) -> &'static str {
+        match self {
+            Self::Single | Self::Parallel | Self::Batch => "",
+            Self::Curl => "Accept: */*\r\n",
+            Self::Requests => {
+                "User-Agent: python-requests/2.32.3\r\nAccept-Encoding: gzip, deflate\r\nAccept: */*\r\n\
+                 Connection: keep-alive\r\n"
+            }
+        }
+    }
+}
+
+/// A client of the HTTP API, with one request in flight.
+pub(super) struct Caller {
+    target: Target,
+    protocol: Protocol,
+    calls: Calls,
+    stream: Option<TcpStream>,
+}
 
 impl Caller {
-    pub(super) fn connect(target: &Target) -> io::Result<Self> {
-        target.connect(0).map(Self)
+    pub(super) fn new(target: Target, protocol: Protocol, calls: Calls) -> Self {
+        Self { target, protocol, calls, stream: None }
     }
 
     pub(super) fn send(&mut self, notifications: &[Notification]) -> io::Result<()> {
         let messages = Vec::from_iter(notifications.iter().map(|notification| &*notification.message)).join(",");
-        let (route, body) = match notifications {
-            [_] => ("broadcast", messages),
-            _ => ("batch", format!("{BATCH_START}{messages}]}}")),
+        let (path, body) = match notifications {
+            [one] if self.protocol == Protocol::Nchan => (format!("/pub?topic={}", inbox(one.user)), messages),
+            [_] => ("/api/broadcast".into(), messages),
+            _ => ("/api/batch".into(), format!("{BATCH_START}{messages}]}}")),
         };
-        let request = format!(
-            "POST /api/{route} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {API_KEY}\r\n\
-             content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\n{}Authorization: Bearer {API_KEY}\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n",
+            self.calls.headers(),
             body.len()
         );
-        self.0.write_all(request.as_bytes())
+        let writes = if self.calls == Calls::Requests { vec![head, body] } else { vec![head + &body] };
+        let stream = self.stream.take().map_or_else(|| self.connect(), Ok)?;
+        let stream = self.stream.insert(stream);
+        writes.iter().try_for_each(|text| stream.write_all(text.as_bytes()))
     }
 
-    /// Receives a response, which must confirm `sent` messages.
-    pub(super) fn check_response(&mut self, sent: usize) -> io::Result<()> {
-        let (mut response, mut chunk) = (Vec::new(), [0; 1024]);
+    /// Opens a connection that will end with a FIN, as that of a real backend does, and not with a reset.
+    fn connect(&self) -> io::Result<TcpStream> {
+        let stream = self.target.connect(0)?;
+        SockRef::from(&stream).set_linger(None)?;
+        Ok(stream)
+    }
+
+    /// Receives a response, which must confirm all messages of the request.
+    pub(super) fn check_response(&mut self) -> io::Result<()> {
+        let stream = self.stream.as_mut().ok_or(ErrorKind::NotConnected)?;
+        let mut response = Vec::new();
+        let mut chunk = [0; 1024];
         let body = loop {
-            match self.0.read(&mut chunk)? {
+            match stream.read(&mut chunk)? {
                 0 => return Err(ErrorKind::UnexpectedEof.into()),
                 received => response.extend_from_slice(&chunk[..received]),
             }
@@ -75,11 +135,18 @@ impl Caller {
                 break body;
             }
         };
-        let expected = json!({ "sent": sent }).to_string();
-        if response.starts_with(b"HTTP/1.1 200") && response[body] == *expected.as_bytes() {
+        if matches!(self.calls, Calls::Curl | Calls::Requests) {
+            self.stream = None;
+        }
+        let sent = json!({ "sent": self.calls.messages() }).to_string();
+        let is_confirmed = match self.protocol {
+            Protocol::Nchan => response.starts_with(b"HTTP/1.1 201"),
+            _ => response.starts_with(b"HTTP/1.1 200") && response[body] == *sent.as_bytes(),
+        };
+        if is_confirmed {
             return Ok(());
         }
-        Err(Error::other(format!("expected {expected}, got {}", String::from_utf8_lossy(&response))))
+        Err(Error::other(format!("expected a confirmation, got {}", String::from_utf8_lossy(&response))))
     }
 }
 
@@ -88,7 +155,7 @@ pub(crate) fn find_body(input: &[u8]) -> Option<Range<usize>> {
     let (mut start, mut len) = (0, 0);
     for line in input.split_inclusive(|&byte| byte == b'\n') {
         start += line.len();
-        if let Some(digits) = line.strip_prefix(b"content-length:") {
+        if let Some(digits) = line.strip_prefix(b"Content-Length:").or_else(|| line.strip_prefix(b"content-length:")) {
             len = str::from_utf8(digits.trim_ascii()).ok()?.parse().ok()?;
         } else if line == b"\r\n" {
             return (len <= input.len() - start).then(|| start..start + len);

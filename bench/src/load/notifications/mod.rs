@@ -5,14 +5,16 @@ pub(crate) mod backend;
 mod protocol;
 
 use std::io;
+use std::iter::repeat_n;
 use std::net::TcpStream;
-use std::time::Duration;
+use std::ops::Range;
+use std::time::{Duration, Instant};
 
+pub use backend::Calls;
 pub use protocol::Protocol;
 
 use super::idle::{MemorySlope, slope};
 use super::phoenix::Answer;
-use super::report::{Meter, Report, histogram};
 use super::target::Target;
 use backend::{Caller, Notification};
 
@@ -24,20 +26,15 @@ pub const API_KEY: &str = "the-key-of-the-benchmark-of-notifications";
 /// The number of users who connect at the same time.
 const CONNECTING: usize = 100;
 
-/// How the backend calls the API.
-#[derive(Clone, Copy, Debug)]
-pub struct Calls {
-    /// The notifications in one request. More than one make a batch.
-    pub messages: usize,
-    /// The HTTP connections, each with one request in flight.
-    pub connections: usize,
-}
-
 /// Connected users, each in their own topic.
 #[derive(Debug)]
 pub struct Users {
     target: Target,
     protocol: Protocol,
+    connections_each: usize,
+    /// The users who are connected. Those before them have disconnected.
+    connected: Range<usize>,
+    /// The connections, in the order of their users.
     streams: Vec<TcpStream>,
     /// The number of notifications so far.
     sent: usize,
@@ -46,53 +43,77 @@ pub struct Users {
 impl Users {
     /// Creates the load without users. `connect` adds them.
     pub fn new(target: Target, protocol: Protocol) -> Self {
-        Self { target, protocol, streams: Vec::new(), sent: 0 }
+        Self { target, protocol, connections_each: 1, connected: 0..0, streams: Vec::new(), sent: 0 }
     }
 
-    /// Connects `count` users. Returns the time and the memory for all but the first fifth, who warm the server up.
+    /// Gives each user `count` connections, so that a notification is a broadcast. Call it before `connect`.
+    pub fn with_connections_each(self, count: usize) -> Self {
+        Self { connections_each: count, ..self }
+    }
+
+    /// Connects `count` users whom the server has not seen before.
+    ///
+    /// # Errors
+    /// The server refuses a user.
+    pub fn connect(&mut self, count: usize) -> io::Result<()> {
+        let new = self.connected.end..self.connected.end + count;
+        for users in Vec::from_iter(new.flat_map(|user| repeat_n(user, self.connections_each))).chunks(CONNECTING) {
+            self.streams.extend(self.protocol.connect(&self.target, users)?);
+        }
+        self.connected.end += count;
+        Ok(())
+    }
+
+    /// Drops all connections.
+    pub fn disconnect(&mut self) {
+        self.streams.clear();
+        self.connected.start = self.connected.end;
+    }
+
+    /// Connects `count` users. Returns the memory for all but the first fifth, who warm the server up.
     ///
     /// # Errors
     /// The server refuses a user, or its process is not known.
-    pub fn connect(&mut self, count: usize) -> io::Result<(Report, MemorySlope)> {
-        let mut last = None;
-        let memory = slope(&self.target, count / 5, count, |_, count| {
-            let (meter, end) = (Meter::start(self.target.pid, 0)?, self.streams.len() + count);
-            for first in (self.streams.len()..end).step_by(CONNECTING) {
-                self.streams.extend(self.protocol.connect(&self.target, first..end.min(first + CONNECTING))?);
-            }
-            last = Some(meter.stop(count as u64, &histogram())?);
-            Ok(Vec::<()>::new())
-        })?;
-        Ok((last.ok_or_else(|| io::Error::other("no user has connected"))?, memory))
+    pub fn memory(mut self, count: usize) -> io::Result<MemorySlope> {
+        let target = self.target;
+        slope(&target, count / 5, count, |_, count| self.connect(count).map(|()| Vec::<()>::new()))
     }
 
-    /// Notifies one user after the other, until `count` notifications have arrived or the time `within` is over. There
-    /// must be at least as many users as notifications in flight.
+    /// Notifies one user after the other, until `count` notifications have arrived or the time `within` is over.
+    /// Returns the number of deliveries.
     ///
     /// # Errors
-    /// A request fails, or a user does not get exactly the next notification.
-    ///
-    /// # Panics
-    /// No user is connected.
-    pub fn notify(&mut self, calls: Calls, count: usize, within: Duration) -> io::Result<Report> {
-        let callers = (0..calls.connections).map(|_| Caller::connect(&self.target));
-        let mut callers = callers.collect::<io::Result<Vec<_>>>()?;
-        let (meter, end) = (Meter::start(self.target.pid, self.sent as u64)?, self.sent + count);
-        while self.sent < end && meter.since().elapsed() < within {
-            let serials = self.sent..self.sent + calls.connections * calls.messages;
-            let in_flight =
-                Vec::from_iter(serials.map(|serial| Notification::new(serial, serial % self.streams.len())));
-            for (caller, notifications) in callers.iter_mut().zip(in_flight.chunks(calls.messages)) {
+    /// There are fewer users than notifications in flight, a request fails, or a user does not get exactly the next
+    /// notification.
+    pub fn notify(&mut self, calls: Calls, count: usize, within: Duration) -> io::Result<usize> {
+        let at_once = calls.connections() * calls.messages();
+        if self.connected.len() < at_once {
+            return Err(io::Error::other(format!("expected at least {at_once} users, got {}", self.connected.len())));
+        }
+        let mut callers =
+            Vec::from_iter((0..calls.connections()).map(|_| Caller::new(self.target, self.protocol, calls)));
+        let begun = Instant::now();
+        let first = self.sent;
+        while self.sent - first < count && begun.elapsed() < within {
+            let notification = |serial| Notification::new(serial, self.connected.start + serial % self.connected.len());
+            let in_flight = Vec::from_iter((self.sent..self.sent + at_once).map(notification));
+            for (caller, notifications) in callers.iter_mut().zip(in_flight.chunks(calls.messages())) {
                 caller.send(notifications)?;
             }
-            callers.iter_mut().try_for_each(|caller| caller.check_response(calls.messages))?;
+            callers.iter_mut().try_for_each(Caller::check_response)?;
             // Waits for the newest notification first. The generator then sleeps only once, and the server's writes do
             // not each have to wake it, which would add to the server's CPU time.
-            for notification in in_flight.iter().rev() {
-                self.protocol.check_delivery(&Answer::receive(&mut self.streams[notification.user])?, notification)?;
-            }
-            self.sent += in_flight.len();
+            in_flight.iter().rev().try_for_each(|notification| self.receive(notification))?;
+            self.sent += at_once;
         }
-        meter.stop(self.sent as u64, &histogram())
+        Ok((self.sent - first) * self.connections_each)
+    }
+
+    fn receive(&mut self, notification: &Notification) -> io::Result<()> {
+        let first = (notification.user - self.connected.start) * self.connections_each;
+        for stream in self.streams[first..][..self.connections_each].iter_mut().rev() {
+            self.protocol.check_delivery(&Answer::receive(stream)?, notification)?;
+        }
+        Ok(())
     }
 }

@@ -2,7 +2,6 @@
 
 use std::io::{self, Write};
 use std::net::TcpStream;
-use std::ops::Range;
 
 use serde_json::json;
 
@@ -12,11 +11,18 @@ use crate::load::phoenix::{Answer, join_frame_with};
 use crate::load::target::{Target, read_response};
 use crate::load::typed::dialect::{self, CONNECT, SOCKET_IO_PATH, json_after, packet, read_opening};
 
-/// The protocol of a server. With each, a login takes two round trips after the TCP handshake.
+/// A link with the signature that `bench/nchan/nginx.conf` expects.
+const NCHAN_PATH: &str = "/sub?expires=4000000000&md5=lMVdPu0Ug5al54bZthM7cg";
+
+/// The protocol of a server. A login takes two round trips after the TCP handshake, except with Nchan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// The token is in the URL. The client joins its topic, and asks for the history.
     Wingbeat,
+    /// The same as with Wingbeat, but the server has no history.
+    Bun,
+    /// The topic and a signature are in the URL, and there is no join. Messages arrive as the backend wrote them.
+    Nchan,
     /// The token is in the packet that connects. The server puts the client into its room.
     SocketIo,
     /// The client sends the same request and join as to Wingbeat. The floor echoes the join, and then forwards the
@@ -26,11 +32,11 @@ pub enum Protocol {
 
 impl Protocol {
     /// Logs these users in at the same time.
-    pub(super) fn connect(self, target: &Target, users: Range<usize>) -> io::Result<Vec<TcpStream>> {
-        let logins = Vec::from_iter(users.clone().map(|user| self.login(user)));
+    pub(super) fn connect(self, target: &Target, users: &[usize]) -> io::Result<Vec<TcpStream>> {
+        let logins = Vec::from_iter(users.iter().map(|&user| self.login(user)));
         let mut streams = Vec::new();
-        for (user, (path, _)) in users.clone().zip(&logins) {
-            let mut stream = target.connect(user)?;
+        for (path, _) in &logins {
+            let mut stream = target.connect(0)?;
             stream.write_all(target.request(path).as_bytes())?;
             streams.push(stream);
         }
@@ -38,7 +44,7 @@ impl Protocol {
             if self == Self::SocketIo { read_opening(stream) } else { read_response(stream) }?;
             stream.write_all(frame)?;
         }
-        streams.iter_mut().zip(users).try_for_each(|(stream, user)| self.check_login(stream, user))?;
+        streams.iter_mut().zip(users).try_for_each(|(stream, &user)| self.check_login(stream, user))?;
         Ok(streams)
     }
 
@@ -47,18 +53,26 @@ impl Protocol {
         let token = token(user);
         match self {
             Self::SocketIo => (SOCKET_IO_PATH.into(), packet(CONNECT, &json!({ "token": token }))),
+            Self::Nchan => (format!("{NCHAN_PATH}&topic={}", inbox(user)), Vec::new()),
             _ => (format!("{SOCKET_PATH}&token={token}"), join_frame_with(&inbox(user), &json!({ "phx_history": {} }))),
         }
     }
 
-    /// Checks that the user is accepted, and could recover missed messages.
+    /// Checks that the user is accepted, and could recover missed messages if the server has a history.
     fn check_login(self, stream: &mut TcpStream, user: usize) -> io::Result<()> {
-        let answer = Answer::receive(stream)?;
         match self {
-            Self::Floor => answer.expect(answer.message().unwrap_or_default()[2] == inbox(user)),
-            Self::SocketIo => answer.expect(json_after(CONNECT, &answer)["pid"].is_string()),
+            Self::Nchan => Ok(()),
+            Self::Bun => Answer::receive(stream)?.check_reply(&inbox(user), None),
+            Self::Floor => {
+                let answer = Answer::receive(stream)?;
+                answer.expect(answer.message().unwrap_or_default()[2] == inbox(user))
+            }
+            Self::SocketIo => {
+                let answer = Answer::receive(stream)?;
+                answer.expect(json_after(CONNECT, &answer)["pid"].is_string())
+            }
             Self::Wingbeat => {
-                answer.check_reply(&inbox(user), None)?;
+                Answer::receive(stream)?.check_reply(&inbox(user), None)?;
                 let answer = Answer::receive(stream)?;
                 let message = answer.message().unwrap_or_default();
                 answer.expect(message[3] == "phx_history" && message[4]["kept"] != false)
@@ -66,11 +80,12 @@ impl Protocol {
         }
     }
 
-    /// Checks that `answer` is `notification`, with the position from which a client would recover.
+    /// Checks that `answer` is `notification`. Wingbeat and Socket.IO must add the position for a recovery.
     pub(super) fn check_delivery(self, answer: &Answer, notification: &Notification) -> io::Result<()> {
         let Notification { user, payload, message } = notification;
         answer.expect(match self {
-            Self::Floor => answer.message() == serde_json::from_str(message).ok(),
+            Self::Bun => answer.check_broadcast(&inbox(*user), EVENT, payload).is_ok(),
+            Self::Floor | Self::Nchan => answer.message() == serde_json::from_str(message).ok(),
             Self::SocketIo => {
                 let event = json_after(dialect::EVENT, answer);
                 event[0] == EVENT && event[1] == *payload && event[2].is_string()
@@ -93,6 +108,8 @@ mod tests {
         let (sent, next) = (Notification::new(1, 7), Notification::new(2, 7));
         for (protocol, text, is_valid) in [
             (Protocol::Floor, sent.message.clone(), true),
+            (Protocol::Nchan, sent.message.clone(), true),
+            (Protocol::Bun, json!([null, null, inbox(7), EVENT, sent.payload]).to_string(), true),
             (Protocol::Wingbeat, json!([null, "a", inbox(7), EVENT, sent.payload]).to_string(), true),
             (Protocol::Wingbeat, json!([null, "a", inbox(8), EVENT, sent.payload]).to_string(), false),
             (Protocol::Wingbeat, json!([null, null, inbox(7), EVENT, sent.payload]).to_string(), false),

@@ -1,142 +1,158 @@
-//! The program `wingbeat` beside Socket.IO on Node and the floor: users connect with a JWT, and get notifications
-//! through the HTTP API. In each round, a new process of each server goes through all cells.
+//! The standalone server beside Bun, Nchan, Socket.IO and the floor: users connect with a JWT, and get notifications
+//! through the HTTP API. Each cell starts new servers. They stay up and take short turns, so that a change of the
+//! machine's speed affects all alike.
+
+mod results;
+mod servers;
 
 use std::io;
-use std::process::Command;
 use std::time::Duration;
 
-use super::cells::Criteria;
-use super::measurements::{CellResult, Measurement, ServerResult};
-use super::programs::{self, Kind, Program};
-use super::server::{Placement, Server};
-use super::table::Table;
-use super::verdict::{self, Goal};
-use super::{Format, Peers, Suite, markdown};
-use crate::load::notifications::{API_KEY, Calls, JWT_SECRET, Protocol, Users};
+use super::Suite;
+use super::server::Placement;
+use crate::load::notifications::{Calls, Protocol, Users};
+use results::{Results, Series};
+use servers::{Contender, Running};
 
-const USERS: usize = 10_000;
-/// The most notifications in one measurement, and in the warm-up before it. The notifications of all cells together fit
-/// into the server's history.
-const NOTIFICATIONS: usize = 2 * USERS;
+/// The users of each server. The load generator has the connections of all servers open at the same time.
+const USERS: usize = 2_000;
+/// The connections that receive a broadcast.
+const MEMBERS: usize = 1_000;
+/// The users who connect in one turn.
+const CONNECTS: usize = 500;
+/// The turns of connects before the first round, in which Bun and Node compile their code.
+const WARM_UP_TURNS: usize = 10;
+/// The notifications before the first round, for the same purpose.
+const WARM_UP_NOTIFICATIONS: usize = 10_000;
+const WARM_UP_BROADCASTS: usize = 30;
+const MAX_WARM_UP: Duration = Duration::from_secs(4);
 
-const CONNECT: &str = "connect";
-const MEMORY: &str = "memory of a user";
-const CALLS: [(&str, Calls); 3] = [
-    ("single, 1 in flight", Calls { messages: 1, connections: 1 }),
-    ("single, 16 in flight", Calls { messages: 1, connections: 16 }),
-    ("batch of 100", Calls { messages: 100, connections: 1 }),
+const MEMORY_USERS: usize = 10_000;
+/// Memory varies little, and each of its rounds needs new servers.
+const MAX_MEMORY_ROUNDS: usize = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cell {
+    Notify(Calls),
+    Broadcast,
+    Connect,
+    Memory,
+}
+
+const CELLS: [(&str, Cell); 8] = [
+    ("single, 1 in flight", Cell::Notify(Calls::Single)),
+    ("single, 16 in flight", Cell::Notify(Calls::Parallel)),
+    ("new connection, curl", Cell::Notify(Calls::Curl)),
+    ("new connection, requests", Cell::Notify(Calls::Requests)),
+    ("batch of 100", Cell::Notify(Calls::Batch)),
+    ("broadcast to 1000", Cell::Broadcast),
+    ("connect and join", Cell::Connect),
+    ("memory of a user", Cell::Memory),
 ];
 
-/// The largest CPU time of a notification, relative to the floor.
-const MAX_FLOORS: f64 = 1.3;
-/// The smallest ratios of Socket.IO's costs to ours.
-const MIN_CONNECT_RATIO: f64 = 8.0;
-const MIN_MEMORY_RATIO: f64 = 10.0;
-
-const SERVE: &[&str] = &["serve", "--allow", "inbox:{sub}", "--history", "inbox:*"];
-const SOCKET_IO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/socket-io/server.js");
-/// A raised rate limit for the HTTP API, because the load exceeds the default. The server still checks each call
-/// against the limit, so that cost is measured.
-const API_RATE: &str = "1000000/s";
-
 pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
-    let (names, calls): (Vec<_>, Vec<_>) = CALLS.into_iter().filter(|(name, _)| suite.selects(name)).unzip();
-    if calls.is_empty() && !suite.selects(CONNECT) && !suite.selects(MEMORY) {
+    let cells = Vec::from_iter(CELLS.into_iter().filter(|(name, _)| suite.selects(name)));
+    if cells.is_empty() {
         return Ok(());
     }
-    let servers = servers(suite)?;
-    let result = |(program, _): &(Program, _)| ServerResult {
-        server: program.name.clone(),
-        kind: program.kind,
-        rounds: Vec::new(),
-    };
-    let cell = |name: &str| CellResult {
-        cell: name.into(),
-        criteria: Criteria::default(),
-        servers: servers.iter().map(result).collect(),
-    };
-    let mut cells = Vec::from_iter([CONNECT, MEMORY].into_iter().chain(names).map(cell));
-    for _ in 0..suite.rounds {
-        for (index, (program, protocol)) in servers.iter().enumerate() {
-            let measured = measure(program, *protocol, &calls, suite.duration, placement);
-            let measured = measured.map_err(|error| io::Error::other(format!("{}: {error}", program.name)))?;
-            cells.iter_mut().zip(measured).for_each(|(cell, figures)| cell.servers[index].rounds.push(figures));
+    let contenders = servers::contenders(suite)?;
+    let results = Results::begin(suite.format);
+    for (name, cell) in cells {
+        let contenders = Vec::from_iter(contenders.iter().filter(|contender| cell.applies_to(contender.protocol)));
+        if cell == Cell::Memory {
+            results.push(name, "bytes", &memory(&contenders, suite, placement)?);
+            continue;
         }
+        let (servers, brokers) = cpu(cell, &contenders, suite, placement)?;
+        results.push(name, "µs", &servers);
+        results.push(&format!("{name}: Redis"), "µs", &brokers);
     }
-    let table = Table::begin("notifications", suite.format);
-    cells.iter().for_each(|cell| table.push(cell));
-    if suite.format == Format::Markdown {
-        markdown::print_channels(&cells);
-    }
-    let goals = Vec::from_iter(cells.iter().filter_map(goal));
-    table.judge(&goals, &verdict::summary(&goals));
     Ok(())
 }
 
-fn servers(suite: &Suite) -> io::Result<Vec<(Program, Protocol)>> {
-    let program = |kind, name, path, arguments| Program::new(kind, name, path).with(name, arguments);
-    let mut servers = vec![
-        (program(Kind::Floor, "floor", programs::build("floor", &[])?, &["--notifications"][..]), Protocol::Floor),
-        (program(Kind::Ours, "wingbeat", programs::wingbeat(suite)?, SERVE), Protocol::Wingbeat),
-    ];
-    let baseline = programs::baseline(suite, "wingbeat").map(|baseline| baseline.with("baseline", SERVE));
-    servers.extend(baseline.into_iter().chain(programs::others(suite)).map(|other| (other, Protocol::Wingbeat)));
-    if suite.peers != Peers::None {
-        servers.push((program(Kind::Peer, "Socket.IO", "node".into(), &[SOCKET_IO]), Protocol::SocketIo));
+/// Measures the microseconds of CPU time for one operation: those of each server, and those of its Redis.
+fn cpu(
+    cell: Cell,
+    contenders: &[&Contender],
+    suite: &Suite,
+    placement: Placement,
+) -> io::Result<(Vec<Series>, Vec<Series>)> {
+    let mut loaded = Vec::new();
+    for contender in contenders {
+        let running = contender.start(placement)?;
+        let users = cell.prepare(&running, contender.protocol).map_err(|error| contender.blame(&error))?;
+        loaded.push((running, users));
+    }
+    let mut servers = Vec::from_iter(contenders.iter().map(|contender| Series::new(&contender.program)));
+    let mut brokers = servers.clone();
+    let mut order = Vec::from_iter(0..contenders.len());
+    for _ in 0..suite.rounds {
+        for &index in &order {
+            let (running, users) = &mut loaded[index];
+            let cost = running.cost(|| cell.take_turn(users, suite.duration));
+            let cost = cost.map_err(|error| contenders[index].blame(&error))?;
+            servers[index].rounds.push(cost.server_us);
+            brokers[index].rounds.extend(cost.redis_us);
+            if cell == Cell::Connect {
+                users.disconnect();
+                running.wait_until_idle()?;
+            }
+        }
+        order.reverse();
+    }
+    Ok((servers, brokers))
+}
+
+/// Measures the bytes of resident memory for one user.
+fn memory(contenders: &[&Contender], suite: &Suite, placement: Placement) -> io::Result<Vec<Series>> {
+    let mut servers = Vec::new();
+    for contender in contenders {
+        let mut series = Series::new(&contender.program);
+        for _ in 0..suite.rounds.min(MAX_MEMORY_ROUNDS) {
+            let running = contender.start_without_huge_pages(placement)?;
+            let memory = Users::new(running.target(), contender.protocol).memory(MEMORY_USERS);
+            series.rounds.push(memory.map_err(|error| contender.blame(&error))?.bytes_each);
+        }
+        servers.push(series);
     }
     Ok(servers)
 }
 
-/// Starts a server, and returns its measurement for each cell, in the order of the cells.
-fn measure(
-    program: &Program,
-    protocol: Protocol,
-    calls: &[Calls],
-    duration: Duration,
-    placement: Placement,
-) -> io::Result<Vec<Measurement>> {
-    let server = Server::start_as(&mut command(program), program, placement)?;
-    let mut users = Users::new(server.target(), protocol);
-    let (connects, mut memory) = users.connect(USERS)?;
-    let mut measured = Vec::new();
-    for &calls in calls {
-        users.notify(calls, NOTIFICATIONS, duration)?;
-        measured.push(Measurement::from(&users.notify(calls, NOTIFICATIONS, duration)?));
+impl Cell {
+    fn applies_to(self, protocol: Protocol) -> bool {
+        !matches!((self, protocol), (Self::Notify(Calls::Batch), Protocol::Nchan) | (Self::Memory, Protocol::Floor))
     }
-    drop((server, users));
-    if protocol == Protocol::Wingbeat {
-        // Measures the memory on a second server without huge pages, which earlier releases use. With huge pages, the
-        // first users make megabytes resident, and later users fill them. The later users would then seem to need too
-        // little memory.
-        let server = Server::start_as(command(program).env("MIMALLOC_ALLOW_THP", "0"), program, placement)?;
-        (_, memory) = Users::new(server.target(), protocol).connect(USERS)?;
+
+    /// Connects the users of this cell, and warms the server up.
+    fn prepare(self, running: &Running, protocol: Protocol) -> io::Result<Users> {
+        let mut users = Users::new(running.target(), protocol);
+        match self {
+            Self::Notify(calls) => {
+                users.connect(USERS)?;
+                users.notify(calls, WARM_UP_NOTIFICATIONS, MAX_WARM_UP)?;
+            }
+            Self::Broadcast => {
+                users = users.with_connections_each(MEMBERS);
+                users.connect(1)?;
+                users.notify(Calls::Single, WARM_UP_BROADCASTS, MAX_WARM_UP)?;
+            }
+            Self::Connect | Self::Memory => {
+                for _ in 0..WARM_UP_TURNS {
+                    users.connect(CONNECTS)?;
+                    users.disconnect();
+                }
+            }
+        }
+        running.wait_until_idle()?;
+        Ok(users)
     }
-    Ok([Measurement::from(&connects), Measurement::from(&memory)].into_iter().chain(measured).collect())
-}
 
-fn command(program: &Program) -> Command {
-    let mut command = Command::new(&program.path);
-    command.env("WINGBEAT_JWT_SECRET", JWT_SECRET).env("WINGBEAT_API_KEY", API_KEY);
-    command.env("WINGBEAT_API_RATE", API_RATE).env("NODE_ENV", "production");
-    command
-}
-
-/// The goal of a cell; `None` if it refers to a server that was not measured.
-fn goal(cell: &CellResult) -> Option<Goal> {
-    let (name, ours) = (cell.cell.as_str(), cell.of_kind(Kind::Ours).next()?);
-    let to_peer = |least: f64, figure: fn(&Measurement) -> Option<f64>| {
-        let ratio = cell.ratio(cell.of_kind(Kind::Peer).next()?, ours, figure)?;
-        Some(Goal::new(format!("{name}: at most 1/{least} of Socket.IO's"), format!("1/{ratio:.1}"), ratio >= least))
-    };
-    match name {
-        CONNECT => to_peer(MIN_CONNECT_RATIO, |figures| figures.cpu_ns),
-        MEMORY => to_peer(MIN_MEMORY_RATIO, |figures| figures.bytes_each),
-        _ => cell.to_floor(ours, |figures| figures.cpu_ns).map(|ratio| {
-            Goal::new(
-                format!("{name}: at most {MAX_FLOORS} times the floor's CPU"),
-                format!("{ratio:.2}"),
-                ratio <= MAX_FLOORS,
-            )
-        }),
+    /// Returns the number of deliveries or connects.
+    fn take_turn(self, users: &mut Users, duration: Duration) -> io::Result<usize> {
+        match self {
+            Self::Notify(calls) => users.notify(calls, usize::MAX, duration),
+            Self::Broadcast => users.notify(Calls::Single, usize::MAX, duration),
+            Self::Connect | Self::Memory => users.connect(CONNECTS).map(|()| CONNECTS),
+        }
     }
 }

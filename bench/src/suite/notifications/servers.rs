@@ -1,0 +1,154 @@
+//! The servers of the benchmark of notifications: how each one starts, and how much CPU time it takes.
+
+use std::io::{self, Error};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::{env, fs};
+
+use crate::load::notifications::{API_KEY, JWT_SECRET, Protocol};
+use crate::load::target::Target;
+use crate::process::CpuMeter;
+use crate::suite::programs::{self, Kind, Program};
+use crate::suite::server::{Placement, Server};
+use crate::suite::{Peers, Suite};
+
+const SERVE: &[&str] = &["serve", "--allow", "inbox:{sub}", "--history", "inbox:*"];
+const SOCKET_IO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/socket-io/server.js");
+const BUN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bun/server.js");
+const NGINX: &str = "/usr/sbin/nginx";
+const NGINX_CONFIG: &str = include_str!("../../../nchan/nginx.conf");
+/// A raised rate limit for the HTTP API, because the load exceeds the default. The server still checks each call
+/// against the limit, so that cost is measured.
+const API_RATE: &str = "1000000/s";
+
+/// A server to compare.
+pub(super) struct Contender {
+    pub(super) program: Program,
+    pub(super) protocol: Protocol,
+    has_redis: bool,
+}
+
+/// Our server, and those that the options select.
+pub(super) fn contenders(suite: &Suite) -> io::Result<Vec<Contender>> {
+    let contender = |program: Program, arguments: &[&str], protocol| Contender {
+        program: program.with(&program.name, arguments),
+        protocol,
+        has_redis: suite.has_redis,
+    };
+    let ours = Program::new(Kind::Ours, "wingbeat", programs::wingbeat(suite)?);
+    let mut all = vec![contender(ours, SERVE, Protocol::Wingbeat)];
+    for build in programs::baseline(suite, "wingbeat").into_iter().chain(programs::others(suite)) {
+        let arguments = if build.arguments.is_empty() { SERVE } else { &[] };
+        all.push(contender(build, arguments, Protocol::Wingbeat));
+    }
+    let is_selected = |name: &str| {
+        let is_named = suite.beside.is_empty() || suite.beside.iter().any(|named| named.eq_ignore_ascii_case(name));
+        is_named && !suite.has_redis
+    };
+    for (name, path, arguments, protocol) in [
+        ("Bun", bun(), &[BUN][..], Protocol::Bun),
+        ("Nchan", NGINX.into(), &[], Protocol::Nchan),
+        ("Socket.IO", "node".into(), &[SOCKET_IO], Protocol::SocketIo),
+    ] {
+        if is_selected(name) && suite.peers != Peers::None {
+            all.push(contender(Program::new(Kind::Peer, name, path), arguments, protocol));
+        }
+    }
+    if is_selected("floor") {
+        let floor = Program::new(Kind::Floor, "floor", programs::build("floor", &[])?);
+        all.push(contender(floor, &["--notifications"], Protocol::Floor));
+    }
+    Ok(all)
+}
+
+/// Bun's binary in the package for this platform. npm's `bun` would need its install script to link to it.
+fn bun() -> PathBuf {
+    let architecture = env::consts::ARCH.replace("x86_64", "x64");
+    Path::new(BUN).with_file_name(format!("node_modules/@oven/bun-linux-{architecture}/bin/bun"))
+}
+
+impl Contender {
+    pub(super) fn start(&self, placement: Placement) -> io::Result<Running> {
+        self.start_as(&mut Command::new(&self.program.path), placement)
+    }
+
+    /// Starts the server for a measurement of memory. With huge pages, the first users make megabytes resident, and
+    /// later users fill them. The later users would then seem to need too little memory.
+    pub(super) fn start_without_huge_pages(&self, placement: Placement) -> io::Result<Running> {
+        self.start_as(Command::new(&self.program.path).env("MIMALLOC_ALLOW_THP", "0"), placement)
+    }
+
+    fn start_as(&self, command: &mut Command, placement: Placement) -> io::Result<Running> {
+        if self.protocol == Protocol::Nchan {
+            let server = start_nginx(command, placement).map_err(|error| self.blame(&error))?;
+            return Ok(Running { server, redis: None });
+        }
+        command.env("WINGBEAT_JWT_SECRET", JWT_SECRET).env("WINGBEAT_API_KEY", API_KEY);
+        command.env("WINGBEAT_API_RATE", API_RATE).env("NODE_ENV", "production").env("DO_NOT_TRACK", "1");
+        let redis = self.has_redis.then(start_redis).transpose();
+        let redis = redis.map_err(|error| Error::other(format!("redis-server: {error}")))?;
+        let mut program = self.program.clone();
+        program.arguments.extend(redis.iter().map(|redis| format!("--redis=redis://{}", redis.target().address)));
+        Ok(Running { server: Server::start_as(command, &program, placement)?, redis })
+    }
+
+    /// Adds the server's name to an error.
+    pub(super) fn blame(&self, error: &Error) -> Error {
+        Error::other(format!("{}: {error}", self.program.name))
+    }
+}
+
+fn start_nginx(command: &mut Command, placement: Placement) -> io::Result<Server> {
+    let address = free_address()?;
+    let folder = programs::program_folder()?.join("nchan");
+    let config = NGINX_CONFIG.replace("{address}", &address.to_string()).replace("{key}", API_KEY);
+    fs::create_dir_all(&folder)?;
+    fs::write(folder.join("nginx.conf"), config)?;
+    command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(folder);
+    Server::adopt(placement.spawn(command)?, address)
+}
+
+/// Starts a Redis without persistence. It shares the core of the load generator, so that it never preempts its node.
+fn start_redis() -> io::Result<Server> {
+    let address = free_address()?;
+    let mut command = Command::new("redis-server");
+    command.args(["--bind", "127.0.0.1", "--save", "", "--port", &address.port().to_string()]);
+    Server::adopt(command.current_dir(programs::program_folder()?).stdout(Stdio::null()).spawn()?, address)
+}
+
+fn free_address() -> io::Result<SocketAddr> {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
+}
+
+/// A running server with its own Redis, if it has one. Dropping it ends both.
+pub(super) struct Running {
+    server: Server,
+    redis: Option<Server>,
+}
+
+/// The CPU time of one operation, in microseconds.
+pub(super) struct Cost {
+    pub(super) server_us: f64,
+    pub(super) redis_us: Option<f64>,
+}
+
+impl Running {
+    pub(super) fn target(&self) -> Target {
+        self.server.target()
+    }
+
+    pub(super) fn wait_until_idle(&self) -> io::Result<()> {
+        self.server.measure(|_| Ok(()))
+    }
+
+    /// Runs `load`, which returns its number of operations. The time counts until the server is idle again, so it
+    /// includes deferred work such as a garbage collection.
+    pub(super) fn cost(&self, load: impl FnOnce() -> io::Result<usize>) -> io::Result<Cost> {
+        let server = CpuMeter::start(self.server.pid())?;
+        let redis = self.redis.as_ref().map(|redis| CpuMeter::start(redis.pid())).transpose()?;
+        let count = self.server.measure(|_| load())?;
+        let each = |meter: CpuMeter| meter.stop().map(|time| time.as_secs_f64() * 1e6 / count.max(1) as f64);
+        Ok(Cost { server_us: each(server)?, redis_us: redis.map(each).transpose()? })
+    }
+}
