@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 use wingbeat::token::{SignError, TokenError, Tokens};
 
-use crate::room::ChatChannel;
+use crate::channel::ChatChannel;
 
 /// The maximum rate of all pushes of one user to one room. No person needs more, and a flood of pushes would reach
 /// every member of the room.

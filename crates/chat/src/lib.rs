@@ -2,10 +2,10 @@
 //! both run it: they create the [`endpoint`], add optional parts such as a broker to it, and start a [`Server`].
 
 mod api;
+mod channel;
 mod character;
 mod login;
 mod page;
-mod room;
 mod server;
 mod typing;
 

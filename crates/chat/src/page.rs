@@ -17,8 +17,8 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/page/idle.js", "text/javascript; charset=utf-8", include_str!("page/idle.js")),
     ("/page/log.js", "text/javascript; charset=utf-8", include_str!("page/log.js")),
     ("/page/people.js", "text/javascript; charset=utf-8", include_str!("page/people.js")),
-    ("/page/room.js", "text/javascript; charset=utf-8", include_str!("page/room.js")),
-    ("/page/rooms.js", "text/javascript; charset=utf-8", include_str!("page/rooms.js")),
+    ("/page/topic.js", "text/javascript; charset=utf-8", include_str!("page/topic.js")),
+    ("/page/topics.js", "text/javascript; charset=utf-8", include_str!("page/topics.js")),
     ("/page/session.js", "text/javascript; charset=utf-8", include_str!("page/session.js")),
     ("/page/typing.js", "text/javascript; charset=utf-8", include_str!("page/typing.js")),
 ];

@@ -5,8 +5,8 @@
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 
+use crate::channel::ChatChannel;
 use crate::character::Character;
-use crate::room::ChatChannel;
 
 const EVENT: &str = "typing";
 

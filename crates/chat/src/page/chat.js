@@ -3,8 +3,8 @@
 
 import { Socket } from "/wingbeat.js";
 import { Idle } from "./idle.js";
-import { roomName, showCount } from "./room.js";
-import { DEFAULT_ROOM, Rooms } from "./rooms.js";
+import { roomName, showCount } from "./topic.js";
+import { DEFAULT_ROOM, Rooms } from "./topics.js";
 import { Refused, Session } from "./session.js";
 
 /** If at most this many characters are left for a message, the page shows their number. */
@@ -267,7 +267,7 @@ find("composer").addEventListener("submit", async (event) => {
 /**
  * Puts a message that was not sent back into the field, before the text that was typed meanwhile. If another room is
  * shown now, the message appears with the reason in the message list of the room that it was meant for.
- * @param {import("./room.js").Room} room
+ * @param {import("./topic.js").Room} room
  * @param {string} message
  * @param {string} reason
  */

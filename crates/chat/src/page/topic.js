@@ -1,4 +1,4 @@
-// One room: its channel, its messages, and its item in the list of rooms. The server's side is `src/room.rs`, with the
+// One room: its channel, its messages, and its item in the list of rooms. The server's side is `src/channel.rs`, with the
 // same events and fields.
 
 import { Log } from "./log.js";
@@ -39,7 +39,7 @@ export function showCount(element, unread) {
 }
 
 /**
- * Converts the server's reason for a refusal into a text for the user. The reasons from `room.rs` are already readable;
+ * Converts the server's reason for a refusal into a text for the user. The reasons from `channel.rs` are already readable;
  * Wingbeat's own reasons, such as `rate_limited`, are meant for programs.
  * @param {string} reason
  */

@@ -1,6 +1,6 @@
 // The joined rooms, and the one that is shown.
 
-import { Room } from "./room.js";
+import { Room } from "./topic.js";
 
 /** @typedef {import("./idle.js").Idle} Idle */
 /** @typedef {import("./session.js").Session} Session */
