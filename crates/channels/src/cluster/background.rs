@@ -29,7 +29,8 @@ pub(crate) fn start(workers: &Workers, thread: Option<&str>, mut work: BoxFuture
         let (sender, receiver) = sync_channel(0);
         let thread = Builder::new().name(name.into()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            receiver.into_iter().for_each(|work| runtime.block_on(work));
+            // The work is a task, because tokio makes a system call each time that a task wakes the future of `block_on`.
+            receiver.into_iter().for_each(|work| drop(runtime.block_on(runtime.spawn(work))));
             Ok(())
         });
         let Err(SendError(returned)) = sender.send(work) else { return thread.ok() };

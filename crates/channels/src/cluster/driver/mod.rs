@@ -4,13 +4,15 @@
 mod reading;
 mod upkeep;
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
-use tokio::time::{timeout, timeout_at};
+use tokio::time::timeout_at;
+use wingbeat_base::grace::timeout;
 use wingbeat_base::{LogThrottle, random_u64, warn_throttled};
 
 use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
@@ -21,7 +23,7 @@ use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
-use crate::history::{Feed, LogMessage, LogUpkeep, NewEntry, Outbox, SendStep, now};
+use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, now};
 use crate::telemetry::Telemetry;
 use crate::worker::Removal;
 
@@ -244,19 +246,22 @@ impl SharedLogDriver {
     async fn send(&self) -> Option<()> {
         let (warnings, mut limits) = (LogThrottle::new(WARN_EVERY), None);
         loop {
+            // This pass sees all that has happened so far, so an earlier notification need not cause another pass.
+            pin!(self.filled.notified()).enable();
+            let now = now();
+            let max_entry_bytes = self.max_entry_bytes();
             // Set limits only after reading the old entries. Before that, the node does not know the limits of the
             // other nodes, and must not make the log drop anything.
             if self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity() {
-                let needed = Some(self.feed.log_limits(now()));
+                let needed = Some(self.feed.log_limits(now));
                 if std::mem::replace(&mut limits, needed) != needed {
                     self.log.set_limits(needed);
                 }
             }
-            let look_at = if self.may_settle() { Some(self.queue_note()?) } else { None };
+            let look_at = if self.may_settle() { Some(self.queue_note(max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
-            let max_entry_bytes = self.max_entry_bytes();
-            let holds_broadcasts = look_at.is_some() && self.feed.holds_broadcasts(Instant::now());
+            let holds_broadcasts = look_at.is_some() && self.feed.holds_broadcasts(now.instant);
             let step = self.with_outbox(|outbox, now| {
                 outbox.set_max_entry_bytes(max_entry_bytes);
                 outbox.hold_broadcasts(holds_broadcasts);
@@ -311,12 +316,11 @@ impl SharedLogDriver {
 
     /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the
     /// adapter is closed.
-    fn queue_note(&self) -> Option<Instant> {
-        let look_at = self.feed.handle_time(Instant::now());
+    fn queue_note(&self, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
+        let look_at = self.feed.handle_time(now.instant);
         // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
-        if self.with_outbox(|outbox, _| outbox.takes_note())?
-            && let Some(note) = self.feed.poll_note(self.max_entry_bytes(), now(), random_u64)
-        {
+        let takes_note = self.outbox.lock().as_ref()?.takes_note();
+        if takes_note && let Some(note) = self.feed.poll_note(max_entry_bytes, now, random_u64) {
             self.with_outbox(|outbox, _| outbox.push_note(note))?;
         }
         Some(look_at)
@@ -386,6 +390,7 @@ impl Health for SharedLogDriver {
     }
 }
 
+/// The timeout has a grace period, because this thread may have been too busy to read the answer.
 async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdapterError>>) -> Result<T, AdapterError> {
     let no_answer = |_| Err(AdapterError::Engine(format!("no answer within {limit:?}").into()));
     timeout(limit, call).await.unwrap_or_else(no_answer)
