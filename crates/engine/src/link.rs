@@ -43,14 +43,14 @@ pub(crate) struct LinkState<E: Engine> {
 /// The open connection, and the runtime that its calls must run in.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenConnection<C> {
-    connection: C,
+    connection: Arc<C>,
     runtime: Handle,
 }
 
 impl<C> OpenConnection<C> {
     /// Must be called in the connection's runtime, because it stores the handle of the current runtime.
     pub(crate) fn new(connection: C) -> Self {
-        Self { connection, runtime: Handle::current() }
+        Self { connection: Arc::new(connection), runtime: Handle::current() }
     }
 }
 
@@ -269,18 +269,44 @@ impl<E: Engine> Calls<E> {
         T: Send + 'static,
         F: Future<Output = Result<T, Fault>> + Send + 'static,
     {
+        self.while_connected(|OpenConnection { connection, runtime }| {
+            let mut task = AbortOnDrop(runtime.spawn(call(Arc::unwrap_or_clone(connection))));
+            async move { (&mut task.0).await.map_err(|_| self.no_connection())?.map_err(to_adapter_error) }
+        })
+        .await
+    }
+
+    /// As [`call`](Self::call), but runs `call` in the caller's task, so the link's thread need not wake for it. The
+    /// caller's runtime gets the timers, sockets and tasks of `call`, and these do not end with the connection.
+    #[doc(hidden)]
+    pub async fn call_in_place<T, F>(&self, call: impl FnOnce(Arc<E::Connection>) -> F) -> Result<T, AdapterError>
+    where
+        F: Future<Output = Result<T, Fault>>,
+    {
+        self.while_connected(|open| async move { call(open.connection).await.map_err(to_adapter_error) }).await
+    }
+
+    /// Runs `call` with the current connection, and cancels it when that connection ends.
+    async fn while_connected<T, F>(
+        &self,
+        call: impl FnOnce(OpenConnection<E::Connection>) -> F,
+    ) -> Result<T, AdapterError>
+    where
+        F: Future<Output = Result<T, AdapterError>>,
+    {
         let mut changes = self.0.current.subscribe();
-        let current = changes.borrow_and_update().clone();
-        let no_connection = || match self.0.outbox.state() {
-            OutboxState::Closed => AdapterError::Closed,
-            _ => AdapterError::Engine(Box::new(NotConnected(E::NAME))),
-        };
-        let OpenConnection { connection, runtime } = current.ok_or_else(no_connection)?;
-        let mut task = AbortOnDrop(runtime.spawn(call(connection)));
+        let current = changes.borrow_and_update().clone().ok_or_else(|| self.no_connection())?;
         tokio::select! {
             biased;
-            result = &mut task.0 => result.map_err(|_| no_connection())?.map_err(to_adapter_error),
-            _ = changes.changed() => Err(no_connection()),
+            result = call(current) => result,
+            _ = changes.changed() => Err(self.no_connection()),
+        }
+    }
+
+    fn no_connection(&self) -> AdapterError {
+        match self.0.outbox.state() {
+            OutboxState::Closed => AdapterError::Closed,
+            _ => AdapterError::Engine(Box::new(NotConnected(E::NAME))),
         }
     }
 }
@@ -345,6 +371,20 @@ pub(crate) mod tests {
         assert!(call.as_mut().poll(&mut context).is_pending());
         link.shared.set_current(None);
         assert!(matches!(call.as_mut().poll(&mut context), Poll::Ready(Err(AdapterError::Engine(_)))));
+    }
+
+    #[tokio::test]
+    async fn a_call_in_place_needs_no_other_task_and_ends_with_its_connection() {
+        let link = Link::new(NoEngine, QueueLimits::default());
+        link.shared.set_current(Some(OpenConnection::new(())));
+        let calls = link.calls();
+        let mut context = Context::from_waker(Waker::noop());
+        let mut answered = Box::pin(calls.call_in_place(|_| std::future::ready(Ok(7))));
+        assert!(matches!(answered.as_mut().poll(&mut context), Poll::Ready(Ok(7))));
+        let mut waiting = Box::pin(calls.call_in_place(|_| std::future::pending::<Result<(), Fault>>()));
+        assert!(waiting.as_mut().poll(&mut context).is_pending());
+        link.shared.set_current(None);
+        assert!(matches!(waiting.as_mut().poll(&mut context), Poll::Ready(Err(AdapterError::Engine(_)))));
     }
 
     #[tokio::test]

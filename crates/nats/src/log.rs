@@ -114,12 +114,13 @@ impl SharedLog for BrokerLog {
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let (stream, lost) = (self.stream.clone(), self.lost.clone());
-        Box::pin(self.calls.call(move |connection| async move {
+        let Self { calls, stream, lost } = self;
+        // Most reads only wait for an entry that the reader has already requested, and need not wake the link's thread.
+        Box::pin(calls.call_in_place(move |connection| async move {
             let kept = connection.reader.lock().take();
             let mut reader = match kept.filter(|reader| reader.after() == after) {
                 Some(reader) => reader,
-                None => JetStreamReader::new(&connection.jetstream, stream.name(), after).await?,
+                None => Box::pin(JetStreamReader::new(&connection.jetstream, stream.name(), after)).await?,
             };
             let mut entries = reader.next_entries().await?;
             if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
