@@ -10,50 +10,60 @@
 -- Returns the time in milliseconds, and for each entry that it has handled 1, or 0 for a duplicate. After `deadline`,
 -- it changes nothing.
 local state, log, index = KEYS[1], KEYS[2], KEYS[3]
-local deadline, max_age, max_bytes, window = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
+local deadline, max_age, max_bytes, window = tonumber(ARGV[1]), ARGV[2], tonumber(ARGV[3]), ARGV[4]
 -- This many entries at the start may exceed `maxmemory`, because nodes need them to start or to trim the log.
 local freeing = tonumber(ARGV[5])
-local KEYS_BEFORE, ARGUMENTS_BEFORE = 3, 5
+-- Trimming costs more than appending. So the script trims only if the node asks for it, or the log has grown by a step.
+local must_trim = ARGV[6] == '1'
+local step_bytes = math.min(16384, 1 + max_bytes / 256)
+local KEYS_BEFORE, ARGUMENTS_BEFORE = 3, 6
 local count = #ARGV - ARGUMENTS_BEFORE
 
+-- Redis formats a Lua number slowly, so commands get strings where that is possible.
 local time = redis.call('TIME')
-local now = time[1] * 1000 + math.floor(time[2] / 1000)
+local now_text = time[1] .. string.sub('00000' .. time[2], -6, -4)
+local now = tonumber(now_text)
 if now > deadline then
   return { now, {} }
 end
-if redis.call('EXISTS', state) == 0 then
+local newest = redis.call('HMGET', state, 'offset', 'bytes')
+if not newest[1] then
   -- Redis has lost the state, for example by eviction. Start a new log.
   redis.call('DEL', log, index)
 end
+local offset, bytes = newest[1] or '0', newest[2] or '0'
+local added_bytes = 0
 
-local newest = redis.call('HMGET', state, 'offset', 'bytes')
-local offset, bytes = tonumber(newest[1]) or 0, tonumber(newest[2]) or 0
-local bytes_before = bytes
-
--- Looks at the `most` oldest entries, and returns whether the log is within its limits. The newest entry always
--- stays: nodes recognise the log by it.
+-- Drops the entries beyond the limits, but not many more than `most`. The newest entry always stays: nodes recognise
+-- the log by it.
 local function trim(most)
-  local oldest, fits = '0-0', false
-  for _, item in ipairs(redis.call('XRANGE', index, '-', '+', 'COUNT', most)) do
-    oldest = item[1]
-    fits = now - item[2][2] <= max_age and bytes - item[2][4] <= max_bytes
-    if fits then
-      break
+  local min_time, min_bytes = now - max_age, bytes - max_bytes
+  local oldest, fits, seen = '0-0', false, 0
+  repeat
+    local items = redis.call('XRANGE', index, '(' .. oldest, '+', 'COUNT', math.min(seen + 2, 16))
+    for _, item in ipairs(items) do
+      oldest = item[1]
+      fits = tonumber(item[2][4]) >= min_bytes and tonumber(item[2][2]) >= min_time
+      if fits then
+        break
+      end
     end
-  end
+    seen = seen + #items
+  until fits or #items == 0 or seen >= most
   redis.call('XTRIM', log, 'MINID', oldest)
   redis.call('XTRIM', index, 'MINID', oldest)
-  return fits
 end
 
 local results, refusal = {}, nil
 for number = 1, count do
-  local key, entry, id = KEYS[KEYS_BEFORE + number], ARGV[ARGUMENTS_BEFORE + number], (offset + 1) .. '-0'
+  local key, entry = KEYS[KEYS_BEFORE + number], ARGV[ARGUMENTS_BEFORE + number]
   if refusal and number > freeing then
     break
   elseif redis.call('EXISTS', key) == 1 then
     results[number] = 0
   else
+    local next_offset = tostring(offset + 1)
+    local id = next_offset .. '-0'
     local added = redis.pcall('XADD', log, id, 'entry', entry)
     if type(added) == 'table' then
       refusal = added
@@ -66,19 +76,20 @@ for number = 1, count do
     end
     -- The index has the time of each entry, and the number of bytes before it. It shows what to drop without reading
     -- entries.
-    redis.call('XADD', index, id, 'time', now, 'bytes', bytes)
-    offset = offset + 1
+    redis.call('XADD', index, id, 'time', now_text, 'bytes', bytes)
+    offset = next_offset
     bytes = bytes + #entry
+    added_bytes = added_bytes + #entry
     redis.call('HSET', state, 'offset', offset, 'bytes', bytes)
-    redis.call('SET', key, 1, 'PX', window)
+    redis.call('SET', key, '1', 'PX', window)
     results[number] = 1
   end
 end
 for number = KEYS_BEFORE + count + 1, #KEYS do
   redis.call('DEL', KEYS[number])
 end
--- A large entry may have to replace thousands of small ones.
-if not trim(32) then
-  trim(count + math.floor((bytes - bytes_before) / 64))
+if must_trim or bytes % step_bytes < added_bytes then
+  -- A large entry may have to replace thousands of small ones.
+  trim(1000 + added_bytes / 64)
 end
 return #results == 0 and refusal or { now, results }

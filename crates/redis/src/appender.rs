@@ -1,8 +1,8 @@
 //! Appends to the shared log, with the script `append.lua`.
 
 use std::mem;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -11,8 +11,8 @@ use sha1::{Digest as _, Sha1};
 use wingbeat_channels::pubsub::{AdapterError, LogLimits, NewEntry};
 use wingbeat_engine::Calls;
 
-use crate::line::PrimaryConnection;
-use crate::log::millis;
+use crate::log::{millis, sized_command};
+use crate::log_connections::LogConnections;
 use crate::server::BrokerEngine;
 
 const APPEND: &str = include_str!("append.lua");
@@ -29,13 +29,18 @@ const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 /// s for which a node retries an append, is within `DUPLICATE_WINDOW`.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
+/// How often a node makes `append.lua` look for expired entries. A look with each append would double its cost.
+const TRIM_INTERVAL: Duration = Duration::from_millis(100);
+
 /// What a node remembers from one append to the next.
 #[derive(Debug, Default)]
 pub(crate) struct LogAppender {
     /// Whether each append must send the script's text, because the Redis user may run `EVAL`, but not `EVALSHA`.
-    needs_script: Arc<AtomicBool>,
+    needs_script: AtomicBool,
     /// When the last append was answered, and the time of Redis in this answer, in milliseconds.
     clock: Mutex<Option<(Instant, u64)>>,
+    /// When an append last made the script look for expired entries.
+    trimmed_at: Mutex<Option<Instant>>,
     /// The private ids that were sent and are not confirmed, with the time of their last attempt. Such an attempt may
     /// still reach Redis after a later one, so Redis must remember these ids.
     unconfirmed: Mutex<Vec<(u64, Instant)>>,
@@ -76,6 +81,16 @@ impl LogAppender {
         is_first.then_some(id)
     }
 
+    /// Returns `true` at most once in a [`TRIM_INTERVAL`].
+    fn take_due_trim(&self) -> bool {
+        let mut trimmed_at = self.trimmed_at.lock();
+        let is_due = trimmed_at.is_none_or(|at| at.elapsed() >= TRIM_INTERVAL);
+        if is_due {
+            *trimmed_at = Some(Instant::now());
+        }
+        is_due
+    }
+
     /// Runs `append.lua`. Returns `None` if the script has refused the entries because their deadline has passed. Until
     /// the node knows the clock of Redis, the deadline is 0.
     async fn try_append(
@@ -89,19 +104,19 @@ impl LogAppender {
         let mut keys = Vec::from(["state", "entries", "index"].map(|part| names.log(part)));
         let needless = mem::take(&mut *self.needless.lock());
         keys.extend(entries.iter().map(|new| new.id).chain(needless).map(|id| names.log(&format!("id:{id:x}"))));
+        let must_trim = !entries.is_empty() && self.take_due_trim();
         let command = move |name, script: &str| {
-            let mut command = redis::cmd(name);
+            let mut command = sized_command(name, entries.iter().map(|new| new.entry.len()).sum());
             command.arg(script).arg(keys.len()).arg(&keys);
             command.arg(deadline).arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DUPLICATE_WINDOW));
-            command.arg(entries.iter().take_while(|new| new.frees_space).count());
+            command.arg(entries.iter().take_while(|new| new.frees_space).count()).arg(must_trim);
             for new in &entries {
                 command.arg(&new.entry[..]);
             }
             command
         };
-        let needs_script = self.needs_script.clone();
-        let call = calls.call(move |mut connection| async move {
-            let answer = run_script(&mut connection.lines.commands, command, &needs_script).await;
+        let call = calls.call_in_place(move |connection| async move {
+            let answer = run_script(&connection.log, command, &self.needs_script).await;
             // The error of a script can have other text before the code.
             answer.map_err(|error| match error.code() == Some("OOM") || error.to_string().contains("OOM ") {
                 true => AdapterError::BrokerFull(error.into()).into(),
@@ -117,19 +132,19 @@ impl LogAppender {
 /// Runs the script by its hash, and sends its text only if Redis does not have it. `command` takes the name of the
 /// command, and the hash or the text.
 async fn run_script(
-    connection: &mut PrimaryConnection,
+    connections: &LogConnections,
     command: impl Fn(&'static str, &str) -> Cmd,
     needs_script: &AtomicBool,
 ) -> RedisResult<(u64, Vec<bool>)> {
     let mut is_forbidden = needs_script.load(Ordering::Relaxed);
     if !is_forbidden {
-        match command("EVALSHA", &APPEND_HASH).query_async(connection).await {
+        match connections.run(&command("EVALSHA", &APPEND_HASH)).await {
             Err(error) if error.code() == Some("NOSCRIPT") => {}
             Err(error) if error.code() == Some("NOPERM") => is_forbidden = true,
             answer => return answer,
         }
     }
-    let answer = command("EVAL", APPEND).query_async(connection).await?;
+    let answer = connections.run(&command("EVAL", APPEND)).await?;
     needs_script.store(is_forbidden, Ordering::Relaxed);
     Ok(answer)
 }

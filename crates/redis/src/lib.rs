@@ -17,6 +17,7 @@ mod dial;
 mod leases;
 mod line;
 mod log;
+mod log_connections;
 mod names;
 mod owners;
 mod phoenix;

@@ -1,8 +1,5 @@
-//! The shared log: a Redis stream whose ids are the offsets. The script `append.lua` appends to it. A read
-//! waits in Redis until there is an entry, and delays all later commands on its connection: so it has a connection of
-//! its own.
+//! The shared log: a Redis stream whose ids are the offsets. The script `append.lua` appends to it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -12,12 +9,11 @@ use redis::{Cmd, InfoDict, RedisResult, Value};
 use wingbeat_channels::pubsub::{
     AdapterError, BoxFuture, LogBounds, LogCapacity, LogEntry, LogLimits, NewEntry, SharedLog,
 };
-use wingbeat_engine::hooks::silence::TIMEOUT;
 use wingbeat_engine::{Calls, Fault};
 
 use crate::appender::LogAppender;
-use crate::server::BrokerEngine;
-use crate::server_connection::ServerConnection;
+use crate::log_connections::{BLOCK_TIMEOUT, LogConnections};
+use crate::server::{BrokerConnection, BrokerEngine};
 
 const BOUNDS: &str = include_str!("bounds.lua");
 const TRIM: &str = include_str!("trim.lua");
@@ -32,9 +28,6 @@ const MAX_BATCH_BYTES: u64 = 4 << 20;
 /// If a read takes less than this, the next read asks for twice as many entries. After an error it asks for one entry,
 /// because on a slow link many large entries never arrive in time.
 const FAST_READ: Duration = Duration::from_millis(500);
-
-/// The timeout of a blocking read. Redis then returns no entries.
-const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An entry as Redis returns it: its id, and the field with its value.
 type StreamEntry = (String, (Value, Vec<u8>));
@@ -55,19 +48,53 @@ pub(crate) struct BrokerLog {
     appender: LogAppender,
     /// The newest item that the index (a second stream that describes the log's entries) had at the last read. The next
     /// read looks for this item, to notice if Redis has lost the log.
-    newest: Arc<Mutex<Option<IndexItem>>>,
+    newest: Mutex<Option<IndexItem>>,
     /// The number of entries that the next read asks for.
-    batch: Arc<AtomicU32>,
+    batch: AtomicU32,
 }
 
 impl BrokerLog {
     pub(crate) fn new(calls: Calls<BrokerEngine>, limits: LogLimits) -> Self {
-        let batch = Arc::new(BATCH.into());
-        Self { calls, limits: limits.into(), appender: LogAppender::default(), newest: Arc::default(), batch }
+        let batch = BATCH.into();
+        Self { calls, limits: limits.into(), appender: LogAppender::default(), newest: Mutex::default(), batch }
     }
 
     fn key(&self, part: &str) -> String {
         self.calls.engine().names.log(part)
+    }
+
+    /// Implements `SharedLog::read`, for up to `batch` entries.
+    async fn read_batch(&self, connection: &BrokerConnection, after: u64, batch: u32) -> Result<Vec<LogEntry>, Fault> {
+        // A read from the start needs no check that Redis still has the log of the previous read.
+        let known = self.newest.lock().clone().filter(|_| after > 0);
+        let known_id = known.as_ref().map_or("0-0", |(id, _)| id);
+        let known_offset = offset(known_id)?;
+        let index = self.key("index");
+        let begun = Instant::now();
+        let waiting = known_offset.saturating_sub(after);
+        let count = count_that_fits(&connection.log, &index, after, waiting.min(batch.into())).await;
+        let count = count.map_err(|error| connection.handle_error(error))?.unwrap_or(batch.min(BATCH).into());
+        let mut commands = redis::pipe();
+        commands.add_command(sized_command("XREAD", 0));
+        commands.arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(count);
+        commands.arg("STREAMS").arg(self.key("entries")).arg(format!("{after}-0"));
+        // These two commands check that the log is still the one of the previous read, and Redis runs them right after
+        // `XREAD`. Nothing else would show a loss: an emptied log starts at offset 1 again, and the connection stays
+        // open.
+        commands.add_command(last_item(&index, "-", "+")).add_command(last_item(&index, known_id, known_id));
+        let (streams, mut last, found): (XreadAnswer, Vec<IndexItem>, Vec<IndexItem>) =
+            connection.log.read(&commands).await.map_err(|error| connection.handle_error(error))?;
+        let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
+        self.batch.store(MAX_BATCH.min(factor * batch), Ordering::Relaxed);
+        let last_offset = last.first().map_or(Ok(0), |(id, _)| offset(id))?;
+        *self.newest.lock() = last.pop();
+        // Redis has lost the log if the index now ends before `known`, or has a different item with that id. If the
+        // index has only later items, `known` has expired.
+        if last_offset < known_offset || found.first().is_some_and(|found| Some(found) != known.as_ref()) {
+            return Err(format!("expected entry {known_id} in the shared log, but Redis has lost it").into());
+        }
+        let entries = streams.into_iter().flatten().flat_map(|(_, entries)| entries);
+        entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() })).collect()
     }
 }
 
@@ -108,53 +135,17 @@ impl SharedLog for BrokerLog {
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         let mut command = redis::cmd("EVAL");
         command.arg(BOUNDS).arg(2).arg(self.key("state")).arg(self.key("entries"));
-        Box::pin(self.calls.call(move |mut connection| async move {
-            let (last, oldest): (Option<u64>, Option<String>) =
-                command.query_async(&mut connection.lines.commands).await?;
+        // A node asks every few seconds, so a NAT or Redis never finds the connection for appends idle.
+        Box::pin(self.calls.call_in_place(move |connection| async move {
+            let (last, oldest): (Option<u64>, Option<String>) = connection.log.run(&command).await?;
             let last = last.unwrap_or(0);
             Ok(LogBounds { first: oldest.map_or(Ok(last + 1), |id| offset(&id))?, last })
         }))
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let (newest, next_batch) = (self.newest.clone(), self.batch.clone());
-        let batch = next_batch.swap(1, Ordering::Relaxed);
-        // A read from the start needs no check that Redis still has the log of the previous read.
-        let known = newest.lock().clone().filter(|_| after > 0);
-        let (entries, index) = (self.key("entries"), self.key("index"));
-        Box::pin(self.calls.call(move |connection| async move {
-            let (mut reader, begun) = (connection.take_reader().await?, Instant::now());
-            reader.set_response_timeout(BLOCK_TIMEOUT + TIMEOUT);
-            let waiting = known.as_ref().map_or(Ok(0), |(id, _)| offset(id))?.saturating_sub(after);
-            let count = count_that_fits(&mut reader, &index, after, waiting.min(batch.into())).await;
-            let count = count.map_err(|error| connection.handle_error(error))?.unwrap_or(batch.min(BATCH).into());
-            let mut commands = redis::pipe();
-            commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(count);
-            commands.arg("STREAMS").arg(entries).arg(format!("{after}-0"));
-            // These two commands check that the log is still the one of the previous read, and Redis runs them right
-            // after `XREAD`. Nothing else would show a loss: an emptied log starts at offset 1 again, and the
-            // connection stays open.
-            commands.cmd("XREVRANGE").arg(&index).arg("+").arg("-").arg("COUNT").arg(1);
-            commands.add_command(first_item(&index, known.as_ref().map_or("-", |(id, _)| id)));
-            let (streams, mut last, found): (XreadAnswer, Vec<IndexItem>, Vec<IndexItem>) =
-                commands.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
-            // Only a completed read keeps its connection. A cancelled read drops it, because the response may still
-            // arrive there.
-            connection.keep_reader(reader);
-            let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
-            next_batch.store(MAX_BATCH.min(factor * batch), Ordering::Relaxed);
-            *newest.lock() = last.pop();
-            // `known` is the newest item of the log's index at the previous read. Redis has lost the log if the index
-            // now has no item from that id on, or a different item with that id. An item with a later id only means
-            // that `known` has expired.
-            if let Some(known) =
-                known.filter(|known| found.first().is_none_or(|found| found.0 == known.0 && found != known))
-            {
-                return Err(format!("expected entry {} in the shared log, but Redis has lost it", known.0).into());
-            }
-            let entries = streams.into_iter().flatten().flat_map(|(_, entries)| entries);
-            entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() })).collect()
-        }))
+        let batch = self.batch.swap(1, Ordering::Relaxed);
+        Box::pin(self.calls.call_in_place(move |open| async move { self.read_batch(&open, after, batch).await }))
     }
 
     fn set_limits(&self, limits: Option<LogLimits>) {
@@ -164,12 +155,7 @@ impl SharedLog for BrokerLog {
 
 /// How many entries after the offset `after`, up to `most`, fit into one read of `MAX_BATCH_BYTES`. `None` if that is
 /// no more than [`BATCH`]. `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
-async fn count_that_fits(
-    connection: &mut ServerConnection,
-    index: &str,
-    after: u64,
-    most: u64,
-) -> RedisResult<Option<u64>> {
+async fn count_that_fits(connections: &LogConnections, index: &str, after: u64, most: u64) -> RedisResult<Option<u64>> {
     let counts =
         Vec::from_iter([1, 4, 16, 64].map(|part| most / part).into_iter().filter(|count| *count > BATCH.into()));
     if counts.is_empty() {
@@ -179,7 +165,7 @@ async fn count_that_fits(
     for count in [&1].into_iter().chain(&counts) {
         commands.add_command(first_item(index, &format!("{}-0", after + count)));
     }
-    let items: Vec<Vec<IndexItem>> = commands.query_async(connection).await?;
+    let items: Vec<Vec<IndexItem>> = connections.read(&commands).await?;
     let mut bytes_before = items.iter().map(|items| items.first()?.1.get(3)?.parse::<u64>().ok());
     let start = bytes_before.next().flatten();
     let fits =
@@ -191,6 +177,21 @@ async fn count_that_fits(
 fn first_item(index: &str, start: &str) -> Cmd {
     let mut command = redis::cmd("XRANGE");
     command.arg(index).arg(start).arg("+").arg("COUNT").arg(1);
+    command
+}
+
+/// Builds the command that reads from the stream `index` the last item with an id from `start` to `end`. For a recent
+/// item this is cheaper than [`first_item`], for which Redis decodes up to 100 earlier items.
+fn last_item(index: &str, start: &str, end: &str) -> Cmd {
+    let mut command = sized_command("XREVRANGE", 0);
+    command.arg(index).arg(end).arg(start).arg("COUNT").arg(1);
+    command
+}
+
+/// Begins a command with space for the usual keys and numbers, and for `entry_bytes`, so that it rarely has to grow.
+pub(crate) fn sized_command(name: &str, entry_bytes: usize) -> Cmd {
+    let mut command = Cmd::with_capacity(16, 512 + entry_bytes);
+    command.arg(name);
     command
 }
 

@@ -51,7 +51,7 @@ impl BrokerNames {
 
     /// A key of the log.
     pub(crate) fn log(&self, part: &str) -> String {
-        format!("{}:log:{part}", self.prefix)
+        [&self.prefix, ":log:", part].concat()
     }
 
     /// The key of the leases.

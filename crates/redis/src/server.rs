@@ -7,21 +7,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use redis::{RedisError, RedisResult};
 use tokio::time::{Instant, sleep};
 use wingbeat_engine::hooks::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::address::ServerAddress;
-use crate::dial::{ServerMode, connect_error, dial};
+use crate::dial::{ServerMode, connect_error};
 use crate::line::PrimaryConnections;
+use crate::log_connections::LogConnections;
 use crate::names::BrokerNames;
 use crate::owners::ShardMap;
 use crate::phoenix::PhoenixBridge;
 use crate::primary::{self, Primary, ServerDirectory};
 use crate::sentinel;
-use crate::server_connection::ServerConnection;
 use crate::settings::{ServerWarnings, is_before};
 
 /// The most topics in one command that subscribes or unsubscribes. The limit keeps commands short, because Redis serves
@@ -80,9 +79,9 @@ impl Engine for BrokerEngine {
             }
         }
         let shards = is_sharded.then(|| ShardMap::start(address.clone(), self.names.clone(), session.clone()));
-        let (reconnected_at, reader) =
-            (self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now), Arc::default());
-        Ok(BrokerConnection { lines, reconnected_at, shards, address, session, reader })
+        let reconnected_at = self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now);
+        let log = Arc::new(LogConnections::new(address, commands));
+        Ok(BrokerConnection { lines, log, reconnected_at, shards, session })
     }
 
     async fn send(&self, connection: &BrokerConnection, packets: &[Packet]) -> Result<(), Fault> {
@@ -192,14 +191,12 @@ impl BrokerEngine {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerConnection {
     pub(crate) lines: PrimaryConnections,
+    pub(crate) log: Arc<LogConnections>,
     /// When this connection was opened, if it replaces an earlier one. `None` for the node's first connection.
     pub(crate) reconnected_at: Option<Instant>,
     /// The shards that carry the broadcasts of topics. `Some` only with routing by topic in a Redis Cluster.
     shards: Option<Arc<ShardMap>>,
-    address: ServerAddress,
     session: Session,
-    /// A further connection, for commands that block. It is `None` while such a command runs.
-    reader: Arc<Mutex<Option<ServerConnection>>>,
 }
 
 impl BrokerConnection {
@@ -209,20 +206,6 @@ impl BrokerConnection {
             self.session.end(&error);
         }
         error.into()
-    }
-
-    /// Returns a connection for a command that blocks.
-    pub(crate) async fn take_reader(&self) -> Result<ServerConnection, Fault> {
-        let reader = self.reader.lock().take();
-        match reader {
-            Some(reader) => Ok(reader),
-            None => Ok(dial(&self.address, drop).await?),
-        }
-    }
-
-    /// Stores the connection for the next command that blocks.
-    pub(crate) fn keep_reader(&self, reader: ServerConnection) {
-        *self.reader.lock() = Some(reader);
     }
 }
 

@@ -1,0 +1,90 @@
+//! The two connections of the shared log: one waits for new entries, and one appends. The log's thread opens them and
+//! does their IO, so an entry never passes through the link's thread.
+//!
+//! The log's thread can be busy, for example with a checkpoint. So these connections never end the session. If a
+//! request is cancelled or gets no answer, only its own connection is replaced.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, Pipeline, RedisResult};
+use tokio::sync::Mutex as AsyncMutex;
+use tokio::time::sleep;
+use wingbeat_base::grace::timeout;
+use wingbeat_channels::hooks::note_broker_delay;
+use wingbeat_engine::hooks::silence::{TIMEOUT, no_answer};
+
+use crate::address::ServerAddress;
+use crate::line::PrimaryConnection;
+use crate::server_connection::ServerConnection;
+
+/// The timeout of a blocking read. Redis then returns no entries.
+pub(crate) const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The connections of the shared log in one session; see the [module](self). Each is opened at its first use.
+#[derive(Debug)]
+pub(crate) struct LogConnections {
+    address: ServerAddress,
+    /// `None` while a read runs.
+    reader: Mutex<Option<ServerConnection>>,
+    /// Locked while a command runs, and while the connection is being opened.
+    writer: Arc<AsyncMutex<Option<ServerConnection>>>,
+    /// The link's connection, which takes the commands while `writer` cannot. If an append had to open a connection
+    /// first, each attempt could time out with a distant Redis.
+    fallback: PrimaryConnection,
+}
+
+impl LogConnections {
+    pub(crate) fn new(address: ServerAddress, fallback: PrimaryConnection) -> Self {
+        Self { address, reader: Mutex::default(), writer: Arc::default(), fallback }
+    }
+
+    /// Runs commands that may block for [`BLOCK_TIMEOUT`].
+    pub(crate) async fn read<T: FromRedisValue>(&self, commands: &Pipeline) -> RedisResult<T> {
+        let kept = self.reader.lock().take();
+        let mut reader = match kept {
+            Some(reader) => reader,
+            None => Box::pin(open(&self.address)).await?,
+        };
+        let answer = within(BLOCK_TIMEOUT + TIMEOUT, commands.query_async(&mut reader)).await?;
+        *self.reader.lock() = Some(reader);
+        Ok(answer)
+    }
+
+    /// Runs a command that does not block.
+    pub(crate) async fn run<T: FromRedisValue>(&self, command: &Cmd) -> RedisResult<T> {
+        if let Ok(mut kept) = self.writer.clone().try_lock_owned() {
+            if let Some(mut writer) = kept.take() {
+                let sent_at = Instant::now();
+                let answer = within(TIMEOUT, writer.send_packed_command(command)).await?;
+                note_broker_delay(sent_at.elapsed());
+                *kept = Some(writer);
+                return Ok(T::from_redis_value(answer.extract_error()?)?);
+            }
+            let address = self.address.clone();
+            tokio::spawn(async move {
+                match open(&address).await {
+                    Ok(writer) => *kept = Some(writer),
+                    Err(error) => {
+                        tracing::debug!(%error, "cannot open a connection for appends; using the one for broadcasts");
+                        // The task still holds the lock, so this delays the next attempt.
+                        sleep(TIMEOUT).await;
+                    }
+                }
+            });
+        }
+        command.query_async(&mut self.fallback.clone()).await
+    }
+}
+
+async fn open(address: &ServerAddress) -> RedisResult<ServerConnection> {
+    let config = AsyncConnectionConfig::new().set_connection_timeout(Some(TIMEOUT)).set_response_timeout(None);
+    ServerConnection::open(address, config).await
+}
+
+/// Replaces the timeout of the Redis library, which can fail on a busy thread although the answer has arrived.
+async fn within<T>(limit: Duration, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
+    timeout(limit, answer).await.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, no_answer(limit)))?
+}
