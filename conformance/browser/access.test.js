@@ -53,17 +53,17 @@ for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
       await ada.resumeClock();
       await check("talk");
 
-      if (size === "narrow") await ada.page.getByRole("button", { name: /^Rooms/ }).click();
-      await ada.page.getByLabel("Another room").fill("no/such|room");
+      if (size === "narrow") await ada.page.getByRole("button", { name: /^Topics/ }).click();
+      await ada.page.getByLabel("Another topic").fill("no/such|topic");
       await ada.page.getByRole("button", { name: "Join", exact: true }).click();
       await ada.page.getByRole("alert").getByText(/cannot enter/).waitFor();
-      await check("rooms-error");
+      await check("topics-error");
 
-      await ada.page.getByLabel("Another room").fill("a-room-with-a-name-of-32-letters");
+      await ada.page.getByLabel("Another topic").fill("a-topic-whose-name-has-32-places");
       await ada.page.getByRole("button", { name: "Join", exact: true }).click();
-      await ada.page.getByRole("heading", { name: "a-room-with-a-name-of-32-letters" }).waitFor();
+      await ada.page.getByRole("heading", { name: "a-topic-whose-name-has-32-places" }).waitFor();
       await bert.say("Are you gone?");
-      if (size === "narrow") await ada.page.getByRole("button", { name: "Rooms 1 unread" }).click();
+      if (size === "narrow") await ada.page.getByRole("button", { name: "Topics 1 unread" }).click();
       await ada.page.getByRole("button", { name: "global 1 unread" }).waitFor();
       await check("unread");
 
@@ -119,7 +119,7 @@ test("the whole path by keyboard alone", async (t) => {
   await ada.log.getByText("First line").waitFor();
   assert.equal((await ada.lines()).at(-1)?.text, "First line\nsecond line");
 
-  await tabTo("room");
+  await tabTo("topic");
   await keyboard.type("kitchen");
   await keyboard.press("Enter");
   await ada.page.getByRole("heading", { name: "kitchen" }).waitFor();
@@ -142,15 +142,15 @@ test("the whole path by keyboard alone", async (t) => {
   assert.equal(await focused(), "name");
 });
 
-test("on a phone the rooms open and close by keyboard", async (t) => {
+test("on a phone the topics open and close by keyboard", async (t) => {
   const server = await Server.start(t);
   const ada = await Character.arrive(browser, server.url, { viewport: NARROW });
   await ada.enter("Ada");
-  const menu = ada.page.getByRole("button", { name: /^Rooms/ });
+  const menu = ada.page.getByRole("button", { name: /^Topics/ });
   await menu.focus();
   await ada.page.keyboard.press("Enter");
   assert.equal(await menu.getAttribute("aria-expanded"), "true");
-  await ada.page.getByLabel("Another room").waitFor();
+  await ada.page.getByLabel("Another topic").waitFor();
   const covered = ada.page.locator("#message");
   assert.ok(await covered.evaluate((field) => field.closest("[inert]") !== null), "what is covered is out of reach");
   await ada.page.keyboard.press("Escape");

@@ -99,7 +99,7 @@ export class Character {
     await this.page.getByRole("button", { name: "Enter" }).click();
   }
 
-  /** Logs in, and waits until the page is in its room. @param {string} name */
+  /** Logs in, and waits until the page is in its topic. @param {string} name */
   async enter(name) {
     await this.logIn(name);
     await this.connected();
@@ -107,7 +107,7 @@ export class Character {
   }
 
   /**
-   * Waits until the page has joined its room for the first time, which is later than its connection. Before that, it
+   * Waits until the page has joined its topic for the first time, which is later than its connection. Before that, it
    * sends nothing about typing, and nobody's arrival is news.
    */
   async joined() {

@@ -1,4 +1,4 @@
-// Tests the chat in Chromium: messages, rooms, limits, logins with valid and forged tokens, and long polling where
+// Tests the chat in Chromium: messages, topics, limits, logins with valid and forged tokens, and long polling where
 // WebSockets are blocked. If the server stops and starts again, the pages reconnect by themselves.
 
 import assert from "node:assert/strict";
@@ -74,10 +74,10 @@ test("messages are text, whatever is in them", async (t) => {
   assert.deepEqual(bert.faults, []);
 });
 
-test("rooms are apart, and tell of what one has not read", async (t) => {
+test("topics are apart, and tell of what one has not read", async (t) => {
   const { ada, bert } = await twoCharacters(t);
   for (const character of [ada, bert]) {
-    await character.page.getByLabel("Another room").fill("Kitchen Table");
+    await character.page.getByLabel("Another topic").fill("Kitchen Table");
     await character.page.getByRole("button", { name: "Join", exact: true }).click();
     await character.page.getByRole("heading", { name: "kitchen-table" }).waitFor();
   }
@@ -93,11 +93,11 @@ test("rooms are apart, and tell of what one has not read", async (t) => {
   await saidToAll(ada, "Anybody here?", bert);
 });
 
-test("a room that cannot be is refused in words", async (t) => {
+test("a topic that cannot be is refused in words", async (t) => {
   const { ada } = await twoCharacters(t);
-  await ada.page.getByLabel("Another room").fill("no/such|room");
+  await ada.page.getByLabel("Another topic").fill("no/such|topic");
   await ada.page.getByRole("button", { name: "Join", exact: true }).click();
-  await ada.page.getByRole("alert").getByText(/cannot enter no\/such\|room/).waitFor();
+  await ada.page.getByRole("alert").getByText(/cannot enter no\/such\|topic/).waitFor();
   await ada.page.getByRole("heading", { name: "global" }).waitFor();
 });
 
@@ -120,7 +120,7 @@ test("a forged token is refused, and the page says so", async (t) => {
   }
 });
 
-test("the server itself refuses a forged token, and a guest only a room", async (t) => {
+test("the server itself refuses a forged token, and a guest only a topic", async (t) => {
   const { server, ada } = await twoCharacters(t);
   const token = await ada.page.evaluate(() => sessionStorage.getItem("wingbeat.token"));
   /** @param {string | null} token */
@@ -242,7 +242,7 @@ test("a server told to stop closes with 1012 and ends", async (t) => {
   assert.equal(await ada.page.evaluate(() => /** @type {any} */ (window).socketClosed), 1012);
 });
 
-test("who floods a room is refused, and the room is not", async (t) => {
+test("who floods a topic is refused, and the topic is not", async (t) => {
   const { ada, bert } = await twoCharacters(t);
   const token = await ada.page.evaluate(() => sessionStorage.getItem("wingbeat.token"));
   const began = performance.now();

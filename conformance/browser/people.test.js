@@ -44,7 +44,7 @@ const readsOfTyping = (character, words) => character.page.locator("#typing").ge
 /** @param {Character} character */
 const typingWords = (character) => character.page.locator("#typing").textContent();
 
-test("who is in a room is listed, oneself first, and news of it can be heard", async (t) => {
+test("who is in a topic is listed, oneself first, and news of it can be heard", async (t) => {
   const { server, ada, bert } = await twoCharacters(t);
   assert.deepEqual(await ada.people(), ["Ada you", "Bert"]);
   assert.deepEqual(await bert.people(), ["Bert you", "Ada"]);
@@ -63,9 +63,9 @@ test("who is in a room is listed, oneself first, and news of it can be heard", a
   assert.deepEqual([...ada.faults, ...bert.faults, ...zoe.faults], []);
 });
 
-test("each room has its own people", async (t) => {
+test("each topic has its own people", async (t) => {
   const { ada, bert } = await twoCharacters(t);
-  await ada.page.getByLabel("Another room").fill("kitchen");
+  await ada.page.getByLabel("Another topic").fill("kitchen");
   await ada.page.getByRole("button", { name: "Join", exact: true }).click();
   await ada.seesNumber(1);
   assert.deepEqual(await ada.people(), ["Ada you"]);

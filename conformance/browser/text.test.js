@@ -40,7 +40,7 @@ test("messages and names have their own direction, and stay in their place", asy
 
   const [bert, other] = [await Character.arrive(browser, server.url), await Character.arrive(browser, server.url)];
   await bert.enter("Bert");
-  await bert.page.getByLabel("Another room").fill("names");
+  await bert.page.getByLabel("Another topic").fill("names");
   await bert.page.keyboard.press("Enter");
   await other.page.goto(`${server.url}/#room=names`);
   await bert.joined();

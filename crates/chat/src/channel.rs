@@ -1,4 +1,4 @@
-//! A room of the chat. Its members receive each other's messages, and see who is present, typing or away. The page in
+//! A topic of the chat. Its members receive each other's messages, and see who is present, typing or away. The page in
 //! `src/page` uses the same events and fields.
 
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::typing;
 
 /// The maximum length of a message, in characters.
 const MAX_MESSAGE_CHARS: usize = 1000;
-/// The maximum length of a room's name, in characters.
-const MAX_ROOM_CHARS: usize = 32;
+/// The maximum length of a topic's name, in characters.
+const MAX_TOPIC_CHARS: usize = 32;
 
-/// The channel of one character in one room.
+/// The channel of one character in one topic.
 pub(crate) struct ChatChannel {
     character: Arc<Character>,
 }
@@ -36,7 +36,7 @@ pub(crate) enum CharacterPush {
     Away { away: bool },
 }
 
-/// The payload of a `broadcast` event, which everybody in the room receives. Do not rename the fields, because the
+/// The payload of a `broadcast` event, which everybody in the topic receives. Do not rename the fields, because the
 /// history may still contain messages of an earlier version.
 #[derive(Serialize)]
 struct ChatMessage<'a> {
@@ -59,7 +59,7 @@ impl Channel for ChatChannel {
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let character = cx.socket().character.clone().ok_or_else(|| Refusal::reason("character required"))?;
-        check_room(topic.subtopic()).map_err(Refusal::reason)?;
+        check_topic(topic.subtopic()).map_err(Refusal::reason)?;
         let JoinPayload { away } = payload.parse().unwrap_or_default();
         cx.join_presence(character.id, PresenceMeta { name: &character.name, away }).await?;
         Ok(Self { character }.into())
@@ -92,12 +92,12 @@ impl ChatChannel {
     }
 }
 
-fn check_room(name: &str) -> Result<(), String> {
+fn check_topic(name: &str) -> Result<(), String> {
     let length = name.chars().count();
-    if (1..=MAX_ROOM_CHARS).contains(&length) && name.chars().all(|letter| letter.is_alphanumeric() || letter == '-') {
+    if (1..=MAX_TOPIC_CHARS).contains(&length) && name.chars().all(|letter| letter.is_alphanumeric() || letter == '-') {
         return Ok(());
     }
-    Err(format!("a room's name is made of 1 to {MAX_ROOM_CHARS} letters, digits and hyphens"))
+    Err(format!("a room's name is made of 1 to {MAX_TOPIC_CHARS} letters, digits and hyphens"))
 }
 
 /// Checks a message, and returns it without whitespace at both ends.
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rooms() {
+    fn topics() {
         for (name, good) in [
             ("global", true),
             ("kitchen-table", true),
@@ -135,10 +135,10 @@ mod tests {
             (&*"x".repeat(32), true),
             ("", false),
             (&*"x".repeat(33), false),
-            ("no/such|room", false),
-            ("a room", false),
+            ("no/such|topic", false),
+            ("a topic", false),
         ] {
-            assert_eq!(check_room(name).is_ok(), good, "{name:?}");
+            assert_eq!(check_topic(name).is_ok(), good, "{name:?}");
         }
     }
 

@@ -8,8 +8,8 @@ use wingbeat::token::{SignError, TokenError, Tokens};
 
 use crate::channel::ChatChannel;
 
-/// The maximum rate of all pushes of one user to one room. No person needs more, and a flood of pushes would reach
-/// every member of the room.
+/// The maximum rate of all pushes of one user to one topic. No person needs more, and a flood of pushes would reach
+/// every member of the topic.
 const PUSHES: Rate = Rate::per_second(10).with_burst(100);
 /// The maximum rate of messages. It allows bursts, because after a reconnect, the page sends at once all messages that
 /// were written in the meantime.

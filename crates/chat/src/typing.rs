@@ -1,4 +1,4 @@
-//! Tells the members of a room who is typing. An ordinary broadcast would be stored in the room's history, where
+//! Tells the members of a topic who is typing. An ordinary broadcast would be stored in the topic's history, where
 //! `typing` events do not belong. So a node uses a local broadcast for its own members, and sends the event to the
 //! other nodes through a topic that no client can join.
 
@@ -16,20 +16,22 @@ const TOPIC: &str = "typing";
 #[derive(Deserialize, Serialize)]
 struct TypingEvent {
     node: String,
-    room: String,
+    #[serde(rename = "room")]
+    topic: String,
     from: Character,
 }
 
-/// Sends a `typing` event to everybody in the room except this client. Errors are ignored, because a lost event does no
-/// harm.
+/// Sends a `typing` event to everybody in the topic except this client. Errors are ignored, because a lost event does
+/// no harm.
 pub(crate) fn send(from: &Character, cx: &Context<ChatChannel>) {
-    let (endpoint, room) = (cx.endpoint(), cx.topic());
-    let _ = endpoint.local_broadcast_from(&cx.handle(), room.clone(), EVENT, json!({ "from": from }));
-    send_to_nodes(from, room, endpoint);
+    let endpoint = cx.endpoint();
+    let topic = cx.topic();
+    let _ = endpoint.local_broadcast_from(&cx.handle(), topic.clone(), EVENT, json!({ "from": from }));
+    send_to_nodes(from, topic, endpoint);
 }
 
-fn send_to_nodes(from: &Character, room: &str, endpoint: &EndpointHandle) {
-    let event = TypingEvent { node: endpoint.node_name().to_owned(), room: room.to_owned(), from: from.clone() };
+fn send_to_nodes(from: &Character, topic: &str, endpoint: &EndpointHandle) {
+    let event = TypingEvent { node: endpoint.node_name().to_owned(), topic: topic.to_owned(), from: from.clone() };
     let _ = endpoint.broadcast(TOPIC, EVENT, json!(event));
 }
 
@@ -41,9 +43,9 @@ pub(crate) fn relay(endpoint: EndpointHandle) -> impl Future<Output = ()> + Send
         loop {
             // An error means that this subscription has missed typing events. They are outdated anyway, so continue.
             let Ok(broadcast) = others.recv().await else { continue };
-            let Ok(TypingEvent { node, room, from }) = broadcast.payload().parse() else { continue };
+            let Ok(TypingEvent { node, topic, from }) = broadcast.payload().parse() else { continue };
             if node != endpoint.node_name() {
-                let _ = endpoint.local_broadcast(room, EVENT, json!({ "from": from }));
+                let _ = endpoint.local_broadcast(topic, EVENT, json!({ "from": from }));
             }
         }
     }
@@ -65,10 +67,10 @@ mod tests {
         };
         let ((_one, here), (_other, there)) = (start("one"), start("other"));
         tokio::spawn(relay(there.clone()));
-        let mut room = there.subscribe("chat:a");
+        let mut topic = there.subscribe("chat:a");
         let ada = Character::named("Ada").expect("a name");
         send_to_nodes(&ada, "chat:a", &here);
-        let heard = room.recv().await.expect("one message");
+        let heard = topic.recv().await.expect("one message");
         let payload: serde_json::Value = heard.payload().parse().expect("JSON");
         assert_eq!((heard.event(), payload), (EVENT, json!({ "from": ada })));
     }

@@ -1,10 +1,10 @@
-// The page of the chat: connects the login, the rooms and the message field with the server. It finds elements by their
-// ids in `index.html`. `loginPage` is the login, `chat` contains the rooms.
+// The page of the chat: connects the login, the topics and the message field with the server. It finds elements by
+// their ids in `index.html`. `loginPage` is the login, `chat` contains the topics.
 
 import { Socket } from "/wingbeat.js";
 import { Idle } from "./idle.js";
-import { roomName, showCount } from "./topic.js";
-import { DEFAULT_ROOM, Rooms } from "./topics.js";
+import { topicName, showCount } from "./topic.js";
+import { DEFAULT_TOPIC, Topics } from "./topics.js";
 import { Refused, Session } from "./session.js";
 
 /** If at most this many characters are left for a message, the page shows their number. */
@@ -19,17 +19,17 @@ const chat = find("chat");
 const side = find("side");
 const menu = find("menu");
 const nameField = /** @type {HTMLInputElement} */ (find("name"));
-const roomField = /** @type {HTMLInputElement} */ (find("room"));
+const topicField = /** @type {HTMLInputElement} */ (find("topic"));
 const messageField = /** @type {HTMLTextAreaElement} */ (find("message"));
-/** Whether the page is so narrow that the list of rooms is behind a button. The style sheet uses the same width. */
+/** Whether the page is so narrow that the list of topics is behind a button. The style sheet uses the same width. */
 const narrow = matchMedia("(max-width: 47.99rem)");
 
 const session = Session.found();
-const idle = new Idle((away) => rooms?.setAway(away));
+const idle = new Idle((away) => topics?.setAway(away));
 /** @type {Socket | null} */
 let socket = null;
-/** @type {Rooms | null} */
-let rooms = null;
+/** @type {Topics | null} */
+let topics = null;
 let loggingIn = false;
 /** The number of messages that the server has not answered yet. */
 let unsent = 0;
@@ -77,7 +77,7 @@ find("login").addEventListener("submit", async (event) => {
   loggingIn = false;
 });
 
-/** Connects with the current token, and shows the rooms. */
+/** Connects with the current token, and shows the topics. */
 function enter() {
   loginPage.hidden = true;
   chat.hidden = false;
@@ -89,11 +89,11 @@ function enter() {
   opened.onError(() => session.handleError());
   opened.onClose(() => showConnection("lost"));
   socket = opened;
-  rooms = new Rooms(opened, session, idle, {
-    list: find("rooms"),
+  topics = new Topics(opened, session, idle, {
+    list: find("topics"),
     logs: find("logs"),
     people: find("people"),
-    changed: showRoom,
+    changed: showTopic,
     typing: showTyping,
     news: showNews,
     refused: handleRefused,
@@ -101,7 +101,7 @@ function enter() {
   });
   showConnection("connecting");
   opened.connect();
-  openRoom(roomInAddress() || DEFAULT_ROOM);
+  openTopic(topicInAddress() || DEFAULT_TOPIC);
 }
 
 /** Returns the parameters for the next connection, with a renewed token if needed. Logs out if the token is invalid. */
@@ -119,7 +119,7 @@ async function askForParams() {
 
 /** @param {string} reason why the user was logged out; empty if the user wanted it */
 function leave(reason) {
-  rooms?.leaveAll();
+  topics?.leaveAll();
   socket?.disconnect();
   session.forget();
   messageField.value = "";
@@ -139,43 +139,43 @@ function showConnection(state) {
   showHint();
 }
 
-// This section opens and shows the rooms.
+// This section opens and shows the topics.
 
-function roomInAddress() {
-  return roomName(new URLSearchParams(location.hash.slice(1)).get("room") ?? "");
+function topicInAddress() {
+  return topicName(new URLSearchParams(location.hash.slice(1)).get("room") ?? "");
 }
 
 window.addEventListener("hashchange", () => {
-  const name = roomInAddress();
-  if (name !== "") openRoom(name);
+  const name = topicInAddress();
+  if (name !== "") openTopic(name);
 });
 
 /** @param {string} name */
-function openRoom(name) {
+function openTopic(name) {
   try {
-    rooms?.open(name);
-    complain(roomField, "");
+    topics?.open(name);
+    complain(topicField, "");
     messageField.focus();
   } catch (error) {
-    complain(roomField, /** @type {Error} */ (error).message);
+    complain(topicField, /** @type {Error} */ (error).message);
   }
 }
 
-/** @param {number} unread the unread messages in all rooms */
-function showRoom(unread) {
-  const room = rooms?.shown?.name;
-  find("room-name").textContent = room ?? "No room";
-  find("composer").hidden = room === undefined;
-  find("people").hidden = room === undefined;
+/** @param {number} unread the unread messages in all topics */
+function showTopic(unread) {
+  const topic = topics?.shown?.name;
+  find("topic-name").textContent = topic ?? "No topic";
+  find("composer").hidden = topic === undefined;
+  find("people").hidden = topic === undefined;
   showCount(find("menu-unread"), unread);
   showTyping();
-  document.title = `${unread ? `(${unread}) ` : ""}${room ?? "No room"} · Wingbeat`;
-  if (room === undefined || room === messageField.dataset.room) return;
-  messageField.dataset.room = room;
-  messageField.placeholder = `Write a message in ${room}`;
+  document.title = `${unread ? `(${unread}) ` : ""}${topic ?? "No topic"} · Wingbeat`;
+  if (topic === undefined || topic === messageField.dataset.topic) return;
+  messageField.dataset.topic = topic;
+  messageField.placeholder = `Write a message in ${topic}`;
   complain(messageField, "");
   showNews("");
-  history.replaceState(null, "", `#${new URLSearchParams({ room })}`);
+  history.replaceState(null, "", `#${new URLSearchParams({ room: topic })}`);
   if (!side.classList.contains("open")) return;
   showSide(false);
   messageField.focus();
@@ -184,7 +184,7 @@ function showRoom(unread) {
 /** Shows above the message field who else is typing. */
 function showTyping() {
   const [typing, words] = [find("typing"), new DocumentFragment()];
-  words.append(...(rooms?.shown?.typing.words ?? []));
+  words.append(...(topics?.shown?.typing.words ?? []));
   // Change the element only if its text differs. The `typing` event is repeated while somebody types, but screen
   // readers must announce it only once.
   if (typing.textContent !== words.textContent) typing.replaceChildren(words);
@@ -195,9 +195,9 @@ function showNews(news) {
   find("news").textContent = news;
 }
 
-/** The user has left a room. Its button had the focus and is now removed, so this moves the focus to a field. */
+/** The user has left a topic. Its button had the focus and is now removed, so this moves the focus to a field. */
 function handleLeft() {
-  (side.classList.contains("open") || !rooms?.shown ? roomField : messageField).focus();
+  (side.classList.contains("open") || !topics?.shown ? topicField : messageField).focus();
 }
 
 /**
@@ -206,21 +206,21 @@ function handleLeft() {
  */
 function handleRefused(name, reason) {
   showSide(narrow.matches);
-  roomField.value = name;
-  complain(roomField, `You cannot enter ${name}: ${reason}.`);
-  roomField.focus();
+  topicField.value = name;
+  complain(topicField, `You cannot enter ${name}: ${reason}.`);
+  topicField.focus();
 }
 
 find("join").addEventListener("submit", (event) => {
   event.preventDefault();
-  const name = roomName(roomField.value);
-  if (name === "") return complain(roomField, "Please enter the name of a room.");
-  roomField.value = "";
-  openRoom(name);
+  const name = topicName(topicField.value);
+  if (name === "") return complain(topicField, "Please enter the name of a topic.");
+  topicField.value = "";
+  openTopic(name);
 });
 
 /**
- * Opens or closes the list of rooms on a narrow page. It covers the messages, which are inert while it is open.
+ * Opens or closes the list of topics on a narrow page. It covers the messages, which are inert while it is open.
  * @param {boolean} open
  */
 function showSide(open) {
@@ -240,7 +240,7 @@ chat.addEventListener("keydown", (event) => {
 });
 
 document.addEventListener("visibilitychange", () => {
-  if (!document.hidden) rooms?.look();
+  if (!document.hidden) topics?.look();
 });
 
 // This section sends messages.
@@ -248,32 +248,32 @@ document.addEventListener("visibilitychange", () => {
 find("composer").addEventListener("submit", async (event) => {
   event.preventDefault();
   const message = messageField.value.trim();
-  const room = rooms?.shown;
-  if (message === "" || !room) return;
+  const topic = topics?.shown;
+  if (message === "" || !topic) return;
   complain(messageField, "");
   messageField.value = "";
   unsent += 1;
   fitMessage();
   messageField.focus();
   try {
-    await room.say(message);
+    await topic.say(message);
   } catch (error) {
-    handleUnsent(room, message, /** @type {Error} */ (error).message);
+    handleUnsent(topic, message, /** @type {Error} */ (error).message);
   }
   unsent -= 1;
   showHint();
 });
 
 /**
- * Puts a message that was not sent back into the field, before the text that was typed meanwhile. If another room is
- * shown now, the message appears with the reason in the message list of the room that it was meant for.
- * @param {import("./topic.js").Room} room
+ * Puts a message that was not sent back into the field, before the text that was typed meanwhile. If another topic is
+ * shown now, the message appears with the reason in the message list of the topic that it was meant for.
+ * @param {import("./topic.js").Topic} topic
  * @param {string} message
  * @param {string} reason
  */
-function handleUnsent(room, message, reason) {
+function handleUnsent(topic, message, reason) {
   // U+2068 and U+2069 keep a right-to-left message from reordering the text around it, as `<bdi>` does.
-  if (room !== rooms?.shown) return room.log.note(`${reason} You wrote: \u2068${message}\u2069`);
+  if (topic !== topics?.shown) return topic.log.note(`${reason} You wrote: \u2068${message}\u2069`);
   complain(messageField, reason);
   messageField.value = messageField.value === "" ? message : `${message}\n${messageField.value}`;
   fitMessage();
@@ -287,7 +287,7 @@ messageField.addEventListener("keydown", (event) => {
 
 messageField.addEventListener("input", () => {
   fitMessage();
-  if (messageField.value.trim() !== "") rooms?.shown?.type();
+  if (messageField.value.trim() !== "") topics?.shown?.type();
 });
 
 /** Adapts the height of the field to its text, and updates the hint below it. */

@@ -1,9 +1,9 @@
-// The messages of one room, as a list that screen readers announce. Consecutive messages of one user form a group. Text
-// and names come from other users, so they are only set as `textContent`, never as HTML.
+// The messages of one topic, as a list that screen readers announce. Consecutive messages of one user form a group.
+// Text and names come from other users, so they are only set as `textContent`, never as HTML.
 
 /** @typedef {{message: string, from: {id: number, name: string}, at: number}} ChatMessage `at` in milliseconds */
 
-/** The maximum number of lines per room. Above it, the oldest ones are removed. */
+/** The maximum number of lines per topic. Above it, the oldest ones are removed. */
 const MAX_LINES = 500;
 /** Messages of one user form a group if less than this time passes between them. A group shows the name once. */
 const GROUP_MS = 5 * 60_000;

@@ -1,4 +1,4 @@
-// The members of one room: a visible list, and announcements for screen readers.
+// The members of one topic: a visible list, and announcements for screen readers.
 
 import { Presence } from "/wingbeat.js";
 import { hueOf } from "./log.js";

@@ -1,5 +1,5 @@
-// One room: its channel, its messages, and its item in the list of rooms. The server's side is `src/channel.rs`, with the
-// same events and fields.
+// One topic: its channel, its messages, and its item in the list of topics. The server's side is `src/channel.rs`, with
+// the same events and fields.
 
 import { Log } from "./log.js";
 import { People } from "./people.js";
@@ -18,10 +18,10 @@ const LAST = 100;
 const clock = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-digit" });
 
 /**
- * Converts text to the name of a room: lower case, hyphens instead of spaces, and no `#` at the beginning.
+ * Converts text to the name of a topic: lower case, hyphens instead of spaces, and no `#` at the beginning.
  * @param {string} text
  */
-export function roomName(text) {
+export function topicName(text) {
   return text.trim().toLowerCase().replace(/^#/, "").replace(/\s+/g, "-");
 }
 
@@ -44,13 +44,13 @@ export function showCount(element, unread) {
  * @param {string} reason
  */
 function wordsOf(reason) {
-  if (/^(the message|a room's name) /.test(reason)) return reason;
+  if (/^(the message|a room's name) /.test(reason)) return reason.replace("room", "topic");
   console.warn("the server has refused:", reason);
   if (reason === "rate_limited") return "that was too fast, so please wait a moment";
-  return reason === "too many presences" ? "the room is full" : "the server is not available at the moment";
+  return reason === "too many presences" ? "the topic is full" : "the server is not available at the moment";
 }
 
-export class Room {
+export class Topic {
   log = new Log();
   people;
   typing;
@@ -76,12 +76,12 @@ export class Room {
    * @param {Session} session
    * @param {Idle} idle
    * @param {object} handlers
-   * @param {(room: Room, mine: boolean) => void} handlers.received a message has arrived
-   * @param {(room: Room) => void} handlers.typing somebody has started or stopped typing
-   * @param {(room: Room, news: string) => void} handlers.news somebody has joined or left
-   * @param {(room: Room, reason: string) => void} handlers.refused the server refused the first join
-   * @param {(room: Room) => void} handlers.chosen the user has selected the room
-   * @param {(room: Room) => void} handlers.left the user has pressed the button to leave
+   * @param {(topic: Topic, mine: boolean) => void} handlers.received a message has arrived
+   * @param {(topic: Topic) => void} handlers.typing somebody has started or stopped typing
+   * @param {(topic: Topic, news: string) => void} handlers.news somebody has joined or left
+   * @param {(topic: Topic, reason: string) => void} handlers.refused the server refused the first join
+   * @param {(topic: Topic) => void} handlers.chosen the user has selected the topic
+   * @param {(topic: Topic) => void} handlers.left the user has pressed the button to leave
    */
   constructor(name, socket, session, idle, handlers) {
     this.name = name;
@@ -176,7 +176,7 @@ export class Room {
   }
 
   /**
-   * The server refused to let the user join again. The room stays open, because the channel tries again by itself.
+   * The server refused to let the user join again. The topic stays open, because the channel tries again by itself.
    * @param {string} reason
    */
   #handleRefused(reason) {
@@ -219,7 +219,7 @@ export class Room {
     return false;
   }
 
-  /** @param {{chosen: (room: Room) => void, left: (room: Room) => void}} handlers */
+  /** @param {{chosen: (topic: Topic) => void, left: (topic: Topic) => void}} handlers */
   #drawItem({ chosen, left }) {
     const name = document.createElement("span");
     name.className = "name";

@@ -1,20 +1,20 @@
-// The joined rooms, and the one that is shown.
+// The joined topics, and the one that is shown.
 
-import { Room } from "./topic.js";
+import { Topic } from "./topic.js";
 
 /** @typedef {import("./idle.js").Idle} Idle */
 /** @typedef {import("./session.js").Session} Session */
 /** @typedef {import("/wingbeat.js").Socket} Socket */
 
-/** The room that opens if the URL contains none. */
-export const DEFAULT_ROOM = "global";
-/** The maximum number of joined rooms. Users lose track long before the server's limit of 100 channels per socket. */
-const MAX_ROOMS = 20;
+/** The topic that opens if the URL contains none. */
+export const DEFAULT_TOPIC = "global";
+/** The maximum number of joined topics. Users lose track long before the server's limit of 100 channels per socket. */
+const MAX_TOPICS = 20;
 
-export class Rooms {
-  /** @type {Map<string, Room>} */
-  #rooms = new Map();
-  /** @type {Room | null} */
+export class Topics {
+  /** @type {Map<string, Topic>} */
+  #topics = new Map();
+  /** @type {Topic | null} */
   shown = null;
   #socket;
   #session;
@@ -26,15 +26,15 @@ export class Rooms {
    * @param {Session} session
    * @param {Idle} idle
    * @param {object} handlers
-   * @param {HTMLElement} handlers.list the element for the names of the rooms
+   * @param {HTMLElement} handlers.list the element for the names of the topics
    * @param {HTMLElement} handlers.logs the element for the messages
    * @param {HTMLElement} handlers.people the element for the members
-   * @param {(unread: number) => void} handlers.changed the number of unread messages has changed, or another room is
+   * @param {(unread: number) => void} handlers.changed the number of unread messages has changed, or another topic is
    * shown
-   * @param {() => void} handlers.typing somebody has started or stopped typing in the shown room
-   * @param {(news: string) => void} handlers.news somebody has joined or left the shown room
-   * @param {(name: string, reason: string) => void} handlers.refused the server refused the first join of a room
-   * @param {() => void} handlers.left the user has left a room, and its button was removed
+   * @param {() => void} handlers.typing somebody has started or stopped typing in the shown topic
+   * @param {(news: string) => void} handlers.news somebody has joined or left the shown topic
+   * @param {(name: string, reason: string) => void} handlers.refused the server refused the first join of a topic
+   * @param {() => void} handlers.left the user has left a topic, and its button was removed
    */
   constructor(socket, session, idle, handlers) {
     this.#socket = socket;
@@ -44,18 +44,18 @@ export class Rooms {
   }
 
   /**
-   * Shows a room, and joins it first if necessary. Throws an error with a text for the user if there are too many
-   * rooms.
+   * Shows a topic, and joins it first if necessary. Throws an error with a text for the user if there are too many
+   * topics.
    * @param {string} name
    */
   open(name) {
-    const room = this.#rooms.get(name) ?? this.#enter(name);
-    this.shown = room;
-    for (const other of this.#rooms.values()) other.show(other === room);
+    const topic = this.#topics.get(name) ?? this.#enter(name);
+    this.shown = topic;
+    for (const other of this.#topics.values()) other.show(other === topic);
     this.#changed();
   }
 
-  /** Marks the messages of the shown room as read. Called when the page becomes visible again. */
+  /** Marks the messages of the shown topic as read. Called when the page becomes visible again. */
   look() {
     if (!this.shown) return;
     this.shown.unread = 0;
@@ -64,67 +64,67 @@ export class Rooms {
 
   /** @param {boolean} away */
   setAway(away) {
-    for (const room of this.#rooms.values()) room.setAway(away);
+    for (const topic of this.#topics.values()) topic.setAway(away);
   }
 
   leaveAll() {
-    for (const room of this.#rooms.values()) room.leave();
-    this.#rooms.clear();
+    for (const topic of this.#topics.values()) topic.leave();
+    this.#topics.clear();
     this.shown = null;
   }
 
   /** @param {string} name */
   #enter(name) {
-    if (this.#rooms.size >= MAX_ROOMS) throw new Error(`You are in ${MAX_ROOMS} rooms. Leave one first.`);
-    const room = new Room(name, this.#socket, this.#session, this.#idle, {
-      received: (room, mine) => this.#handleMessage(room, mine),
-      typing: (room) => {
-        if (room === this.shown) this.#handlers.typing();
+    if (this.#topics.size >= MAX_TOPICS) throw new Error(`You are in ${MAX_TOPICS} topics. Leave one first.`);
+    const topic = new Topic(name, this.#socket, this.#session, this.#idle, {
+      received: (topic, mine) => this.#handleMessage(topic, mine),
+      typing: (topic) => {
+        if (topic === this.shown) this.#handlers.typing();
       },
-      news: (room, news) => {
-        if (room === this.shown) this.#handlers.news(news);
+      news: (topic, news) => {
+        if (topic === this.shown) this.#handlers.news(news);
       },
-      refused: (room, reason) => {
-        this.#leave(room);
-        this.#handlers.refused(room.name, reason);
+      refused: (topic, reason) => {
+        this.#leave(topic);
+        this.#handlers.refused(topic.name, reason);
       },
-      chosen: (room) => this.open(room.name),
-      left: (room) => {
-        this.#leave(room);
+      chosen: (topic) => this.open(topic.name),
+      left: (topic) => {
+        this.#leave(topic);
         this.#handlers.left();
       },
     });
-    this.#rooms.set(name, room);
-    this.#handlers.list.append(room.item);
-    this.#handlers.logs.append(room.log.element);
-    this.#handlers.people.append(room.people.element);
-    return room;
+    this.#topics.set(name, topic);
+    this.#handlers.list.append(topic.item);
+    this.#handlers.logs.append(topic.log.element);
+    this.#handlers.people.append(topic.people.element);
+    return topic;
   }
 
-  /** @param {Room} room */
-  #leave(room) {
-    room.leave();
-    this.#rooms.delete(room.name);
-    if (this.shown !== room) return this.#changed();
-    const [next] = this.#rooms.keys();
+  /** @param {Topic} topic */
+  #leave(topic) {
+    topic.leave();
+    this.#topics.delete(topic.name);
+    if (this.shown !== topic) return this.#changed();
+    const [next] = this.#topics.keys();
     this.shown = null;
     if (next !== undefined) this.open(next);
     else this.#changed();
   }
 
   /**
-   * @param {Room} room
+   * @param {Topic} topic
    * @param {boolean} mine
    */
-  #handleMessage(room, mine) {
-    if (mine || (room === this.shown && !document.hidden)) return;
-    room.unread += 1;
+  #handleMessage(topic, mine) {
+    if (mine || (topic === this.shown && !document.hidden)) return;
+    topic.unread += 1;
     this.#changed();
   }
 
   #changed() {
     let unread = 0;
-    for (const room of this.#rooms.values()) unread += room.unread;
+    for (const topic of this.#topics.values()) unread += topic.unread;
     this.#handlers.changed(unread);
   }
 }

@@ -12,7 +12,7 @@ const MAX_NAMES = 2;
 
 const names = new Intl.ListFormat("en");
 
-/** The users who are typing in one room. */
+/** The users who are typing in one topic. */
 export class Typing {
   /** @type {Map<number, {name: string, end: ReturnType<typeof setTimeout>}>} */
   #typing = new Map();
