@@ -1,4 +1,4 @@
-//! Tests the examples `echo`, `groups`, `presence` and `stream`, which run in this process, with a real client.
+//! Tests the examples `echo`, `groups`, `presence`, `stream` and `tour`, which run in this process, with a real client.
 
 #[allow(dead_code, reason = "the tests start the servers themselves")]
 #[path = "../examples/echo.rs"]
@@ -12,6 +12,9 @@ mod presence;
 #[allow(dead_code, reason = "the tests start the servers themselves")]
 #[path = "../examples/stream.rs"]
 mod stream;
+#[allow(dead_code, reason = "the tests start the servers themselves")]
+#[path = "../examples/tour.rs"]
+mod tour;
 
 use std::net::SocketAddr;
 
@@ -109,4 +112,14 @@ fn stream() {
     assert_eq!(bytes.len(), 20 << 20);
     assert!((0..20).all(|megabyte| bytes[megabyte << 20] == megabyte as u8));
     assert_eq!(open(&server, "/down/many").err(), Some(400));
+}
+
+#[tokio::test]
+async fn tour() {
+    let (running, token) = tour::start().expect("a port");
+    let server = running.local_addr();
+    let refusal = Peer::try_open(server, "/socket/websocket?token=forged").err();
+    assert_eq!(refusal.map(|refusal| refusal.status), Some(403));
+    assert_eq!(tour::chat(server, &token).await.expect("a broadcast"), "Ada says hello");
+    assert_eq!(tour::echo(server).await.expect("an answer"), "hello");
 }
