@@ -2,13 +2,12 @@
 // Run `node pictures.js`.
 
 import { mkdirSync } from "node:fs";
-import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 import { launchChromium } from "../kit/chromium.js";
 import { RawClient } from "../kit/raw.js";
 import { App } from "./app.js";
-import { NARROW, Onlooker } from "./onlooker.js";
+import { Onlooker } from "./onlooker.js";
 
 const FOLDER = fileURLToPath(new URL("../../docs/guide/images/inspector", import.meta.url));
 
@@ -18,12 +17,12 @@ mkdirSync(FOLDER, { recursive: true });
 try {
   await talk(app.app);
   await talk(app.proxy);
-  await chatter(app.app);
   await picture("frames", `http://${app.app}/inspector`, "light", async ({ page, grid, lines }) => {
     await grid.evaluate((element) => element.scrollTo(0, 0));
     await lines("kettle").first().click();
     await page.getByRole("button", { name: /^Payload len/ }).hover();
     await grid.locator("[aria-selected=true]").waitFor();
+    await page.screenshot({ path: `${FOLDER}/header.png`, clip: { x: 320, y: 434, width: 960, height: 272 } });
   });
   await picture(
     "fragments",
@@ -35,16 +34,6 @@ try {
       await page.getByRole("tab", { name: "Hex" }).click();
       await page.getByRole("button", { name: /^Masking-key/ }).focus();
     },
-  );
-  await picture("rates", `http://${app.app}/inspector?tab=rates`, "light", ({ page }) =>
-    page.getByText("95 % within").waitFor(),
-  );
-  await picture(
-    "phone",
-    `http://${app.app}/inspector`,
-    "dark",
-    ({ lines }) => lines("rate").or(lines("phx_reply")).last().waitFor(),
-    NARROW,
   );
 } finally {
   await browser.close();
@@ -72,29 +61,19 @@ async function talk(address) {
   await new Promise((closed) => carl.socket.once("close", closed));
 }
 
-/** Sends messages for half a minute, at a changing rate, for the chart. @param {string} address */
-async function chatter(address) {
-  const dora = await app.visit(browser, "dora", address);
-  for (let second = 0; second < 30; second += 1) {
-    const messages = Math.round(6 + 5 * Math.sin(second / 3));
-    for (let said = 0; said < messages; said += 1) await dora.push("say", { text: "la ".repeat(said + 1) });
-    await setTimeout(900);
-  }
-}
-
 /**
  * @param {string} name
  * @param {string} url
  * @param {"light" | "dark"} colorScheme
  * @param {(onlooker: {page: import("playwright-core").Page, grid: import("playwright-core").Locator, lines: (text: string) => import("playwright-core").Locator}) => Promise<void>} pose
- * @param {{width: number, height: number}} [viewport]
  */
-async function picture(name, url, colorScheme, pose, viewport = { width: 1280, height: 800 }) {
-  const onlooker = new Onlooker(await (await browser.newContext({ viewport, colorScheme })).newPage());
+async function picture(name, url, colorScheme, pose) {
+  const viewport = { width: 1280, height: 800 };
+  const onlooker = new Onlooker(await (await browser.newContext({ viewport, colorScheme, deviceScaleFactor: 2 })).newPage());
   await onlooker.open(url);
   const { page, grid } = onlooker;
   await page.locator("#count", { hasText: /[1-9]\d* (lines|frames)/ }).waitFor({ state: "attached" });
   await pose({ page, grid, lines: (text) => onlooker.lines(text) });
   await page.getByText(/ of .* kept/).waitFor({ state: "attached" });
-  await page.screenshot({ path: `${FOLDER}/${name}.png` });
+  await page.screenshot({ path: `${FOLDER}/${name}.png`, scale: "css" });
 }

@@ -78,30 +78,18 @@ fn a_file_without_a_recording_is_an_error() {
     assert_eq!(status, Some(1));
 }
 
-/// Writes the screenshots of the guide again: `cargo test -p wingbeat-cli --test all pictures -- --ignored`.
+/// Writes the screenshot of the guide again: `cargo test -p wingbeat-cli --test all pictures -- --ignored`.
 #[test]
 #[ignore = "writes to docs/guide/images/inspector"]
 fn pictures_of_the_guide() {
-    let filtered =
-        [("/event:broadcast is:sent", "4 lines"), (ENTER, "c connections"), (ENTER, "/ filter  ? all keys  q leave")];
-    let completed = [("/event:broadcast is:", "is:edited"), (&TAB.repeat(5), "is:sent   ")];
-    let chosen = [("g", "24.121 #1"), ("f", "message\":\"Me. How"), (&"j".repeat(11), "every bit of")];
-    let opened = [("g", "24.121389 #1"), (&"j".repeat(11), "no."), (ENTER, "i handshake  ? all keys  q leave")];
-    for (name, (rows, columns), steps) in [
-        ("terminal", (24, 80), &chosen[..]),
-        ("terminal-header", (24, 80), &filtered),
-        ("terminal-filter", (24, 80), &completed),
-        ("terminal-wide", (40, 140), &opened),
-    ] {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
-        let mut screen = Screen::start_with(&["inspect", "chat.ndjson", "--tui"], |it| it.current_dir(folder));
-        screen.resize(rows, columns);
-        screen.see("following");
-        for (keys, sign) in steps {
-            screen.press(keys);
-            screen.see(sign);
-        }
-        let path = format!("{}/../../docs/guide/images/inspector/{name}.svg", env!("CARGO_MANIFEST_DIR"));
-        std::fs::write(path, svg(screen.cells())).expect("a file");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
+    let mut screen = Screen::start_with(&["inspect", "chat.ndjson", "--tui"], |it| it.current_dir(folder));
+    screen.resize(24, 80);
+    screen.see("following");
+    for (keys, sign) in [("g", "24.121 #1"), ("f", "message\":\"Me. How"), (&"j".repeat(11), "every bit of")] {
+        screen.press(keys);
+        screen.see(sign);
     }
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/images/inspector/terminal.svg");
+    std::fs::write(path, svg(screen.cells())).expect("a file");
 }
