@@ -41,22 +41,16 @@ mod pages {
     struct Login;
     #[doc = include_str!("../../guide/mounting.md")]
     struct Mounting;
-    #[doc = include_str!("../../guide/nats.md")]
-    struct Nats;
     #[doc = include_str!("../../guide/nodes.md")]
     struct Nodes;
     #[doc = include_str!("../../guide/observing.md")]
     struct Observing;
     #[doc = include_str!("../../guide/online.md")]
     struct Online;
-    #[doc = include_str!("../../guide/postgres.md")]
-    struct Postgres;
     #[doc = include_str!("../../guide/presence.md")]
     struct Presence;
     #[doc = include_str!("../../guide/publishing.md")]
     struct Publishing;
-    #[doc = include_str!("../../guide/redis.md")]
-    struct Redis;
     #[doc = include_str!("../../guide/room-recipes.md")]
     struct RoomRecipes;
     #[doc = include_str!("../../guide/room-tasks.md")]
@@ -75,8 +69,10 @@ mod pages {
     struct Testing;
     #[doc = include_str!("../../guide/tokens.md")]
     struct Tokens;
-    #[doc = include_str!("../../guide/troubleshooting.md")]
-    struct Troubleshooting;
     #[doc = include_str!("../../guide/types.md")]
     struct Types;
 }
+
+#[cfg(doctest)]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/pasted.md"))]
+struct PagesPastedIntoOneFile;
