@@ -1,10 +1,10 @@
-// Follows docs/guide/server-tutorial.md with each backend, in a temporary folder that has only the archive of a release.
+// Follows docs/guide/server-tutorial.md with each backend, in an empty folder, with `wingbeat` in the PATH.
 // The test runs every block of the pages, and changes nothing in them but the two ports.
 
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
 
 import { launchChromium } from "../kit/chromium.js";
@@ -26,6 +26,8 @@ const BACKENDS = [
 
 const MARKUP = "<img src=x> & <b>grüße</b> 🐦";
 
+process.env.PATH = [dirname(variable("WINGBEAT_BINARY")), process.env.PATH].join(delimiter);
+
 const temporary = mkdtempSync(join(tmpdir(), "wingbeat-tutorial-"));
 const browser = await launchChromium();
 after(async () => {
@@ -35,9 +37,8 @@ after(async () => {
 
 /** Steps 1 to 3. @param {import("node:test").TestContext} t @param {(typeof BACKENDS)[number]} backend */
 async function setUp(t, { language, file, install, start }) {
-  const [archive, folder] = [variable("WINGBEAT_ARCHIVE"), join(temporary, language)];
+  const folder = join(temporary, language);
   mkdirSync(folder);
-  copyFileSync(archive, join(folder, basename(archive)));
   const ports = { 4000: await holdPort(), 8000: await holdPort() };
   const reader = new Reader(t, folder, "server-tutorial.md", ports);
   // A reader skips the other languages.
@@ -47,7 +48,7 @@ async function setUp(t, { language, file, install, start }) {
     reader.take(other.start);
   }
 
-  await reader.run(reader.take("tar "));
+  await reader.run(reader.take("mkdir "));
   await reader.run(reader.take("openssl"));
   const serve = reader.take("wingbeat serve");
   const startServer = () => reader.start(serve).untilListening();

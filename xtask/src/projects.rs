@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::conformance::{check_types, node_test};
+use crate::install;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
-use crate::{dist, install};
 use tutorial::Tutorial;
 
 /// The version of all crates in the workspace.
@@ -40,9 +40,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     tally += typescript::check(&projects, &binary, &url)?;
 
     let tutorial = Tutorial::read(&workspace.root)?;
-    projects.run(&projects.folder, &mut workspace.cargo(["new", "--quiet", tutorial::NAME]))?;
-    let project = projects.folder.join(tutorial::NAME);
-    tutorial.write(&project, &url)?;
+    let project = tutorial.create_project(&projects, &url)?;
     projects.share_build_settings(&project)?;
     tally += projects.test(&project)?;
     let announce = OsStr::new(&tutorial.announce);
@@ -59,13 +57,11 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(tally)
 }
 
-/// Follows the tutorial of the standalone server, with an archive of the debug build.
+/// Follows the tutorial of the standalone server, with the debug build.
 pub(crate) fn server_tutorial(workspace: &Workspace) -> Result<Tally, Failure> {
-    let (binary, out) = (workspace.build("wingbeat")?, workspace.target.join("server-tutorial"));
-    let archive = dist::pack(workspace, &binary, &dist::host(workspace)?, &out)?;
     let mut node = node_test(workspace, "projects");
-    node.arg("server-tutorial.test.js").env("WINGBEAT_ARCHIVE", archive).envs(install::browser_for_pages());
-    Ok(Tally::of(&workspace.run(&mut node)?))
+    node.arg("server-tutorial.test.js").env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
 }
 
 /// Follows the page of the manual that builds a team chat with Django.

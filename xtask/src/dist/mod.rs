@@ -50,14 +50,14 @@ impl Dist {
 }
 
 /// The target of this machine.
-pub(crate) fn host(workspace: &Workspace) -> Result<String, Failure> {
+fn host(workspace: &Workspace) -> Result<String, Failure> {
     let host = workspace.output(workspace.command("rustc").args(["--print", "host-tuple"]))?;
     Ok(String::from_utf8_lossy(&host).trim().to_owned())
 }
 
 /// Writes `wingbeat-VERSION-TARGET.tar.gz` and its checksum to the folder `out`, and returns the path of the archive.
 /// The archive holds one folder of the same name, which also stays in `out`.
-pub(crate) fn pack(workspace: &Workspace, program: &Path, target: &str, out: &Path) -> Result<PathBuf, Failure> {
+fn pack(workspace: &Workspace, program: &Path, target: &str, out: &Path) -> Result<PathBuf, Failure> {
     let licences = licences::of_dependencies(workspace, PACKAGE, target)?;
     // All packages of the project have the same version, so xtask can use its own.
     let name = format!("wingbeat-{}-{target}", env!("CARGO_PKG_VERSION"));

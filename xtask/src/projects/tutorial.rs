@@ -3,20 +3,34 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::ProjectsFolder;
 use crate::workspace::Failure;
 
 /// The name of the project in the tutorial.
-pub(super) const NAME: &str = "lunch";
+const NAME: &str = "lunch";
 
 /// The beginnings of the commands on the page, in order. The test runs each of them.
-const COMMANDS: [&str; 5] = ["cargo new lunch", "cd lunch", "cargo run", "curl ", "cargo test"];
+const COMMANDS: [&str; 10] = [
+    "cargo new ../lunch",
+    "cargo add --manifest-path",
+    "cd ../lunch",
+    "cargo add axum",
+    "cargo add serde",
+    "cargo add tokio",
+    "cargo add wingbeat",
+    "cargo run",
+    "curl ",
+    "cargo test",
+];
 
 /// The files and commands of the tutorial.
 pub(super) struct Tutorial {
     /// The content of each file by its path in the project. If a file has several code blocks, they are joined.
     files: BTreeMap<String, String>,
+    /// The commands that create the project, one on each line.
+    setup: String,
     /// The command that makes the server broadcast a message.
     pub(super) announce: String,
 }
@@ -49,17 +63,26 @@ impl Tutorial {
         let is_known = commands.len() == COMMANDS.len()
             && commands.iter().zip(COMMANDS).all(|(command, known)| command.starts_with(known));
         match commands[..] {
-            [_, _, _, announce, _] if is_known => Ok(Self { files, announce: announce.to_owned() }),
+            [ref setup @ .., _, announce, _] if is_known => {
+                Ok(Self { files, setup: setup.join("\n"), announce: announce.to_owned() })
+            }
             _ => Err(Failure(format!("the tutorial has other commands than those that are tested: {commands:?}"))),
         }
     }
 
-    /// Writes the files. The dependency on Wingbeat uses `url`.
-    pub(super) fn write(&self, project: &Path, url: &str) -> Result<(), Failure> {
+    /// Runs the first commands in a clone of the repository at `url`, and writes the files. Returns the new folder.
+    pub(super) fn create_project(&self, projects: &ProjectsFolder<'_>, url: &str) -> Result<PathBuf, Failure> {
+        projects.run(&projects.folder, projects.workspace.command("git").args(["clone", "--quiet", url, "clone"]))?;
+        projects.run(&projects.folder.join("clone"), projects.workspace.command("sh").args(["-ec", &self.setup]))?;
+        let project = projects.folder.join(NAME);
         for (file, content) in &self.files {
-            fs::write(project.join(file), content.replace("\"URL\"", &format!("{url:?}")))?;
+            fs::write(project.join(file), content)?;
         }
-        Ok(())
+        // The other projects have compiled the same files from the repository, so this saves a build of Wingbeat.
+        let manifest = project.join("Cargo.toml");
+        let content = fs::read_to_string(&manifest)?;
+        fs::write(manifest, content.replace(r#"path = "../clone/crates/wingbeat""#, &format!("git = {url:?}")))?;
+        Ok(project)
     }
 }
 
