@@ -64,13 +64,12 @@ test("on a phone, a button opens the contents, with the sections of this page", 
   await page.locator("h2:target").waitFor();
 });
 
-test("an old address leads to the stub's target, and keeps its own anchor", async () => {
+test("an old address leads to its target in book.toml, and keeps its own anchor", async () => {
   const page = await browser.newPage();
-  const name = files.find((name) => !isPage(name));
-  const stub = readFileSync(new URL(`../../docs/guide/${name.replace(/html$/, "md")}`, import.meta.url), "utf8");
-  const [, target, anchor] = stub.match(/\]\((.*)\.md(.*)\)/);
+  const settings = readFileSync(new URL("../../docs/book.toml", import.meta.url), "utf8");
+  const [, name, target, anchor] = settings.match(/^"\/(.*)" = "(.*)(#.*)"$/m);
   for (const [old, expected] of [["", anchor], ["#own", "#own"]]) {
     await page.goto(book + name + old, { waitUntil: "commit" });
-    await page.waitForURL(`${book}${target}.html${expected}`);
+    await page.waitForURL(book + target + expected);
   }
 });

@@ -2,7 +2,6 @@
 
 mod api;
 mod links;
-mod redirects;
 mod search;
 mod sources;
 
@@ -46,11 +45,16 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
     // Only mdBook's own theme uses this page.
     fs::remove_file(folder.join("toc.html"))?;
     let mut pages = BTreeMap::new();
+    let mut redirects = BTreeMap::new();
     for entry in fs::read_dir(&folder)? {
         let name = entry?.file_name().display().to_string();
         if name.ends_with(".html") {
             let html = sources::mend_links(workspace, &fs::read_to_string(folder.join(&name))?, source_url, &folder)?;
-            pages.insert(name, html);
+            if html.contains("<article>") {
+                pages.insert(name, html);
+            } else {
+                redirects.insert(name, html);
+            }
         }
     }
     let items = api::read(workspace)?;
@@ -60,15 +64,10 @@ pub(crate) fn build(workspace: &Workspace, source_url: Option<&str>) -> Result<T
         fs::write(folder.join(name), html)?;
     }
 
-    // The redirects do not exist yet, so a link to one is a fault.
-    let mut faults = links::faults(&pages, |file| folder.join(file).is_file());
-    faults.extend(redirects::write(workspace, &pages, &folder)?);
-    if !faults.is_empty() {
-        return Err(Failure(faults.join("\n")));
-    }
-    let mut tally = redirects::check_releases(workspace)?;
-    tally += Tally::passed(pages.len() as u64);
-    Ok(tally)
+    // A redirect has a link to its target, so the same check covers it.
+    pages.extend(redirects);
+    let faults = links::faults(&pages, |file| folder.join(file).is_file());
+    if faults.is_empty() { Ok(Tally::passed(pages.len() as u64)) } else { Err(Failure(faults.join("\n"))) }
 }
 
 /// Serves the built book to this machine, until the user interrupts it. `mdbook serve` would not mend the links.

@@ -17,8 +17,6 @@ pub(super) struct Document {
     pub(super) rust_blocks: Vec<RustBlock>,
     /// The number of words, with those in code. Marks such as the bars of a table do not count.
     pub(super) words: usize,
-    /// Whether the file only keeps an old address, and names the page that has its text now.
-    pub(super) is_stub: bool,
 }
 
 pub(super) struct RustBlock {
@@ -51,8 +49,7 @@ impl Document {
             None
         };
         let words = text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
-        let is_stub = text.lines().nth(2).is_some_and(|line| line.starts_with("This page has moved to ["));
-        let mut document = Self { words, is_stub, rust_blocks: rust_blocks(text), ..Self::default() };
+        let mut document = Self { words, rust_blocks: rust_blocks(text), ..Self::default() };
         let (mut heading, mut is_in_block, mut is_shell) = (String::new(), false, false);
         let parser = Parser::new_with_broken_link_callback(text, Options::ENABLE_TABLES, Some(&mut undefined));
         for (event, range) in parser.into_offset_iter() {

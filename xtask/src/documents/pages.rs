@@ -21,7 +21,7 @@ impl Project<'_> {
     pub(super) fn page(&self, path: &str, document: &Document) -> Vec<(usize, Fault)> {
         let mut faults = Vec::new();
         if let Some(name) = path.strip_prefix(GUIDE).filter(|_| path != SUMMARY) {
-            if !document.is_stub && !self.is_in_summary(name) {
+            if !self.is_in_summary(name) {
                 faults.push((1, fault(&format!("a link to this page in {SUMMARY}"), "none")));
             }
             let max_words = if LONG_REFERENCES.contains(&name) { MAX_REFERENCE_WORDS } else { MAX_WORDS };
@@ -74,8 +74,6 @@ mod tests {
             ("ARCHITECTURE.md", &too_long, None),
             ("docs/guide/protocol.md", &too_long, Some("1: expected a link to this page")),
             ("docs/guide/b.md", "", Some("1: expected a link to this page")),
-            ("docs/guide/b.md", "# B\n\nThis page has moved to [A](a.md).", None),
-            ("docs/guide/b.md", "# B\n\nThis page has moved to [B](b.md).", Some("3: expected a link to a page that")),
             ("docs/guide/a.md", "<a id=\"term\"></a>A [term](#term).", None),
             ("docs/guide/a.md", "```rust,no_run\n#[a]\n```\n```toml\n# comment\n```", None),
             ("docs/guide/a.md", "```rust\na\n    # use b;\n```", Some("3: expected no hidden line")),

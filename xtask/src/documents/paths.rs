@@ -13,9 +13,6 @@ impl Project<'_> {
         let Some(path) = path.filter(|path| self.exists(path)) else {
             return fault("a link to a file of the repository", target);
         };
-        if self.documents.get(&path).is_some_and(|document| document.is_stub) {
-            return fault("a link to a page that has not moved", target);
-        }
         let is_missing = |document: &Document| !anchor.is_empty() && !document.anchors.contains(anchor);
         let document = self.documents.get(&path).filter(|document| is_missing(document))?;
         fault(&format!("a heading of {path} ({})", list(&document.anchors)), &format!("#{anchor}"))
