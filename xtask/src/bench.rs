@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::steps::{BROKERS, NPM, POSTGRES, SOCKET_IO, VALGRIND};
+use crate::steps::{BROKERS, NOTIFICATION_PEERS, NPM, POSTGRES, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install};
 
@@ -15,8 +15,11 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     if name == "guard" {
         install::tools(workspace, VALGRIND)?;
     }
-    if ["notifications", "all"].contains(&name.as_str()) && !options.iter().any(|option| option == "--no-peers") {
-        install::tools(workspace, SOCKET_IO)?;
+    let has = |flag: &str| options.iter().any(|option| option == flag);
+    if has("--redis") {
+        install::tools(workspace, &[install::program("redis-server")])?;
+    } else if ["notifications", "all"].contains(&name.as_str()) && !has("--no-peers") {
+        install::tools(workspace, NOTIFICATION_PEERS)?;
     }
     match name.as_str() {
         CODEC => codec(workspace, options),

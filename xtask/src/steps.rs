@@ -77,8 +77,15 @@ pub(crate) const NPM: &[Tool] = &[Tool::Npm("conformance")];
 const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance")];
 /// The packages of the page of the example `editor`.
 const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
-/// The packages of the server that the benchmark of notifications compares with.
-pub(crate) const SOCKET_IO: &[Tool] = &[Tool::Npm("bench/socket-io")];
+const SOCKET_IO: Tool = Tool::Npm("bench/socket-io");
+/// The servers that the benchmark of notifications compares with. Debian loads Nchan only from the system's
+/// configuration of nginx, which no test uses.
+pub(crate) const NOTIFICATION_PEERS: &[Tool] = &[
+    SOCKET_IO,
+    Tool::Npm("bench/bun"),
+    NGINX,
+    Tool::System { package: "libnginx-mod-nchan", file: "/usr/lib/nginx/modules/ngx_nchan_module.so" },
+];
 const CHROMIUM: &[Tool] = &[program("chromium")];
 /// Firefox, and WebKitGTK with a screen for it.
 const OTHER_BROWSERS: &[Tool] = &[
@@ -146,7 +153,7 @@ pub(crate) const STEPS: &[Step] = &[
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
         "new JavaScript and Python: Biome, Ruff, and types")
-        .needs(&[NPM, EDITOR, SOCKET_IO, &[Tool::Python("xtask/lints")]]),
+        .needs(&[NPM, EDITOR, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files and comments: files, headings, commands, Rust paths, rows; the rules for pages"),
     Step::new("book", Computes, book::check,
@@ -172,7 +179,7 @@ pub(crate) const STEPS: &[Step] = &[
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
         .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
     Step::new("backends", Waits, projects::server_tutorial,
-        "the tutorial of the standalone server, from the archive, with Python and Node, in a real browser")
+        "the tutorial of the standalone server, with Python and Node, in a real browser")
         .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
     Step::new("deploy", Waits, conformance::deploy,
         "the Kubernetes manifest, the alert rules and the dashboard, with a real server and Prometheus")
