@@ -60,23 +60,35 @@ fn count(workspace: &Workspace) -> Result<Vec<Count>, Failure> {
         };
         let (name, times, function) =
             parse_line().ok_or_else(|| Failure(format!("{line:?} is nothing to be counted")))?;
-        let instructions = instructions(&quiet, &program, name, function)? / times.max(1);
+        let instructions = of_one_repetition(&instructions(&quiet, &program, name, function)?, times);
+        let instructions = instructions.ok_or_else(|| Failure(format!("callgrind has not counted {name}")))?;
         Ok(Count { name: name.into(), instructions })
     };
     operations.lines().map(one).collect()
 }
 
-/// The instructions in `function` and in all functions that it calls, on all threads.
-fn instructions(workspace: &Workspace, program: &Path, name: &str, function: &str) -> Result<u64, Failure> {
+/// The instructions in `function` and in all functions that it calls, on all threads. Each call of the program's
+/// `begin_repetition` begins a new count.
+fn instructions(workspace: &Workspace, program: &Path, name: &str, function: &str) -> Result<Vec<u64>, Failure> {
     let file = workspace.target.join("callgrind.out");
     let mut valgrind = workspace.command("valgrind");
     valgrind.args(["--quiet", "--tool=callgrind", "--collect-atstart=no"]);
+    valgrind.args(["--combine-dumps=yes", "--dump-before=wingbeat_bench_guard::begin_repetition"]);
     valgrind.arg(format!("--toggle-collect={function}"));
     valgrind.arg(format!("--callgrind-out-file={}", file.display())).arg(program).arg(name);
     workspace.run(&mut valgrind)?;
     let profile = fs::read_to_string(&file)?;
-    let total = profile.lines().find_map(|line| line.strip_prefix("totals:")?.trim().parse().ok());
-    total.ok_or_else(|| Failure(format!("callgrind has not counted {name}")))
+    Ok(profile.lines().filter_map(|line| line.strip_prefix("totals:")?.trim().parse().ok()).collect())
+}
+
+/// The mean of `times` repetitions that were counted together, or the least of those that were counted one by one. The
+/// first and the last count include the program's start and end.
+fn of_one_repetition(counts: &[u64], times: u64) -> Option<u64> {
+    match counts {
+        [] => None,
+        [all] => Some(all / times.max(1)),
+        [_, repetitions @ .., _] => repetitions.iter().copied().min(),
+    }
 }
 
 fn parse(table: &str) -> Result<Vec<Count>, Failure> {

@@ -15,10 +15,10 @@ use wingbeat_websocket::{Connection, Limits, MessageKind, Role};
 
 use crate::measured;
 
-const TOPIC: &str = "room:lobby";
+pub(crate) const TOPIC: &str = "room:lobby";
 const REQUEST: &str = "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
     Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The payload of pushes and broadcasts: 64 bytes of JSON.
 pub(crate) const PAYLOAD: &str = r#"{"m":"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"}"#;
 
@@ -51,17 +51,21 @@ impl Channel for Room {
     }
 }
 
-struct Server {
-    running: Running,
+pub(crate) struct Server {
+    pub(crate) running: Running,
     handle: EndpointHandle,
 }
 
 impl Server {
     fn start() -> io::Result<Self> {
+        Self::start_with(|endpoint| endpoint)
+    }
+
+    pub(crate) fn start_with(extend: impl FnOnce(Endpoint) -> Endpoint) -> io::Result<Self> {
         let listen = SocketAddr::from(([127, 0, 0, 1], 0));
         let endpoint = Endpoint::new(Config::new().with_listen(listen).with_threads(1)).socket::<User>("/socket");
         let handle = endpoint.handle();
-        let running = endpoint.start(not_found()).map_err(Error::other)?;
+        let running = extend(endpoint).start(not_found()).map_err(Error::other)?;
         Ok(Self { running, handle })
     }
 
@@ -73,29 +77,24 @@ impl Server {
     }
 }
 
-struct Client {
+pub(crate) struct Client {
     stream: TcpStream,
     protocol: Connection,
 }
 
 impl Client {
-    fn open(address: SocketAddr) -> io::Result<Self> {
+    pub(crate) fn open(address: SocketAddr) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.write_all(REQUEST.as_bytes())?;
-        let mut head = Vec::new();
-        let mut byte = [0];
-        while !head.ends_with(b"\r\n\r\n") {
-            stream.read_exact(&mut byte)?;
-            head.push(byte[0]);
-        }
+        read_until(&mut stream, "\r\n\r\n")?;
         let mask_key = || [0x91, 0x37, 0x5E, 0xC3];
         Ok(Self { stream, protocol: Connection::new(Role::Client { mask_key }, Limits::DEFAULT) })
     }
 
     /// Sends a message and receives its answer, which must end with `end`.
-    fn ask(&mut self, text: &str, end: &str) -> io::Result<()> {
+    pub(crate) fn ask(&mut self, text: &str, end: &str) -> io::Result<()> {
         let mut frame = Vec::new();
         let write = |output: &mut Vec<u8>| output.extend_from_slice(text.as_bytes());
         self.protocol.send_with(MessageKind::Text, &mut frame, write).map_err(Error::other)?;
@@ -104,7 +103,7 @@ impl Client {
     }
 
     /// Receives a message of less than 64 KiB, which must end with `end`.
-    fn expect(&mut self, end: &str) -> io::Result<()> {
+    pub(crate) fn expect(&mut self, end: &str) -> io::Result<()> {
         let mut header = [0; 2];
         self.stream.read_exact(&mut header)?;
         let len = match header[1] {
@@ -121,6 +120,17 @@ impl Client {
         }
         Err(Error::other(format!("{} does not end in {end}", String::from_utf8_lossy(&text))))
     }
+}
+
+/// Reads up to and including `end`.
+pub(crate) fn read_until(stream: &mut impl Read, end: &str) -> io::Result<Vec<u8>> {
+    let mut input = Vec::new();
+    let mut byte = [0];
+    while !input.ends_with(end.as_bytes()) {
+        stream.read_exact(&mut byte)?;
+        input.push(byte[0]);
+    }
+    Ok(input)
 }
 
 /// Sends pushes and receives their replies. callgrind counts the instructions of the server's multiplexer, which

@@ -5,6 +5,7 @@
 //! the line of the same name in instructions.tsv.
 
 mod channels;
+mod notification;
 
 use std::error::Error;
 use std::hint::black_box;
@@ -33,6 +34,8 @@ enum Work {
     Reply,
     /// Encodes a broadcast and appends it to the output of this many members.
     Broadcast(usize),
+    /// Answers a call of the HTTP API, adds its message to a history, and writes it to one member.
+    Notification,
 }
 
 impl Work {
@@ -42,6 +45,9 @@ impl Work {
             // The server handles pushes on another thread than `measured`, so this pattern names the function of the
             // channels crate that handles a message. If that function is renamed, callgrind counts nothing.
             Self::Reply => "*Multiplexer*Handler*handle_message",
+            // All threads of the server begin in this function of the standard library. The clients are on the main
+            // thread, which does not.
+            Self::Notification => "*::thread_start",
             _ => "*measured*",
         }
     }
@@ -50,7 +56,7 @@ impl Work {
 const ASCII: &str = "The quick brown fox jumps over the lazy dog. ";
 const NONASCII: &str = "größe 水 κόσμε 🐦 hello ";
 
-const OPERATIONS: [Operation; 12] = [
+const OPERATIONS: [Operation; 13] = [
     Operation { name: "read binary 20 B", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 20) },
     Operation { name: "read text 20 B", count: 1000, work: Work::Read(MessageKind::Text, ASCII, 20) },
     Operation { name: "read binary 1 KiB", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 1024) },
@@ -63,6 +69,7 @@ const OPERATIONS: [Operation; 12] = [
     Operation { name: "push and reply 64 B", count: 1000, work: Work::Reply },
     Operation { name: "broadcast to 1", count: 100, work: Work::Broadcast(1) },
     Operation { name: "broadcast to 1000", count: 10, work: Work::Broadcast(1000) },
+    Operation { name: "notification 64 B", count: 50, work: Work::Notification },
 ];
 
 fn main() -> ExitCode {
@@ -91,6 +98,14 @@ fn measured<T>(work: impl FnOnce() -> T) -> T {
     black_box(work())
 }
 
+/// Makes callgrind begin a new count. If an operation calls this before each repetition, only its cheapest repetition
+/// counts. That leaves out a server's start and its timers, whose share depends on the speed of the machine.
+#[inline(never)]
+fn begin_repetition() {
+    // Without a body of its own, the compiler would remove this function or merge it with another one.
+    black_box("begin_repetition");
+}
+
 /// Runs the operation, and returns how often it succeeded.
 fn run(operation: &Operation) -> Result<usize, Box<dyn Error>> {
     let (mut connection, mut output) = (Connection::new(Role::Server, Limits::DEFAULT), Vec::with_capacity(1 << 20));
@@ -117,6 +132,7 @@ fn run(operation: &Operation) -> Result<usize, Box<dyn Error>> {
         }
         Work::Reply => Ok(channels::push_and_reply(operation.count)?),
         Work::Broadcast(members) => Ok(channels::broadcast(members, operation.count)?),
+        Work::Notification => Ok(notification::notify(operation.count)?),
     }
 }
 
