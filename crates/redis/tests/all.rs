@@ -1,6 +1,7 @@
 //! Tests with a real `redis-server`. Each test starts its own.
 
 mod access;
+mod appends;
 mod cluster;
 mod leases;
 mod lost_log;
