@@ -68,12 +68,13 @@ fn count(workspace: &Workspace) -> Result<Vec<Count>, Failure> {
 }
 
 /// The instructions in `function` and in all functions that it calls, on all threads. Each call of the program's
-/// `begin_repetition` begins a new count.
+/// `end_repetition` adds a count.
 fn instructions(workspace: &Workspace, program: &Path, name: &str, function: &str) -> Result<Vec<u64>, Failure> {
     let file = workspace.target.join("callgrind.out");
     let mut valgrind = workspace.command("valgrind");
     valgrind.args(["--quiet", "--tool=callgrind", "--collect-atstart=no"]);
-    valgrind.args(["--combine-dumps=yes", "--dump-before=wingbeat_bench_guard::begin_repetition"]);
+    valgrind.args(["--combine-dumps=yes", "--dump-before=wingbeat_bench_guard::end_repetition"]);
+    valgrind.arg("--zero-before=wingbeat_bench_guard::begin_repetition");
     valgrind.arg(format!("--toggle-collect={function}"));
     valgrind.arg(format!("--callgrind-out-file={}", file.display())).arg(program).arg(name);
     workspace.run(&mut valgrind)?;
@@ -82,12 +83,12 @@ fn instructions(workspace: &Workspace, program: &Path, name: &str, function: &st
 }
 
 /// The mean of `times` repetitions that were counted together, or the least of those that were counted one by one. The
-/// first and the last count include the program's start and end.
+/// last count is then that of the program's end.
 fn of_one_repetition(counts: &[u64], times: u64) -> Option<u64> {
     match counts {
         [] => None,
         [all] => Some(all / times.max(1)),
-        [_, repetitions @ .., _] => repetitions.iter().copied().min(),
+        [repetitions @ .., _] => repetitions.iter().copied().min(),
     }
 }
 

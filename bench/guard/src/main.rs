@@ -98,12 +98,18 @@ fn measured<T>(work: impl FnOnce() -> T) -> T {
     black_box(work())
 }
 
-/// Makes callgrind begin a new count. If an operation calls this before each repetition, only its cheapest repetition
-/// counts. That leaves out a server's start and its timers, whose share depends on the speed of the machine.
+/// Makes callgrind forget what it has counted. If an operation marks its repetitions so, only the cheapest one counts.
+/// That leaves out a server's start and its timers, whose share depends on the speed of the machine.
 #[inline(never)]
 fn begin_repetition() {
     // Without a body of its own, the compiler would remove this function or merge it with another one.
     black_box("begin_repetition");
+}
+
+/// Makes callgrind write its count. The whole program pauses meanwhile.
+#[inline(never)]
+fn end_repetition() {
+    black_box("end_repetition");
 }
 
 /// Runs the operation, and returns how often it succeeded.

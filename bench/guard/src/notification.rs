@@ -18,7 +18,7 @@ const KEY: &str = "the-key-with-which-instructions-are-counted";
 const EPOLL_WAITS: [&str; 4] = ["232", "281", "22", "441"];
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
-/// Calls the API `count` times on one connection, and receives each message as the only member of its topic.
+/// Counts `count` calls of the API on one connection, and receives each message as the only member of its topic.
 pub(crate) fn notify(count: usize) -> io::Result<usize> {
     let api = ApiOptions::new().with_key(KEY);
     let server = Server::start_with(|endpoint| endpoint.with_api(api).with_history(TOPIC, History::new()))?;
@@ -38,15 +38,21 @@ pub(crate) fn notify(count: usize) -> io::Result<usize> {
     );
     // The first quote ends the position in the history. A message without a position has `null` there.
     let end = format!(r#"","{TOPIC}","notice",{PAYLOAD}]"#);
-    for _ in 0..count {
-        wait_until_asleep(&worker)?;
-        crate::begin_repetition();
+    let mut call = || {
         backend.get_mut().write_all(request.as_bytes())?;
         let response = read_until(&mut backend, "}")?;
         if !response.ends_with(br#"{"sent":1}"#) {
             return Err(Error::other(format!("expected a confirmation, got {}", String::from_utf8_lossy(&response))));
         }
         member.expect(&end)?;
+        wait_until_asleep(&worker)
+    };
+    for _ in 0..count {
+        // The first call after a pause makes the worker publish its statistics, so that call is not counted.
+        call()?;
+        crate::begin_repetition();
+        call()?;
+        crate::end_repetition();
     }
     Ok(count)
 }
