@@ -31,8 +31,13 @@ pub async fn timeout<F: Future>(limit: Duration, future: F) -> Result<F::Output,
     let result = tokio::time::timeout(limit, &mut future).await;
     // Use the shorter of tokio's time and the real time: a test that advances tokio's clock is no pause of the process.
     let late = || now().saturating_duration_since(begun).min(really_begun.elapsed()).saturating_sub(limit);
-    match result.is_err().then(late) {
-        Some(late) if late > MAX_TIMER_DELAY => tokio::time::timeout(late.min(MAX_RESPITE), future).await,
-        _ => result,
+    match result.is_err().then(late).and_then(respite) {
+        Some(respite) => tokio::time::timeout(respite, future).await,
+        None => result,
     }
+}
+
+/// The extension of a timeout whose timer has fired this late; `None` if the delay is no sign of a pause.
+pub(crate) fn respite(late: Duration) -> Option<Duration> {
+    (late > MAX_TIMER_DELAY).then(|| late.min(MAX_RESPITE))
 }

@@ -120,6 +120,8 @@ pub(crate) struct Connection {
     pub(crate) is_queued: bool,
     /// The connection is in the worker's queue of postponed writes. Its output may have been written meanwhile.
     pub(crate) is_postponed: bool,
+    /// The worker's poller reports when the stream is ready.
+    pub(crate) is_registered: bool,
     /// The request method is HEAD.
     pub(crate) asks_for_head: bool,
     /// The index of the listener that accepted the connection.
@@ -220,6 +222,7 @@ impl Connection {
             read_doublings: 0,
             volume: InputVolume::Small,
             is_queued: false,
+            is_registered: false,
             closing: None,
             asks_for_head: false,
             readable: false,

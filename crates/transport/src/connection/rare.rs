@@ -41,7 +41,8 @@ pub(crate) struct RareConnectionState {
     /// The fragments received so far of an incomplete message. Used only if the options turn off the UTF-8 check of
     /// text.
     pub(crate) gathered: Vec<u8>,
-    /// The client's address, if a trusted proxy has named it.
+    /// The client's address, if a trusted proxy has named it. Until the request has arrived, this can also be the
+    /// address of the socket's peer, which saves a system call.
     pub(crate) peer_addr: Option<SocketAddr>,
     /// How many bytes the peer had acknowledged at the last call of `is_peer_reading`. This field alone does not keep
     /// the struct allocated, so `trim_rare` may discard the value. The next call then acts like a first one.
@@ -87,6 +88,11 @@ impl Connection {
         if self.rare.as_ref().is_some_and(|rare| rare.is_empty()) {
             self.rare = None;
         }
+    }
+
+    pub(crate) fn forget_peer_addr(&mut self) {
+        self.rare.iter_mut().for_each(|rare| rare.peer_addr = None);
+        self.trim_rare();
     }
 
     #[inline]

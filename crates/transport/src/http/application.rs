@@ -13,8 +13,10 @@ use parking_lot::Mutex;
 use crate::http::HttpService;
 use crate::mount::http_mount::BoxError;
 
+pub(crate) type ApplicationBody = UnsyncBoxBody<Bytes, BodyFailure>;
+
 /// The future that returns the application's response.
-type PendingResponse = Pin<Box<dyn Future<Output = http::Response<UnsyncBoxBody<Bytes, BodyFailure>>> + Send>>;
+type PendingResponse = Pin<Box<dyn Future<Output = http::Response<ApplicationBody>> + Send>>;
 
 type RespondFn = Box<dyn Fn(http::Request<Incoming>) -> PendingResponse + Send>;
 

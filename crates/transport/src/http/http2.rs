@@ -33,7 +33,7 @@ impl HttpContext {
     ///
     /// The task lives as long as the connection's WebSockets, so it captures only the values that it needs. The future
     /// of an `async fn` would also keep space for all its arguments, and for the arguments of its callers.
-    pub(crate) fn spawn_http2(self, mut io: RewoundStream, source: RequestSource, permit: HttpPermit) {
+    pub(super) fn spawn_http2(self, mut io: RewoundStream, source: RequestSource, permit: HttpPermit) {
         let idle_timeout = self.server.config.http2.idle_timeout.min(self.max_idle_timeout(&permit));
         let Self { application, server, worker, mut stop } = self;
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
@@ -49,20 +49,17 @@ impl HttpContext {
                     return Ok::<_, h2::Error>(response.map(Either::Right));
                 }
                 let request = http::Request::from_parts(head, body);
-                let found = server
-                    .find_route(request.uri().path(), source.listener)
-                    .map(|(mount, params)| (mount.clone(), params));
-                let Some((route, params)) = found else {
+                let Some((route, params)) = server.find_route(request.uri().path(), source.listener) else {
                     let response = application.respond(request).await;
                     return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 };
-                let (quota, mut open_stream) = (server.clone(), Some(open_stream));
+                let mut open_stream = Some(open_stream);
                 let place = |counted_for| {
-                    let permit = quota.quota.take_for(counted_for)?;
+                    let permit = server.quota.take_for(counted_for)?;
                     let guard = Box::new((open_stream.take(), StreamWriter::of_request()));
                     Ok(Placement { worker, permit, served: None, guard: Some(guard) })
                 };
-                let mut response = upgrade::answer(server, route, params, request, source, place).await;
+                let mut response = upgrade::answer(&server, route, params, request, &source, place).await;
                 if let Some(feed) = &mut response.body_mut().feed {
                     keep_until_closed(feed, (open_stream, StreamWriter::of_request()));
                 }

@@ -8,7 +8,9 @@ pub(crate) mod config;
 pub(crate) mod endless;
 mod executor;
 mod fed_response;
+mod http1;
 pub(crate) mod http2;
+mod idle_timer;
 pub(crate) mod mounted;
 pub(crate) mod permit;
 pub(crate) mod rewound;
@@ -16,30 +18,20 @@ pub(crate) mod timer;
 pub(crate) mod upgrade;
 
 use std::convert::Infallible;
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{Either, Full};
+use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tower_service::Service;
 
-use crate::budget::Claim;
-use crate::connection::quota::QuotaExceeded;
 use crate::http::application::ErasedService;
 use crate::http::config::PREFACE;
-use crate::http::endless::MaybeEndless;
-use crate::http::fed_response::FedResponse;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
-use crate::http::timer::HyperTimer;
-use crate::http::upgrade::Placement;
 use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
 use crate::mount::request::RequestSource;
@@ -96,83 +88,16 @@ pub(crate) struct HttpContext {
     pub(crate) stop: watch::Receiver<bool>,
 }
 
-/// The state that the requests of an HTTP/1.1 connection share with the connection's task.
-#[derive(Default)]
-struct Http1State {
-    /// The connection's permit; `None` once a WebSocket has taken the permit over.
-    permit: Option<HttpPermit>,
-    /// A streamed response that the server writes itself, after it has taken the connection out of hyper.
-    fed: Option<Box<FedResponse>>,
-}
-
 impl HttpContext {
-    /// Serves `stream` until it ends, is upgraded, or the server stops. HTTP/2 continues in a task of its own.
-    pub(crate) async fn serve(self, mut stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
+    /// Serves `stream` in a new task, until it ends, is upgraded, or the server stops.
+    pub(crate) fn spawn(self, mut stream: Stream, early: Bytes, source: RequestSource, permit: HttpPermit) {
         let is_http2 = early.starts_with(PREFACE);
         if is_http2 {
             stream.limit_unsent(http2::MAX_UNSENT_BYTES);
         }
         let Ok(stream) = AsyncStream::new(stream) else { return };
-        if is_http2 {
-            return self.spawn_http2(RewoundStream::new(early, stream), source, permit);
-        }
-        let idle_timeout = self.server.config.http_idle_timeout.min(self.max_idle_timeout(&permit));
-        let served = Arc::new(parking_lot::Mutex::new(Http1State { permit: Some(permit), fed: None }));
-        let Self { application, server, worker, mut stop } = self;
-        let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
-        // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest
-        // request has needed.
-        let max_buffer_bytes = server.config.max_head_bytes.max(Claim::UNCOUNTED_BYTES);
-        let shared = served.clone();
-        let answer = service_fn(move |request: http::Request<Incoming>| {
-            let (application, server, served, source) =
-                (application.clone(), server.clone(), shared.clone(), source.clone());
-            async move {
-                let found = server
-                    .find_route(request.uri().path(), source.listener)
-                    .map(|(mount, params)| (mount.clone(), params));
-                let Some((route, params)) = found else {
-                    let response = application.respond(request).await;
-                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
-                };
-                // The WebSocket takes over the permit of the HTTP connection.
-                let (quota, version) = (server.clone(), request.version());
-                let place = |counted_for| {
-                    let kept = &mut served.lock().permit;
-                    let permit = kept.as_mut().ok_or(QuotaExceeded::Server)?.take_for(counted_for, &quota.quota)?;
-                    Ok(Placement { worker, permit, served: kept.take(), guard: None })
-                };
-                {
-                    let mut response = upgrade::answer(server, route, params, request, source, place).await;
-                    let Some(fed) = FedResponse::take(&mut response, version) else {
-                        return Ok::<_, Infallible>(response.map(Either::Right));
-                    };
-                    served.lock().fed = Some(Box::new(fed));
-                }
-                std::future::pending().await
-            }
-        });
-        let io = TokioIo::new(RewoundStream::new(early, stream));
-        let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(HyperTimer::default()).half_close(half_close).keep_alive(!is_in_reserve);
-        builder.header_read_timeout(idle_timeout).max_buf_size(max_buffer_bytes);
-        let mut connection = builder.serve_connection(io, answer).with_upgrades();
-        let mut is_stopping = false;
-        loop {
-            let ended = poll_fn(|cx| match Pin::new(&mut connection).poll(cx) {
-                Poll::Pending if served.lock().fed.is_some() => Poll::Ready(Ok(())),
-                polled => polled,
-            });
-            tokio::select! {
-                result = ended => break log_end(result),
-                () = stopped(&mut stop), if !is_stopping => is_stopping = true,
-            }
-            Pin::new(&mut connection).graceful_shutdown();
-        }
-        let Http1State { permit, fed } = std::mem::take(&mut *served.lock());
-        if let (Some(fed), Some(permit), Some(parts)) = (fed, permit, connection.into_parts()) {
-            fed.spawn(parts.io.into_inner(), permit, half_close);
-        }
+        let io = RewoundStream::new(early, stream);
+        if is_http2 { self.spawn_http2(io, source, permit) } else { self.spawn_http1(io, source, permit) }
     }
 
     fn max_idle_timeout(&self, permit: &HttpPermit) -> Duration {

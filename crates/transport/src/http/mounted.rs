@@ -132,8 +132,7 @@ impl Mounted {
         B: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
         let (head, body) = request.into_parts();
-        let found = self.server.routes.find(head.uri.path()).map(|(mount, params)| (mount.clone(), params));
-        let Some((route, params)) = found else {
+        let Some((route, params)) = self.server.routes.find(head.uri.path()) else {
             return refuse(StatusCode::NOT_FOUND, "not found").map(ResponseBody::new);
         };
         match upgrade::check_connect(&head) {
@@ -147,7 +146,7 @@ impl Mounted {
         let source = self.source_of(&head);
         if *self.stopped.borrow() {
             let refusal = refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down");
-            return upgrade::turn_away(&route, &upgrade::mount_request(&self.server, head, params, source), refusal);
+            return upgrade::turn_away(route, &upgrade::mount_request(&self.server, head, params, &source), refusal);
         }
         let place = |counted_for| {
             let (permit, worker) = (self.server.quota.take_for(counted_for)?, self.next_worker());
@@ -157,7 +156,7 @@ impl Mounted {
                 HttpPermit::announce(self.server.workers.inbox(worker).clone()).map_err(|_| QuotaExceeded::Server)?;
             Ok(Placement { worker, permit, served: Some(served), guard: None })
         };
-        upgrade::answer(self.server.clone(), route, params, http::Request::from_parts(head, body), source, place).await
+        upgrade::answer(&self.server, route, params, http::Request::from_parts(head, body), &source, place).await
     }
 }
 

@@ -43,11 +43,14 @@ impl RewoundStream {
 
 impl AsyncRead for RewoundStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.has_ended {
+            return Poll::Ready(Ok(()));
+        }
         if self.early.is_empty() {
             let before = buf.filled().len();
             ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
-            let is_end = buf.filled().len() == before && buf.remaining() > 0;
-            if is_end && !std::mem::replace(&mut self.has_ended, true) {
+            self.has_ended = buf.filled().len() == before && buf.remaining() > 0;
+            if self.has_ended {
                 // hyper looks for the end of the stream before it calls the service, and does not call it after the
                 // end. So report the end one poll later: a client that closes its half right after a request then still
                 // gets a response that is ready at once.
@@ -87,6 +90,10 @@ impl AsyncWrite for RewoundStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // hyper drops the stream next. After the client's FIN, closing a TCP socket does the same as a shutdown.
+        if self.has_ended && matches!(self.stream, AsyncStream::Tcp(_)) {
+            return Poll::Ready(Ok(()));
+        }
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

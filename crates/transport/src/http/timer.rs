@@ -1,5 +1,4 @@
-//! The timer for hyper's timeouts: of a request head, and of the Pings of HTTP/2. A pause of the process does not end
-//! connections whose peers have sent in time.
+//! The timer for the Pings of HTTP/2. A pause of the process does not end connections whose peers have sent in time.
 
 use std::future::pending;
 use std::pin::Pin;
@@ -10,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use crate::clock;
 
-#[derive(Clone, Default)]
-pub(crate) struct HyperTimer(Option<WriteProgress>);
+#[derive(Clone)]
+pub(crate) struct HyperTimer(WriteProgress);
 
 /// Counts how often a full socket has accepted output again, which shows that its peer is reading.
 #[derive(Clone, Default)]
@@ -28,11 +27,11 @@ impl HyperTimer {
     /// Creates a timer that starts each wait again if `progress` has grown during it. A peer can answer a Ping only
     /// after it has read all output before the Ping.
     pub(crate) fn waiting_for(progress: WriteProgress) -> Self {
-        Self(Some(progress))
+        Self(progress)
     }
 
     fn progress(&self) -> u64 {
-        self.0.as_ref().map_or(0, |progress| progress.0.load(Ordering::Relaxed))
+        self.0.0.load(Ordering::Relaxed)
     }
 
     async fn wait(self, duration: Duration) {

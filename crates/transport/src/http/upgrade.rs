@@ -1,10 +1,12 @@
 //! Answers requests for mounts that hyper has read. The mount's response goes back through hyper. If it opens a
 //! WebSocket, the stream is then taken out of hyper, and a worker takes over the connection.
 
+use std::future::ready;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use http::header::{CONNECTION, COOKIE};
 use http::{HeaderValue, StatusCode};
 use hyper::upgrade::{OnUpgrade, Upgraded};
@@ -24,7 +26,7 @@ use crate::mount::handshake::protocol;
 use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
 use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
 use crate::mount::request::RequestSource;
-use crate::mount::{AnyMount, PathParams, Request, Upgrade};
+use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
 use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, PolledStream, Stream};
@@ -69,8 +71,11 @@ pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<MountR
 
 /// Joins all cookies into one field, as in HTTP/1.1. HTTP/2 allows several fields (RFC 9113 §8.2.3).
 pub(crate) fn join_cookies(head: &mut http::request::Parts) {
+    if head.version < http::Version::HTTP_2 {
+        return;
+    }
     let fields: Vec<_> = head.headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if fields.len() > 1 && head.version >= http::Version::HTTP_2 {
+    if fields.len() > 1 {
         let joined = HeaderValue::from_bytes(&fields.join(&b"; "[..])).expect("parts of it were values");
         head.headers.insert(COOKIE, joined);
     }
@@ -81,8 +86,9 @@ pub(crate) fn mount_request(
     server: &ServerState,
     mut head: http::request::Parts,
     path_params: PathParams,
-    RequestSource { peer_addr, scheme, listener, worker, .. }: RequestSource,
+    source: &RequestSource,
 ) -> Request {
+    let RequestSource { peer_addr, scheme, listener, worker, .. } = source.clone();
     join_cookies(&mut head);
     let workers = server.workers.clone();
     let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None, worker };
@@ -100,41 +106,56 @@ pub(crate) fn turn_away(route: &AnyMount, request: &Request, refusal: http::Resp
 
 /// Calls the mount and returns its response. If the mount accepts a WebSocket, `place` is called to choose a worker and
 /// take a permit. If `place` fails, the request is refused and no permit is taken.
-pub(crate) async fn answer<B>(
-    server: Arc<ServerState>,
-    route: AnyMount,
+///
+/// Each `async fn` would copy the request into its future, so only the rarer requests for WebSockets pass through one.
+pub(crate) fn answer<B, P>(
+    server: &Arc<ServerState>,
+    route: &AnyMount,
     path_params: PathParams,
     mut request: http::Request<B>,
-    source: RequestSource,
-    place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
-) -> MountResponse
+    source: &RequestSource,
+    place: P,
+) -> impl Future<Output = MountResponse> + use<B, P>
 where
     B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
+    P: FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
 {
-    let is_full = match &route {
-        AnyMount::Socket(_) => source.is_in_reserve || !server.quota.admits(Newcomer::Client),
-        AnyMount::Http(mount) => source.is_in_reserve && !mount.serves_backend(),
-    };
-    if is_full {
-        let _ = server.workers.run(source.worker.unwrap_or(WorkerId(0)), |turn| turn.state.stats.turned_away += 1);
-        let request = mount_request(&server, request.into_parts().0, path_params, source);
-        let refusal = refuse_for_now(FULL);
-        server.note_refusal(server.note_request(&request).as_deref(), &refusal);
-        return turn_away(&route, &request, refusal);
-    }
-    let mount = match route {
-        AnyMount::Socket(mount) => mount,
-        AnyMount::Http(mount) => {
+    match route {
+        AnyMount::Http(mount) if !source.is_in_reserve || mount.serves_backend() => {
             let (head, body) = request.into_parts();
             let budgets = server.workers.budgets();
             let budget = if mount.serves_backend() { &budgets.backend } else { &budgets.clients };
             let body = RequestBody::new(body, &head, budget.clone());
-            return answer_http(&server, mount, mount_request(&server, head, path_params, source), body).await;
+            answer_http(server.clone(), &**mount, mount_request(server, head, path_params, source), body).left_future()
         }
-    };
-    let upgrading = hyper::upgrade::on(&mut request);
-    let (head, _) = request.into_parts();
-    let request = mount_request(&server, head, path_params, source);
+        AnyMount::Socket(mount) if !source.is_in_reserve && server.quota.admits(Newcomer::Client) => {
+            let upgrading = hyper::upgrade::on(&mut request);
+            let request = mount_request(server, request.into_parts().0, path_params, source);
+            Box::pin(answer_socket(server.clone(), mount.clone(), request, upgrading, place))
+                .left_future()
+                .right_future()
+        }
+        _ => {
+            let request = mount_request(server, request.into_parts().0, path_params, source);
+            Box::pin(ready(refuse_as_full(server, route, &request))).right_future().right_future()
+        }
+    }
+}
+
+fn refuse_as_full(server: &ServerState, route: &AnyMount, request: &Request) -> MountResponse {
+    let _ = server.workers.run(request.worker.unwrap_or(WorkerId(0)), |turn| turn.state.stats.turned_away += 1);
+    let refusal = refuse_for_now(FULL);
+    server.note_refusal(server.note_request(request).as_deref(), &refusal);
+    turn_away(route, request, refusal)
+}
+
+async fn answer_socket(
+    server: Arc<ServerState>,
+    mount: Arc<dyn Mount>,
+    request: Request,
+    upgrading: OnUpgrade,
+    place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
+) -> MountResponse {
     let (peer_addr, counted_for) = (request.peer_addr, request.counted_for);
     let within = server.config.handshake_timeout;
     let request_head = server.note_request(&request);
@@ -160,28 +181,29 @@ where
     }
 }
 
-async fn answer_http(
-    server: &ServerState,
-    mount: Arc<dyn HttpMount>,
+fn answer_http(
+    server: Arc<ServerState>,
+    mount: &dyn HttpMount,
     request: Request,
     body: RequestBody,
-) -> MountResponse {
+) -> impl Future<Output = MountResponse> + use<> {
     let request_head = server.note_request(&request);
     let may_close = request.head.version < http::Version::HTTP_2 && !mount.serves_backend();
     let is_get = request.head.method == http::Method::GET;
-    let mut response = ask_http(mount, request, body).await;
-    // On a full server, a client keeps only the connection of its polls. Idle ones would take the memory that other
-    // long-poll sessions need for their next POST.
-    let is_needless = may_close && (!is_get || response.body().refusal.is_some());
-    if is_needless && !server.workers.memory().has_space_for(Newcomer::Client) {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    if let Some(status) = response.body().refusal {
-        let mut refusal = http::Response::new(response.body().bytes.clone());
-        (*refusal.status_mut(), *refusal.headers_mut()) = (status, response.headers().clone());
-        server.note_refusal(request_head.as_deref(), &refusal);
-    }
-    response
+    ask_http(mount, request, body).map(move |mut response| {
+        // On a full server, a client keeps only the connection of its polls. Idle ones would take the memory that
+        // other long-poll sessions need for their next POST.
+        let is_needless = may_close && (!is_get || response.body().refusal.is_some());
+        if is_needless && !server.workers.memory().has_space_for(Newcomer::Client) {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        if let Some(status) = response.body().refusal {
+            let mut refusal = http::Response::new(response.body().bytes.clone());
+            (*refusal.status_mut(), *refusal.headers_mut()) = (status, response.headers().clone());
+            server.note_refusal(request_head.as_deref(), &refusal);
+        }
+        response
+    })
 }
 
 /// Waits until hyper has written the response, then takes the stream out of hyper and passes it to the worker.

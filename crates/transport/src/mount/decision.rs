@@ -1,7 +1,7 @@
 //! Calls mounts with a request. If a mount panics, the response is 500. The panic must be caught, because a mount runs
 //! on the thread of a worker that has other connections.
 
-use std::future::poll_fn;
+use std::future::{poll_fn, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -55,16 +55,18 @@ pub(crate) async fn decide(mut answer: Answer) -> Result<Upgrade, Response<Bytes
     }
 }
 
-/// Calls an HTTP mount with a request, and waits for its response.
-pub(crate) async fn ask_http(mount: Arc<dyn HttpMount>, request: Request, body: RequestBody) -> Response<ResponseBody> {
-    let Ok(mut answer) = catch_unwind(AssertUnwindSafe(|| mount.handle_request(request, body))) else {
-        return failed().map(ResponseBody::new);
-    };
-    poll_fn(|cx| {
+/// Calls an HTTP mount with a request. The future waits for its response.
+pub(crate) fn ask_http(
+    mount: &dyn HttpMount,
+    request: Request,
+    body: RequestBody,
+) -> impl Future<Output = Response<ResponseBody>> + use<> {
+    let answer = catch_unwind(AssertUnwindSafe(|| mount.handle_request(request, body)));
+    let mut answer = answer.unwrap_or_else(|_| Box::pin(ready(failed().map(ResponseBody::new))));
+    poll_fn(move |cx| {
         let poll = catch_unwind(AssertUnwindSafe(|| answer.as_mut().poll(cx)));
         poll.unwrap_or_else(|_| Poll::Ready(failed().map(ResponseBody::new)))
     })
-    .await
 }
 
 fn failed() -> Response<Bytes> {

@@ -11,13 +11,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use futures_util::future::poll_immediate;
 use http::StatusCode;
-use http_body::{Frame, SizeHint};
+use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
 
-use crate::budget::InputBudget;
+use crate::budget::{Claim, InputBudget};
 use crate::clock::{self, timeout};
 use crate::mount::Request;
 use crate::mount::counted_body::CountedBody;
@@ -136,7 +137,19 @@ impl RequestBody {
         if self.announced.is_some_and(|bytes| bytes > max_bytes as u64) {
             return Err(BodyError::TooLarge(max_bytes));
         }
-        let read = self.gather(max_bytes, within).await;
+        // Most bodies are small, and arrive with their head. They need neither a timer nor a share of the budget.
+        let is_small = self.announced.is_some_and(|bytes| bytes <= Claim::UNCOUNTED_BYTES as u64);
+        let first = if is_small { poll_immediate(self.body.frame()).await } else { None };
+        let read = match first {
+            Some(None) => Ok(Bytes::new()),
+            Some(Some(Err(error))) => Err(BodyError::Broken(error)),
+            Some(Some(Ok(frame))) => match frame.into_data().unwrap_or_default() {
+                // Copy the data, which would keep hyper's whole read buffer.
+                data if self.body.is_end_stream() && data.len() <= max_bytes => Ok(Bytes::copy_from_slice(&data)),
+                data => Box::pin(self.gather(data, max_bytes, within)).await,
+            },
+            None => Box::pin(self.gather(Bytes::new(), max_bytes, within)).await,
+        };
         self.is_arriving &= matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow | BodyError::Busy));
         if let Err(BodyError::Busy) = read {
             note_limit("input_budget", None);
@@ -144,11 +157,13 @@ impl RequestBody {
         read
     }
 
-    async fn gather(&mut self, max_bytes: usize, mut time_left: Duration) -> Result<Bytes, BodyError> {
+    /// Reads the rest of a body that begins with `start`.
+    async fn gather(&mut self, start: Bytes, max_bytes: usize, mut time_left: Duration) -> Result<Bytes, BodyError> {
         let announced = self.announced.map(|bytes| bytes as usize);
         let mut counted = CountedBody::new(self.budget.clone(), self.copies, announced, max_bytes);
-        // Ask for memory before the first read, which sends `100 Continue`.
-        counted.push(&[]).await?;
+        // Ask for memory before the first read of a large body, which sends `100 Continue`.
+        counted.push(&start).await?;
+        drop(start);
         self.is_arriving = true;
         loop {
             let begun = clock::now();

@@ -32,6 +32,8 @@ const ACCEPTS_PER_BATCH: usize = 256;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the worker waits for connections to end if no file descriptor is left for another.
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(10);
+/// How long a change of the limit for file descriptors may go unnoticed.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The errors with which operating systems report that a client has disconnected before it was accepted.
 const HAS_GIVEN_UP: [ErrorKind; 3] =
@@ -50,6 +52,8 @@ pub(crate) struct Acceptors {
     acceptors: Vec<Acceptor>,
     /// When to accept again, if more connections may be waiting.
     pub(crate) retry_at: Option<Instant>,
+    /// From when on the next accept reads the limit for file descriptors again.
+    refresh_at: Instant,
 }
 
 impl Acceptors {
@@ -58,16 +62,20 @@ impl Acceptors {
             let registry = registry.ok_or(ErrorKind::Unsupported)?;
             registry.register(acceptor.source(), Token(FIRST_LISTENER + index), Interest::READABLE)?;
         }
-        Ok(Self { acceptors, retry_at: None })
+        Ok(Self { acceptors, retry_at: None, refresh_at: clock::now() })
     }
 
     /// Accepts waiting connections, at most [`ACCEPTS_PER_BATCH`] from each listener. Does nothing before `retry_at`.
     pub(crate) fn accept(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
-        if self.retry_at.is_some_and(|at| at > clock::now()) {
+        let now = clock::now();
+        if self.retry_at.is_some_and(|at| at > now) {
             return;
         }
         self.retry_at = None;
-        server.descriptors.refresh();
+        if self.refresh_at <= now {
+            self.refresh_at = now + REFRESH_INTERVAL;
+            server.descriptors.refresh();
+        }
         for (index, acceptor) in self.acceptors.iter().enumerate() {
             let admit = |socket, peer| take(Arrival::new(server, index as u8, socket, peer));
             let retry_at = accept_some(acceptor, &server.descriptors, server.reserves[index].is_private, admit);
@@ -128,6 +136,7 @@ pub(crate) struct Arrival {
     /// `None` if the connection is closed already.
     stream: Option<(Stream, ConnectionPermit)>,
     listener: u8,
+    peer: Option<SocketAddr>,
     /// The first phase of the connection; `None` if the connection is refused because of a limit.
     phase: Option<ConnectionPhase>,
     options: Arc<SocketOptions>,
@@ -153,7 +162,7 @@ impl Arrival {
         };
         let (options, handshake_timeout) = (server.default_options.clone(), server.config.handshake_timeout);
         let handshake_timeout = if is_in_reserve { RESERVE_TIME.min(handshake_timeout) } else { handshake_timeout };
-        Self { stream, listener: index, phase, options, handshake_timeout }
+        Self { stream, listener: index, peer, phase, options, handshake_timeout }
     }
 
     /// Whether the connection is still open. It then holds a permit.
@@ -166,14 +175,22 @@ impl Arrival {
         turn.state.stats.accepted += 1;
         turn.state.stats.turned_away += u64::from(self.phase.is_none());
         let Some((stream, permit)) = self.stream else { return };
-        let Some(mut connection) = turn.insert(stream, self.options, permit) else { return };
+        let mut connection = turn.insert(stream, self.options, permit);
         let Some(phase) = self.phase else {
             connection.linger();
-            return;
+            let index = connection.index;
+            return turn.register(index);
         };
         (connection.listener, connection.phase) = (self.listener, phase);
         let deadline = connection.turn.deadlines.after(self.handshake_timeout);
         connection.set_deadline(deadline);
+        if phase == ConnectionPhase::Head && self.peer.is_some() {
+            connection.rare_mut().peer_addr = self.peer;
+        }
+        // The request has often arrived already. The worker registers the connection only after the first read, which
+        // may pass it on to hyper.
+        connection.readable = true;
+        connection.read_again();
     }
 }
 

@@ -33,7 +33,7 @@ enum DescriptorSupply {
     Exhausted,
 }
 
-/// The process's limit for file descriptors, as read at the last accept, and whether they are running out.
+/// The process's limit for file descriptors, as read at a recent accept, and whether they are running out.
 #[derive(Debug)]
 pub(crate) struct Descriptors {
     limit: AtomicU64,

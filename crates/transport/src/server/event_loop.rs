@@ -277,6 +277,7 @@ impl EventLoop {
                 }
                 self.turn.watchdog.note(WorkerActivity::Other, 0);
                 self.serve_connection(index);
+                self.turn.register(index);
                 now = clock::now();
             }
         }

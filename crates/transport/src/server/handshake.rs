@@ -21,6 +21,7 @@ use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Request, proxy_protocol};
 use crate::server::opening::{handle_answer, respond};
+use crate::server::request_line::peek_path;
 use crate::server::state::ServerState;
 use crate::stream::Stream;
 use crate::worker::watchdog::WorkerActivity;
@@ -91,6 +92,12 @@ impl Handshakes {
         if !may_complete_head(fresh) && input.len() <= limits.max_bytes {
             return None;
         }
+        let listener = Some(cx.connection_ref().listener);
+        let is_for_hyper = |path| !matches!(self.server.find_route(path, listener), Some((AnyMount::Socket(_), _)));
+        if peek_path(input, limits).is_some_and(is_for_hyper) {
+            self.hand_over(cx, input);
+            return Some(input.len());
+        }
         match parse_head(input, limits) {
             Ok(Some((request, used))) => self.route(cx, request.into_parts().0, input, used),
             Ok(None) => None,
@@ -110,6 +117,10 @@ impl Handshakes {
         let workers = cx.turn.workers.clone();
         let mut connection = cx.connection();
         let (peer_addr, scheme) = (connection.peer_addr(), scheme(connection.stream.is_encrypted()));
+        // An open connection saves the memory for an address that its socket can tell.
+        if self.server.listener(connection.listener).proxies.is_none() {
+            connection.forget_peer_addr();
+        }
         let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None, worker: None };
         connection.asks_for_head = request.head.method == http::Method::HEAD;
         // The worker handles no further input until the request is answered.
@@ -143,7 +154,9 @@ impl Handshakes {
     /// Passes the connection to hyper, with the bytes read so far.
     fn hand_over(&self, cx: Context<'_>, input: &[u8]) {
         let mut connection = cx.turn.slots.remove(cx.index as usize).connection;
-        if let Err(error) = connection.stream.deregister(&cx.turn.poller) {
+        if connection.is_registered
+            && let Err(error) = connection.stream.deregister(&cx.turn.poller)
+        {
             warn_throttled!(%error, "cannot hand a connection over to the HTTP server; it is dropped");
             return;
         }

@@ -16,6 +16,7 @@ pub(crate) mod pauses;
 pub(crate) mod publisher;
 mod read_queues;
 pub(crate) mod reports;
+mod request_line;
 mod reserve;
 pub(crate) mod running;
 pub(crate) mod shutdown;
@@ -198,9 +199,7 @@ impl Server {
         };
         let serve_http = |server: &Arc<ServerState>, worker, stop: &watch::Receiver<bool>| -> ServeHttp {
             let http = HttpContext { application: application(), server: server.clone(), worker, stop: stop.clone() };
-            Box::new(move |stream, early, source, permit| {
-                tokio::spawn(http.clone().serve(stream, early, source, permit));
-            })
+            Box::new(move |stream, early, source, permit| http.clone().spawn(stream, early, source, permit))
         };
         self.start_workers(listeners, serve_http).map(|(running, _)| running)
     }

@@ -155,7 +155,7 @@ impl Adoption {
     fn open(self, turn: &mut Turn) {
         let Self { stream, early, upgrade, peer_addr, permit } = self;
         stream.count_in(&turn.state.store.ledger);
-        let Some(mut connection) = turn.insert(stream, upgrade.options.clone(), permit) else { return };
+        let mut connection = turn.insert(stream, upgrade.options.clone(), permit);
         connection.left_over = !early.is_empty();
         connection.rest = early;
         connection.readable = true;
@@ -163,6 +163,7 @@ impl Adoption {
             connection.rare_mut().peer_addr = peer_addr;
         }
         let id = connection.id();
+        turn.register(id.index);
         if let Some(mut cx) = turn.context_of(id) {
             open(&mut cx, upgrade);
         }

@@ -18,6 +18,7 @@ use wingbeat_websocket::{CloseCode, Opcode};
 use crate::closed::Cause;
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::sending::{CorkedFrames, MessageGroup, SenderKind};
+use crate::connection::timers::EndAction;
 use crate::connection::turn_state::TurnState;
 use crate::connection::{Connection, ConnectionMut};
 use crate::context::Context;
@@ -254,27 +255,33 @@ impl Turn {
         })
     }
 
-    /// Adds a connection over `stream` to this worker. Returns `None` if the operating system refuses to poll the
-    /// stream.
+    /// Adds a connection over `stream` to this worker. The caller must see to it that the connection is
+    /// [registered](Self::register).
     pub(crate) fn insert(
         &mut self,
         mut stream: Stream,
         options: Arc<SocketOptions>,
         permit: ConnectionPermit,
-    ) -> Option<ConnectionMut<'_>> {
+    ) -> ConnectionMut<'_> {
         self.generation = self.generation.wrapping_add(1);
         let entry = self.slots.vacant_entry();
-        let (index, generation) = (entry.key() as u32, self.generation);
-        if let Err(error) = stream.register(&self.poller, entry.key()) {
+        let id = ConnectionId { index: entry.key() as u32, generation: self.generation, worker: self.state.worker };
+        stream.set_waker(|| StreamWaker::new(id, self.workers.inbox(id.worker).clone()).into());
+        let connection = Connection::new(stream, id.generation, options, permit);
+        let connection = &mut entry.insert(ConnectionSlot { connection, handler: None }).connection;
+        ConnectionMut { connection, turn: &mut self.state, index: id.index }
+    }
+
+    /// Makes the poller watch a connection, unless it does so already. Ends the connection if the operating system
+    /// refuses.
+    pub(crate) fn register(&mut self, index: u32) {
+        let Some(ConnectionSlot { connection, .. }) = self.slots.get_mut(index as usize) else { return };
+        if !std::mem::replace(&mut connection.is_registered, true)
+            && let Err(error) = connection.stream.register(&self.poller, index as usize)
+        {
             warn_throttled!(%error, "cannot poll a new connection; it is dropped");
-            return None;
+            self.context(index).into_iter().for_each(|cx| cx.end(EndAction::Lose));
         }
-        let worker = self.state.worker;
-        let id = ConnectionId { index, generation, worker };
-        stream.set_waker(|| StreamWaker::new(id, self.workers.inbox(worker).clone()).into());
-        entry
-            .insert(ConnectionSlot { connection: Connection::new(stream, generation, options, permit), handler: None });
-        self.connection(index)
     }
 
     /// A connection of this worker, unless it is gone.

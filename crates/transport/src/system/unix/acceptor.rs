@@ -20,6 +20,7 @@ pub(crate) fn prepare_listener(socket: &RawSocket, address: SocketAddr, is_share
         // Make `[::]` accept IPv4, too, as on Linux. OpenBSD refuses the option, so ignore errors.
         let _ = socket.set_only_v6(false);
     }
+    socket.set_tcp_nodelay(true)?;
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(is_shared)
 }
@@ -70,7 +71,10 @@ impl Acceptor {
     pub(crate) fn accept(&self) -> io::Result<(Socket, Option<SocketAddr>)> {
         match self {
             Self::Tcp(listener) => listener.accept().map(|(stream, peer)| {
-                let _ = stream.set_nodelay(true);
+                // Linux copies the option from the listener.
+                if !super::is_linux() {
+                    let _ = stream.set_nodelay(true);
+                }
                 (Socket::tcp(stream.into()), Some(peer))
             }),
             Self::Unix(listener, _) => listener.accept().map(|(stream, _)| (Socket::unix(stream), None)),

@@ -1,0 +1,134 @@
+//! HTTP/1.1 on the server's own listeners. Each call of the backend passes through here, so a request copies and
+//! allocates as little as it can.
+
+use std::convert::Infallible;
+use std::future::{pending, poll_fn};
+use std::net::IpAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+
+use http_body_util::Either;
+use hyper::body::Incoming;
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::task::coop::unconstrained;
+
+use crate::budget::Claim;
+use crate::connection::quota::QuotaExceeded;
+use crate::http::application::ApplicationBody;
+use crate::http::endless::MaybeEndless;
+use crate::http::fed_response::FedResponse;
+use crate::http::idle_timer::IdleTimer;
+use crate::http::permit::HttpPermit;
+use crate::http::rewound::RewoundStream;
+use crate::http::upgrade::{self, Placement};
+use crate::http::{HttpContext, log_end, stopped};
+use crate::mount::http_mount::ResponseBody;
+use crate::mount::request::RequestSource;
+
+/// The response of the application, or of a mount.
+type AnyResponse = http::Response<Either<MaybeEndless<ApplicationBody>, ResponseBody>>;
+
+/// The state that the requests of a connection share with the connection's task.
+struct Http1Connection {
+    context: HttpContext,
+    source: RequestSource,
+    /// `None` once a WebSocket has taken the permit over.
+    permit: Mutex<Option<HttpPermit>>,
+    /// A streamed response that the server writes itself, after it has taken the connection out of hyper.
+    fed: Mutex<Option<Box<FedResponse>>>,
+}
+
+impl HttpContext {
+    /// Serves a connection until it ends or is upgraded, or the server stops.
+    pub(super) fn spawn_http1(self, io: RewoundStream, source: RequestSource, permit: HttpPermit) {
+        let config = &self.server.config;
+        let mut builder = Builder::new();
+        builder.half_close(config.half_close).keep_alive(!source.is_in_reserve);
+        builder.timer(IdleTimer::default());
+        builder.header_read_timeout(config.http_idle_timeout.min(self.max_idle_timeout(&permit)));
+        // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest
+        // request has needed.
+        builder.max_buf_size(config.max_head_bytes.max(Claim::UNCOUNTED_BYTES));
+        let connection = Http1Connection { context: self, source, permit: Some(permit).into(), fed: None.into() };
+        tokio::spawn(Arc::new(connection).serve(builder, io));
+    }
+}
+
+impl Http1Connection {
+    async fn serve(self: Arc<Self>, builder: Builder, io: RewoundStream) {
+        let shared = self.clone();
+        let service = service_fn(move |request| shared.clone().answer(request));
+        let mut connection = builder.serve_connection(TokioIo::new(io), service).with_upgrades();
+        let mut stop = self.context.stop.clone();
+        // The first poll must register the waker, even if hyper has used up the task's budget in tokio.
+        let mut stopping = pin!(Some(unconstrained(stopped(&mut stop))));
+        let mut is_first_poll = true;
+        let result = poll_fn(|cx| {
+            loop {
+                match Pin::new(&mut connection).poll(cx) {
+                    Poll::Pending if self.fed.lock().is_some() => return Poll::Ready(Ok(())),
+                    Poll::Pending => {}
+                    ended => return ended,
+                }
+                // Avoid needless polls of `stopping`, because each takes a lock that all workers share.
+                let may_stop = std::mem::take(&mut is_first_poll) || self.context.stop.has_changed().unwrap_or(true);
+                match stopping.as_mut().as_pin_mut().filter(|_| may_stop).map(|stopping| stopping.poll(cx)) {
+                    Some(Poll::Ready(())) => stopping.set(None),
+                    _ => return Poll::Pending,
+                }
+                Pin::new(&mut connection).graceful_shutdown();
+            }
+        });
+        log_end(result.await);
+        if let Some(fed) = self.fed.lock().take()
+            && let Some(permit) = self.permit.lock().take()
+            && let Some(parts) = connection.into_parts()
+        {
+            fed.spawn(parts.io.into_inner(), permit, self.context.server.config.half_close);
+        }
+    }
+
+    /// Passes `request` on at once, so that the future, which hyper moves, need not hold it.
+    fn answer(
+        self: Arc<Self>,
+        request: http::Request<Incoming>,
+    ) -> impl Future<Output = Result<AnyResponse, Infallible>> {
+        let server = &self.context.server;
+        let version = request.version();
+        let answer = match server.find_route(request.uri().path(), self.source.listener) {
+            None => Either::Left(self.context.application.respond(request)),
+            Some((route, params)) => {
+                let connection = self.clone();
+                let place = move |counted_for| connection.place(counted_for);
+                Either::Right(upgrade::answer(server, route, params, request, &self.source, place))
+            }
+        };
+        async move {
+            match answer {
+                Either::Left(of_application) => {
+                    let server = self.context.server.clone();
+                    return Ok(of_application.await.map(|body| Either::Left(MaybeEndless::new(body, server))));
+                }
+                Either::Right(of_mount) => {
+                    let mut response = of_mount.await;
+                    let Some(fed) = FedResponse::take(&mut response, version) else {
+                        return Ok(response.map(Either::Right));
+                    };
+                    *self.fed.lock() = Some(Box::new(fed));
+                }
+            }
+            pending().await
+        }
+    }
+
+    /// Lets a WebSocket take over the permit of the connection.
+    fn place(&self, counted_for: Option<IpAddr>) -> Result<Placement, QuotaExceeded> {
+        let mut served = self.permit.lock();
+        let permit = served.as_mut().ok_or(QuotaExceeded::Server)?.take_for(counted_for, &self.context.server.quota)?;
+        Ok(Placement { worker: self.context.worker, permit, served: served.take(), guard: None })
+    }
+}
