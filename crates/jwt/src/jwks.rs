@@ -58,7 +58,7 @@ pub(crate) fn read(jwk: &Value) -> Result<Key, JwkError> {
     let key = DecodingKey::from_jwk(&jwk).map_err(unusable)?;
     let algorithm = check(&jwk, &key).map_err(|()| unusable(ErrorKind::UnsupportedAlgorithm.into()))?;
     let is_secret = key.family() == AlgorithmFamily::Hmac;
-    let key = Key { kid: kid.clone(), algorithm, key };
+    let key = Key { kid: kid.clone(), algorithm, ..Key::unnamed(key) };
     match key.key.try_get_as_bytes() {
         Ok(secret) if is_secret && secret.len() < MIN_SECRET_BYTES => Err(JwkError::Short(secret.len())),
         _ if !is_for_signatures => Err(unusable(ErrorKind::InvalidKeyFormat.into())),

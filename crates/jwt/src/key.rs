@@ -1,6 +1,7 @@
 //! The keys that verify signatures, and how a token selects among them.
 
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
+use ring::hmac;
 
 /// The shortest allowed secret, in bytes: as long as the hash of HS256 (RFC 7518 §3.2).
 pub const MIN_SECRET_BYTES: usize = 32;
@@ -12,16 +13,21 @@ pub struct Key {
     /// The only algorithm for which the key is meant, if its set names one.
     pub(crate) algorithm: Option<Algorithm>,
     pub(crate) key: DecodingKey,
+    /// A secret in the form that HS256 needs. Preparing it takes almost as long as verifying a token.
+    pub(crate) hs256: Option<hmac::Key>,
 }
 
 impl Key {
     /// Creates a key without `kid` for HS256, HS384 and HS512.
     pub fn secret(secret: &[u8]) -> Self {
-        Self::unnamed(DecodingKey::from_secret(secret))
+        Self {
+            hs256: Some(hmac::Key::new(hmac::HMAC_SHA256, secret)),
+            ..Self::unnamed(DecodingKey::from_secret(secret))
+        }
     }
 
     pub(crate) fn unnamed(key: DecodingKey) -> Self {
-        Self { kid: None, algorithm: None, key }
+        Self { kid: None, algorithm: None, key, hs256: None }
     }
 
     /// Checks that [`signature`](crate::signature) can use this public key. Without this check, an unusable key would

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::Algorithm;
+use ring::hmac;
 use serde_json::{Map, Value};
 use wingbeat_phoenix::from_json;
 
@@ -28,7 +29,10 @@ impl<'a> TokenParts<'a> {
 
     /// Whether `key` has signed the token with `algorithm`.
     pub(crate) fn is_signed_by(&self, key: &Key, algorithm: Algorithm) -> bool {
-        signature::is_valid(algorithm, &key.key, self.signed.as_bytes(), &self.signature)
+        match (algorithm, &key.hs256) {
+            (Algorithm::HS256, Some(secret)) => hmac::verify(secret, self.signed.as_bytes(), &self.signature).is_ok(),
+            _ => signature::is_valid(algorithm, &key.key, self.signed.as_bytes(), &self.signature),
+        }
     }
 
     /// Parses the claims; `None` if they are not a JSON object.
