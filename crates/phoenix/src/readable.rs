@@ -38,9 +38,18 @@ fn string_len(json: &[u8]) -> usize {
         match json.get(at) {
             Some(b'"') | None => return at + 1,
             Some(b'\\') => at += 2,
-            Some(_) => at += json[at..].iter().take_while(|byte| !matches!(byte, b'"' | b'\\')).count(),
+            Some(_) => at += plain_len(&json[at..]),
         }
     }
+}
+
+/// The number of bytes before the first quote or backslash.
+fn plain_len(text: &[u8]) -> usize {
+    let is_plain = |byte: &u8| (*byte != b'"') & (*byte != b'\\');
+    // Without an early exit, the compiler checks a whole chunk at once.
+    let chunks = text.as_chunks::<16>().0.iter();
+    let skipped = 16 * chunks.take_while(|chunk| chunk.iter().fold(true, |all, byte| all & is_plain(byte))).count();
+    skipped + text[skipped..].iter().take_while(|byte| is_plain(byte)).count()
 }
 
 /// Returns the length of the number at the start of `json`. Refuses a number that does not fit a 64-bit float, such as

@@ -96,10 +96,10 @@ impl ApiFailure {
     }
 }
 
-pub(super) fn respond(status: StatusCode, json: String) -> Response<ResponseBody> {
+pub(super) fn respond(status: StatusCode, json: impl Into<bytes::Bytes>) -> Response<ResponseBody> {
     let mut response = Response::new(ResponseBody::new(json));
     *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response.headers_mut().insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
     response
 }
 

@@ -55,7 +55,7 @@ struct RememberedCall {
 impl KeyedCall {
     /// Reads the `Idempotency-Key` of a request that broadcasts `messages`; `None` if the request has no such key.
     pub(super) fn read(headers: &HeaderMap, messages: &[BatchMessage]) -> Result<Option<Self>, InvalidField> {
-        let mut fields = headers.get_all(HEADER).iter();
+        let mut fields = headers.get_all(const { http::HeaderName::from_static("idempotency-key") }).iter();
         let Some(key) = fields.next() else { return Ok(None) };
         if fields.next().is_some() {
             return Err(InvalidField::new(HEADER, "expected this field once, found it twice"));

@@ -2,21 +2,23 @@
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
-use sha2::{Digest as _, Sha256};
 use subtle::{Choice, ConstantTimeEq as _};
 use wingbeat_base::setting::Leak;
 
 /// The minimum length of an API key. Requests with a wrong key have no rate limit, so a key must be too long to guess.
 const MIN_KEY_CHARACTERS: usize = 16;
 
-/// The hashes of the API keys. All hashes are equally long, so the time of a comparison does not reveal the length of a
-/// key.
-pub(super) struct ApiKeys(Vec<[u8; 32]>);
+/// Each key is filled with zeros to a multiple of this size, so the time of a comparison does not reveal its length. A
+/// header field cannot contain zeros.
+const PADDED_BYTES: usize = 256;
+
+/// The API keys, each with its padding.
+pub(super) struct ApiKeys(Vec<Vec<u8>>);
 
 impl ApiKeys {
-    /// Checks and hashes the keys. The error describes why a key is invalid, but does not contain the key.
+    /// Checks the keys. The error describes why a key is invalid, but does not contain the key.
     pub(super) fn new(keys: &[Result<String, String>]) -> Result<Self, String> {
-        let hash = |key: &String| match key.len() {
+        let check = |key: &String| match key.len() {
             _ if !key.bytes().all(|byte| byte.is_ascii_graphic()) => Err(format!(
                 "expected only visible ASCII characters, found a space or another character{}",
                 Leak::hint(key)
@@ -24,9 +26,9 @@ impl ApiKeys {
             length @ ..MIN_KEY_CHARACTERS => Err(format!(
                 "expected at least {MIN_KEY_CHARACTERS} characters, found {length}; `openssl rand -hex 32` makes a key"
             )),
-            _ => Ok(Sha256::digest(key).into()),
+            _ => Ok(padded(key)),
         };
-        keys.iter().map(|key| hash(key.as_ref().map_err(String::clone)?)).collect::<Result<_, _>>().map(Self)
+        keys.iter().map(|key| check(key.as_ref().map_err(String::clone)?)).collect::<Result<_, _>>().map(Self)
     }
 
     /// Compares the bearer token (RFC 6750 §2.1) with all keys, in constant time. The error is the text for the 401
@@ -37,8 +39,42 @@ impl ApiKeys {
         let (_, token) = token
             .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
             .ok_or("expected `Bearer KEY`, found another form")?;
-        let hash = Sha256::digest(token.trim());
-        let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | key[..].ct_eq(&hash[..]));
+        let token = padded(token.trim_ascii());
+        let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | are_equal(key, &token));
         if is_known.into() { Ok(()) } else { Err("the key is wrong") }
+    }
+}
+
+fn padded(key: &str) -> Vec<u8> {
+    let mut bytes = vec![0; key.len().next_multiple_of(PADDED_BYTES)];
+    bytes[..key.len()].copy_from_slice(key.as_bytes());
+    bytes
+}
+
+/// Compares two padded keys in constant time, 16 bytes at once.
+fn are_equal(key: &[u8], token: &[u8]) -> Choice {
+    let pairs = key.as_chunks().0.iter().zip(token.as_chunks().0);
+    pairs.fold(key.len().ct_eq(&token.len()), |are_equal, (one, other)| {
+        are_equal & u128::from_ne_bytes(*one).ct_eq(&u128::from_ne_bytes(*other))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_whole_key_is_accepted() {
+        for length in [16, 17, 255, 256, 257, 512] {
+            let key = "k".repeat(length);
+            let keys = ApiKeys::new(&[Ok("another-key-of-the-api".into()), Ok(key.clone())]).unwrap();
+            let accepts = |token: &str| {
+                keys.check(&HeaderMap::from_iter([(AUTHORIZATION, format!("Bearer {token}").parse().unwrap())])).is_ok()
+            };
+            assert!(accepts(&key) && !accepts(&format!("{key}k")), "{length}");
+            for at in 0..length {
+                assert!(!accepts(&key[..at]) && !accepts(&format!("{}x{}", &key[..at], &key[at + 1..])), "{at}");
+            }
+        }
     }
 }

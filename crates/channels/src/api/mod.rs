@@ -23,6 +23,7 @@ mod topic_info;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use failure::{ApiFailure, respond};
 use http::header::CONTENT_ENCODING;
 use http::{HeaderMap, Method, StatusCode};
@@ -150,7 +151,7 @@ impl HttpMount for ApiMount {
         })
     }
 
-    fn turn_away(&self, _: &Request, refusal: http::Response<bytes::Bytes>) -> http::Response<ResponseBody> {
+    fn turn_away(&self, _: &Request, refusal: http::Response<Bytes>) -> http::Response<ResponseBody> {
         telemetry::count_api_call(refusal.status());
         refusal.map(ResponseBody::new)
     }
@@ -161,7 +162,7 @@ impl HttpMount for ApiMount {
 }
 
 impl Api {
-    async fn answer(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<String, ApiFailure> {
+    async fn answer(&self, route: ApiRoute, request: &Request, body: RequestBody) -> Result<Bytes, ApiFailure> {
         self.keys.check(&request.head.headers).map_err(ApiFailure::unauthorized)?;
         let only_reads = matches!(route, ApiRoute::Presence | ApiRoute::Online | ApiRoute::Topic);
         let method = if only_reads { Method::GET } else { Method::POST };
@@ -186,8 +187,9 @@ impl Api {
         })
     }
 
-    /// Carries out the call, and returns the body of the response.
-    async fn run(&self, call: ApiCall) -> Result<String, ApiFailure> {
+    /// Carries out the call, and returns the body of the response. The futures of the rarer calls are boxed, so that
+    /// the future of a broadcast stays small.
+    async fn run(&self, call: ApiCall) -> Result<Bytes, ApiFailure> {
         let route = match call {
             ApiCall::Send(messages, keyed) => {
                 let sent = messages.len();
@@ -198,10 +200,12 @@ impl Api {
                 if sent > 0 {
                     self.send(messages, keyed).await?;
                 }
-                return Ok(format!(r#"{{"sent":{sent}}}"#));
+                return Ok(if sent == 1 { r#"{"sent":1}"#.into() } else { format!(r#"{{"sent":{sent}}}"#).into() });
             }
-            ApiCall::List(page) => return Box::pin(page.list(&self.handle)).await,
-            ApiCall::Describe(topic) => return Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await,
+            ApiCall::List(page) => return Box::pin(page.list(&self.handle)).await.map(Bytes::from),
+            ApiCall::Describe(topic) => {
+                return Box::pin(topic_info::describe(self.handle.pubsub(), &topic)).await.map(Bytes::from);
+            }
             ApiCall::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
             ApiCall::Revoke(request) if request.ids.is_empty() => return Ok("{}".into()),
             ApiCall::Revoke(request) => {
@@ -211,7 +215,7 @@ impl Api {
             ApiCall::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
         };
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
-        match timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(route.as_deref())).await {
+        match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(route.as_deref()))).await {
             Ok(true) => Ok("{}".into()),
             _ => Err(ApiFailure::incomplete("the broker did not confirm the command")),
         }

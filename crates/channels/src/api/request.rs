@@ -5,6 +5,7 @@
 //!
 //! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -173,9 +174,10 @@ fn check_own(name: &str, is_reserved: bool) -> Result<(), String> {
 }
 
 /// The text of a body, without the byte order mark that some Windows programs write.
-fn text(body: &[u8]) -> Result<String, InvalidField> {
+fn text(body: &[u8]) -> Result<Cow<'_, str>, InvalidField> {
     let body = body.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(body);
-    from_utf8(body.to_vec()).map_err(|error| InvalidField::new("body", format!("expected JSON in UTF-8: {error}")))
+    let text = str::from_utf8(body).map(Cow::from).or_else(|_| from_utf8(body.to_vec()).map(Cow::from));
+    text.map_err(|error| InvalidField::new("body", format!("expected JSON in UTF-8: {error}")))
 }
 
 fn message(json: &str, parent: &str) -> Result<ApiMessage, InvalidField> {

@@ -41,9 +41,9 @@ pub(crate) enum SocketCommand {
 /// Sends `broadcast` to the members of one worker, each by the [`DeliveryPath`] that its delivery rules give for the
 /// event.
 pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
-    registry.visit(broadcast.topic(), |members| match members.any_special() {
-        true => send_along(|member| registry.path(member.lane, broadcast.event()), broadcast, members, registry, turn),
-        false => send_to_all(broadcast, members, turn),
+    registry.visit(broadcast.topic(), |members| match registry.is_direct_for_all(members, broadcast.event()) {
+        true => send_to_all(broadcast, members, turn),
+        false => send_along(|member| registry.path(member.lane, broadcast.event()), broadcast, members, registry, turn),
     });
     notify(broadcast, registry, turn);
 }

@@ -240,6 +240,15 @@ impl Registry {
         }
     }
 
+    /// Whether `event` goes directly to all `members`. Most of them have the same rules as the member before.
+    #[inline]
+    pub(crate) fn is_direct_for_all(&self, members: &TopicMembers, event: &str) -> bool {
+        let mut checked = DeliveryLane::FAST;
+        let is_direct =
+            |lane| std::mem::replace(&mut checked, lane) == lane || self.path(lane, event) == DeliveryPath::Direct;
+        !members.any_special() || members.iter().map(|member| member.lane).all(is_direct)
+    }
+
     /// Whether `event` reaches the members whose delivery rules have the number `lane`, in any way.
     pub(crate) fn hears(&self, lane: DeliveryLane, event: &str) -> bool {
         self.path(lane, event) != DeliveryPath::Nowhere

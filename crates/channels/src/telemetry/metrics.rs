@@ -86,7 +86,11 @@ impl Telemetry {
 
 /// Counts a call of the HTTP API.
 pub(crate) fn count_api_call(status: StatusCode) {
-    counter!(API_CALLS, "status" => status.as_str().to_owned()).increment(1);
+    match status {
+        // With a literal name and label, the key of the metric is built only once.
+        StatusCode::OK => counter!("wingbeat_channels_api_calls_total", "status" => "200").increment(1),
+        _ => counter!(API_CALLS, "status" => status.as_str().to_owned()).increment(1),
+    }
 }
 
 /// Starts the counters of the HTTP API at 0. Prometheus sees no increase in a series that begins with 1.

@@ -54,7 +54,7 @@ impl HistoryMembers<'_> {
         excluded: Option<&Excluded<'_>>,
     ) -> Vec<Member> {
         let (registry, serializers) = (self.registry, &self.feed.context().serializers);
-        if excluded.is_none() && !members.any_special() {
+        if excluded.is_none() && registry.is_direct_for_all(members, broadcast.event()) {
             fastlane::send_to_all(broadcast, members, self.turn);
             return Vec::new();
         }

@@ -31,8 +31,8 @@ impl Feed {
 
     /// Whether this token of `id` gives no right in `topic`.
     pub(crate) fn is_revoked_in(&self, id: &str, topic: &str, issued_at: Option<SystemTime>, now: SystemTime) -> bool {
-        let key = Revocation::key(id, Some(topic));
-        self.state().revocations.is_revoked(&key, issued_at, now)
+        let revocations = &self.state().revocations;
+        revocations.bytes() > 0 && revocations.is_revoked(&Revocation::key(id, Some(topic)), issued_at, now)
     }
 
     /// If a refused token may have been signed just after the revocation of `id`, returns when to try a new one.

@@ -24,8 +24,11 @@ impl Revocation {
     /// The key for the tokens of `id`: in `topic`, or everywhere.
     pub(crate) fn key(id: &str, topic: Option<&str>) -> String {
         let Some(topic) = topic else { return id.into() };
-        let key = format!("{TOPIC_MARK}{}", serde_json::json!([id, topic]));
-        format!("{key:MIN_TOPIC_KEY_CHARACTERS$}")
+        let names = serde_json::to_string(&[id, topic]).expect("strings are valid JSON");
+        let key = format!("{TOPIC_MARK}{names}");
+        // Each join needs a key, and a width in `format!` would write the spaces one by one.
+        let padding = " ".repeat(MIN_TOPIC_KEY_CHARACTERS.saturating_sub(key.chars().count()));
+        key + &padding
     }
 
     /// The id and the topic of a [key](Self::key).
