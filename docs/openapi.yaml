@@ -74,7 +74,7 @@ paths:
   /api/disconnect:
     post:
       operationId: disconnect
-      summary: Closes all connections with this Socket::id; the clients reconnect
+      summary: Closes all connections of a user; the clients reconnect
       requestBody:
         required: true
         content:
@@ -99,7 +99,7 @@ paths:
     post:
       operationId: revoke
       summary: Refuses the earlier tokens of users, and closes their connections or removes them from one topic
-      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. The answer takes up to a second, for any number of ids.
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations. The response takes up to a second, for any number of ids. With a broker, the call must fit into one of its messages, so split a list that gets 413.
       requestBody:
         required: true
         content:
@@ -135,7 +135,7 @@ paths:
   /api/kick:
     post:
       operationId: kick
-      summary: Removes all sockets with this Socket::id from a topic
+      summary: Removes all connections of a user from a topic
       requestBody:
         required: true
         content:
@@ -190,11 +190,11 @@ paths:
           example: "chat:lobby"
         - name: after
           in: query
-          description: The `next` of the page before. Pages follow the order of the keys' bytes.
+          description: The `next` of the previous page. Pages follow the order of the keys' bytes.
           schema: { type: string }
         - name: limit
           in: query
-          description: The most keys. A page also ends once its metas have 1 MiB.
+          description: The maximum number of keys in a page. A page also ends once its metas have 1 MiB.
           schema: { type: integer, minimum: 1, maximum: 1000, default: 1000 }
       responses:
         "200":
@@ -214,11 +214,11 @@ paths:
       parameters:
         - name: after
           in: query
-          description: The `next` of the page before. Pages follow the order of the ids' bytes.
+          description: The `next` of the previous page. Pages follow the order of the ids' bytes.
           schema: { type: string }
         - name: limit
           in: query
-          description: The most users.
+          description: The maximum number of users in a page.
           schema: { type: integer, minimum: 1, maximum: 1000, default: 1000 }
       responses:
         "200":
@@ -254,7 +254,11 @@ components:
     IdempotencyKey:
       name: Idempotency-Key
       in: header
-      description: For two minutes, calls with the same key and the same messages send them once. This holds on one node, and across nodes if a history keeps one of the messages.
+      description: >-
+        For two minutes, calls with the same key and the same messages send them once. This holds on one node, and across nodes if a history keeps one of the messages.
+        If a retry reaches another node, the clients of Phoenix servers, and those of a node without any history, can still get the messages twice.
+        A key must be unique among all callers, even if they use different API keys.
+        Up to 256 calls with a key can wait for the next round trip to the broker, and further ones get 503.
       schema: { type: string, minLength: 1, maxLength: 255 }
   schemas:
     Name:
@@ -262,7 +266,7 @@ components:
       minLength: 1
       maxLength: 1024
     Id:
-      description: A number counts as its digits.
+      description: The `sub` of the user's token, or in Rust the Socket::id. A number counts as its digits. In JavaScript, use strings for ids above 2^53, which numbers would round.
       anyOf:
         - $ref: "#/components/schemas/Name"
         - { type: integer, minimum: 0 }
@@ -275,7 +279,7 @@ components:
           - { type: string, pattern: ^phx_ }
           - const: phoenix
     RevokedTopic:
-      description: Limits a revocation to this topic, which cannot be a pattern. Only the standalone server takes it, and answers 503 while it knows a node that cannot enforce it.
+      description: Limits a revocation to this topic, which cannot be a pattern. Only the standalone server takes it, and answers 503 while it knows a node that cannot enforce it. Each user and topic count as at least 432 bytes. The call also gets 503 once all revocations take three quarters of their space, which keeps the rest for logouts.
       type: string
       minLength: 1
       maxLength: 1024
@@ -335,7 +339,7 @@ components:
             max_messages: { type: integer, minimum: 0 }
             max_age_ms: { type: integer, minimum: 0 }
         unanswered:
-          description: The nodes that did not answer within 2 s, and whose members are not counted. Absent if all have answered.
+          description: The nodes that did not answer within 2 s, and whose members are not counted. Absent if all have answered. A node that has been silent for 35 s no longer counts as a node.
           type: array
           minItems: 1
           items: { type: string }
@@ -344,14 +348,14 @@ components:
       required: [count, presences, next]
       properties:
         count:
-          description: Of the whole topic.
+          description: The totals of the whole topic.
           type: object
           required: [keys, metas]
           properties:
             keys: { type: integer, minimum: 0 }
             metas: { type: integer, minimum: 0 }
         presences:
-          description: By key, as in `presence_state`.
+          description: The presences by key, as in `presence_state`.
           type: object
           additionalProperties:
             type: object
@@ -395,17 +399,17 @@ components:
             properties:
               sent: { type: integer, minimum: 0, description: "The number of messages, not of their receivers." }
     Done:
-      description: This node and its broker, if any, have taken the command. A node that has lost the broker carries it out when it returns. There may be no such client.
+      description: This node and its broker, if any, have accepted the command. A node that has lost the broker carries it out when it returns. There may be no such client.
       content:
         application/json:
           schema: { type: object }
     Invalid:
-      description: A field is missing, unknown, there twice or wrong.
+      description: A field is missing, unknown, duplicated or invalid.
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
     Unauthorized:
-      description: The key is missing or wrong.
+      description: The API key is missing or wrong.
       headers:
         WWW-Authenticate:
           required: true

@@ -96,7 +96,7 @@ const RESERVED_NAMES: &[&str] = &[
 /// Creates a project with a socket, a channel, a page and tests.
 #[derive(Args, Debug)]
 #[command(after_help = "Without --git and --path, the project uses Wingbeat from the source of this
-program: the git repository that cargo installed it from, or the checkout that
+binary: the git repository that cargo installed it from, or the checkout that
 it was built in.")]
 pub(crate) struct New {
     /// Name of the project and of its folder: letters, digits, `-` and `_`

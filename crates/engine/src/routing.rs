@@ -10,6 +10,9 @@ use sha2::{Digest as _, Sha256};
 /// A running cluster changes between `AllNodes` and `ByTopic` in two deploys, with `Switching` between them: a node with
 /// `AllNodes` can miss the broadcasts of a node with `ByTopic`.
 ///
+/// With `ByTopic`, a node with members of a room receives each broadcast of that room twice: once for the members, and
+/// once for other subscribers of the topic. Each client still gets one copy.
+///
 /// With `ByTopic`, the first join of a topic on a node waits until the broker has the subscription. If the broker
 /// hangs, the join goes on without it after 5 s. While the broker is away, joins do not wait, and the node counts it as
 /// unavailable until all topics are subscribed again.

@@ -183,6 +183,9 @@ impl<R: Room> Membership<R> {
     /// [`RoomOptions::with_max_waiting_calls`](crate::RoomOptions::with_max_waiting_calls), later calls still run after
     /// that limit has refused one.
     ///
+    /// Dropping the future drops the call, unless it has begun or was sent to another node. A dropped call also ends
+    /// the channel with `phx_error`.
+    ///
     /// # Panics
     /// If `call` has to be [serialized](Room::In), and that fails.
     pub async fn call(&self, call: R::In) -> Outcome {

@@ -89,6 +89,9 @@ impl RoomOptions {
     ///
     /// By default, a member whose call is refused must also join again. If you set a limit here, the member stays in
     /// the room, and its later calls run without the refused one.
+    ///
+    /// The waiting joins and calls from other nodes may also take at most 32 MiB, or less if the node is short of
+    /// memory.
     pub fn with_max_waiting_calls(self, max_calls: usize) -> Self {
         Self { max_waiting_calls: max_calls.max(1), has_own_call_limit: true, ..self }
     }

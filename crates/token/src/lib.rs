@@ -1,5 +1,8 @@
 //! Signed and encrypted tokens in the format of Phoenix.Token: each server accepts the tokens of the other.
 //!
+//! Tokens that are signed with HS384 or HS512 are accepted, too. In a token from Phoenix, an integer may have up to 128
+//! bits, and pids and references are read as bytes.
+//!
 //! - **A token contains its age**: the signature covers when it was signed and how long it is valid.
 //! - **Signature or tag is checked before anything is decoded**, in constant time.
 //! - **A key is derived once per salt** and cached. The size of the cache is limited.

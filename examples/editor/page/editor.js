@@ -12,7 +12,10 @@ const TOO_LARGE = 1009;
 
 /** The page notices a silent network after two heartbeats. */
 const HEARTBEAT_MS = 15_000;
-/** The answer to a heartbeat waits behind a text that is loading. The server needs a heartbeat every 60 s. */
+/**
+ * The answer to a heartbeat waits behind a text that is loading. The server needs a heartbeat every 60 s. So the
+ * largest text, of 3 MB, needs a link of about 70 KB/s.
+ */
 const LOADING_HEARTBEAT_MS = 45_000;
 
 // A hidden tab must also save the edits that it made offline. @types/phoenix lacks that option.

@@ -31,6 +31,9 @@ impl<C: Channel> Context<C> {
     /// # Errors
     /// The question fails after 5 s, or the time that [`within`](Ask::within) sets. It fails at once when the channel
     /// ends, and in `join` and `terminate`. [`AskError`] lists all causes.
+    ///
+    /// No rate or queue limit refuses the answer to an open question. But if the client pushes so much that the server
+    /// stops reading from it, the answer cannot arrive, and the question times out.
     pub fn ask<T: DeserializeOwned>(&self, event: &str, payload: impl IntoPayload) -> Ask<T> {
         let ask = self.handle().ask(event, payload);
         if !self.has_joined {

@@ -117,6 +117,9 @@ pub trait Channel: Sized + Send + 'static {
     /// To save time, the server usually leaves the check of the JSON to this type. So if you write a `Deserialize`
     /// yourself, it must return the errors of its deserializer, or it may accept a malformed payload. It should have no
     /// side effects, because the server reads a payload again after an error or a panic.
+    ///
+    /// Some types are less strict than JSON. For example, a field that holds bytes accepts a string with an unescaped
+    /// line break, for which Phoenix would close the connection.
     type In: FromEvent + Send;
 
     /// The events whose broadcasts go through [`handle_out`](Self::handle_out) before the client gets them. All other

@@ -33,7 +33,8 @@ pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 ///
 /// A subscription never ends, so a task gets the broadcasts of a drain, too. But if the body of an HTTP response waits
 /// for a subscription, Wingbeat's server ends that response once a drain has closed the connections. In another server,
-/// end it yourself at [`Workers::closed`](wingbeat_transport::Workers::closed).
+/// end it yourself at [`Workers::closed`](wingbeat_transport::Workers::closed). Do the same if a task passes the
+/// broadcasts to the body through a queue, or the response holds up the drain.
 pub struct Subscription {
     subscribers: Arc<Subscribers>,
     topic: Topic,

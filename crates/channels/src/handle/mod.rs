@@ -435,6 +435,8 @@ impl EndpointHandle {
     /// presences end, and the server ignores its further messages. The client still gets the messages that were queued
     /// for it.
     ///
+    /// A presence that still lingers from an earlier connection stays until its time is up.
+    ///
     /// A node that is cut off from the broker catches up when it returns. After more than five minutes, it makes all
     /// its clients log in again. If middleware checks your logins, it must pass a [`LoginTime`](crate::LoginTime).
     ///

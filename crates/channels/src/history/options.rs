@@ -55,6 +55,9 @@ impl History {
     /// the oldest messages are dropped, no matter of which topic.
     ///
     /// Without a broker, the default is at most a sixteenth of the server's memory.
+    ///
+    /// The server remembers which topics have lost their last message, so that clients of other topics get no gap.
+    /// These records take up to an eighth of this limit.
     #[must_use]
     pub const fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, has_default_size: false, ..self }

@@ -123,6 +123,11 @@ pub trait Presence: Send + Sync + 'static {
 /// [`Endpoint::with_tracker`](crate::Endpoint::with_tracker). A tracker gets the diffs in order, after they were sent
 /// to the clients. Its fields hold the state that a Phoenix tracker creates in `init`.
 ///
+/// A tracker can run a feed, such as prices, only while somebody listens. Let the channel track each member, with
+/// [`PresenceOptions::server_only`] if clients should not see the list. Start a task when a topic gets its first
+/// presence, and abort it when the list is empty. Every node runs its own tracker, so let the task send with
+/// `local_broadcast`.
+///
 /// ```
 /// use wingbeat_channels::presence::{PresenceDiff, Presences, Tracker};
 ///

@@ -58,6 +58,9 @@ pub struct PresenceOptions {
     /// leave for the old one, and the key stays in the list. When a node shuts down, the other nodes keep its presences
     /// for this time. Default: zero, so a presence ends with its connection.
     ///
+    /// The other nodes do not keep such a presence if its key has another one in the topic, even a lingering one. The
+    /// shutdown does not wait for the linger time, so the trackers of the stopping node see its presences leave.
+    ///
     /// The presences of a stream of server-sent events also linger when its token expires.
     pub linger: Duration,
     /// The longest meta, in bytes of JSON. Default: 4 KiB. Other nodes do not see a meta larger than

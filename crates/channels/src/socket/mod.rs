@@ -95,6 +95,8 @@ pub trait Socket: Sized + Send + Sync + 'static {
     /// new auth token, and [`connect`](Self::connect) has 10 s to check them. The new expiry applies if `connect`
     /// returns a socket with the same id, and [`reauth`](Self::reauth) accepts that socket. Otherwise the old expiry
     /// stays.
+    ///
+    /// A client may renew once a second on average, with bursts of 10. Its new credentials may have 64 KiB.
     fn expires_at(&self) -> Option<SystemTime> {
         None
     }

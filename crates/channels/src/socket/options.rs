@@ -291,6 +291,9 @@ impl MountOptions {
     /// has missed, if the topic has a [history](crate::Endpoint::with_history). See `docs/guide/sse.md`.
     ///
     /// The mount's origin check and limits apply. Its serializers, timeout, compression and error handler do not.
+    ///
+    /// If a client does not read the rest of a stream that has ended, the server cuts it off after 5 s, or after 10 s
+    /// over HTTP/2. If the endpoint is mounted in another server, that server decides how long the connection stays.
     #[must_use]
     pub fn with_sse(self) -> Self {
         Self { sse: true, ..self }

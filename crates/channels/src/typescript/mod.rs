@@ -3,6 +3,11 @@
 //! Derive [`JsonSchema`](schemars::JsonSchema) for the messages, declare them in [`ChannelTypes`], and call
 //! [`write()`]. The page then creates its socket as `new Socket<Routes>("/socket")`.
 //!
+//! Three serde attributes need care. With `#[serde(flatten)]` on an `Option` of an enum, the type is a union with an
+//! object type for each variant, and another for `None`. Use TypeScript's `in` operator to tell them apart. With
+//! `#[serde(with)]` on a field, add `#[schemars(with)]` to name the serialized type. `schemars` ignores `#[serde(tag)]`
+//! on a struct, so replace such a struct with an enum that has one variant.
+//!
 //! ```text
 //! schema     reads the JSON Schema of a Rust type as a `shape`
 //! catalog    the shapes of all routes, by event

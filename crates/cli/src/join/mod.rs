@@ -40,7 +40,7 @@ Each line of the input pushes an event: EVENT [JSON]. The output has the lines
   EVENT JSON                an event from the server
   EVENT STATUS JSON TIME    the reply to a push; the first one is for phx_join
   + KEY, - KEY              presence: KEY has joined or left
-If the connection is lost, the program reconnects and joins the channel again.
+If the connection is lost, the command reconnects and joins the channel again.
 With --last or --since, it then prints the missed messages, if the server keeps
 a history of the topic. The output also has the lines
   phx_history {\"at\":POSITION}      last line; --since POSITION continues here

@@ -196,6 +196,7 @@ impl Exchange {
     /// # Errors
     /// The same as [`send`](Self::send), and [`RequestError::Invalid`] if the body is shorter than its
     /// `Content-Length`, or the trailers cannot be sent. This call has then not ended the body.
+    /// The server may already have the request, without the trailers.
     pub async fn finish(&mut self, trailers: Option<HeaderMap>) -> Result<(), RequestError> {
         let trailers = trailers.filter(|trailers| !trailers.is_empty());
         self.framing.check_end(trailers.as_ref(), self.ticket.protocol().unwrap_or(Protocol::Http1))?;

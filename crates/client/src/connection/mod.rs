@@ -97,6 +97,10 @@ pub type KeptWebSocket = ReconnectingWebSocket;
 /// [`close_timeout`](ConnectionOptions::close_timeout) without any transfer of data. So keep a clone as long as you use
 /// a WebSocket of the connection.
 ///
+/// Healthy servers end connections, too: they close an idle one, answer with `Connection: close`, or send GOAWAY. If a
+/// request is waiting, the client then reconnects at once, and otherwise after the usual delay. It always waits if the
+/// connection has ended in its first second without a response. [`Retry`] says which endings count as failures.
+///
 /// ```no_run
 /// use wingbeat_client::connection::{Connection, ConnectionOptions, Event};
 ///
@@ -207,6 +211,7 @@ impl Connection {
     /// The same as [`request`](Self::request), but you send the body with [`Exchange::send`] and end it with
     /// [`Exchange::finish`]. Only HTTP/2 sends such a request again, and only within the first MiB of its body.
     /// You can go on sending after the end of a response with a status from 200 to 299.
+    /// The body needs no `Content-Length`, unless the server has answered with HTTP/1.0 on this connection.
     ///
     /// # Errors
     /// The request was not sent.

@@ -223,6 +223,10 @@ impl Default for WebSocketOptions {
 /// The client sends a Ping when either side has been silent: to learn whether the server is alive, and because servers
 /// close connections on which they receive nothing.
 ///
+/// A Ping waits behind your earlier messages. Raise the timeout if your server can fall further behind in reading them,
+/// and sends nothing meanwhile. In a program that only sends, the next `send` waits up to 5 s more for an overdue
+/// answer, and then fails.
+///
 /// Any input counts as an answer. [`WebSocket::rtt`](crate::WebSocket::rtt) returns the round-trip time of the latest
 /// Ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

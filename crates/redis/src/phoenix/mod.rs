@@ -25,6 +25,13 @@ use format::StructFields;
 /// payload may nest 256 levels deep, and an integer may have 1,024 digits. The node drops broadcasts beyond these
 /// limits, [counts](wingbeat_channels::ChannelStats::phoenix_dropped) them, and logs each reason once a minute.
 ///
+/// The node also drops a broadcast from Phoenix if its field `topic` differs from the PubSub topic that it came on, or
+/// if a key of a map is not an atom, a string, a number, a date or a time of day.
+///
+/// A broadcast of this node reaches only Wingbeat's clients if it has a float beyond 1.8e308, or if it is binary and its
+/// topic or event has over 255 bytes. The node repairs JSON that would crash Phoenix: it keeps only the last of two
+/// equal keys, and replaces an unpaired UTF-16 surrogate with U+FFFD.
+///
 /// To Phoenix, this node has the name `"wingbeat:CLUSTER:NODE"`, which `direct_broadcast` takes as a string.
 #[derive(Clone, Debug)]
 pub struct Phoenix {
@@ -63,6 +70,10 @@ impl Phoenix {
     /// - the topic's [limits](wingbeat_channels::presence::PresenceOptions) for a key and a meta;
     /// - 16 MiB for all presences of this node, where each takes about 170 bytes plus its meta;
     /// - 256 MiB for all presences of Phoenix, 64 MiB for those of one node, or 256 nodes.
+    ///
+    /// Before a new node is ready, it waits 1 s to discover the Phoenix nodes, and at most 10 s for their presences. If
+    /// the Tracker has a shorter `broadcast_period` than the default, the node sends its heartbeats as often. Phoenix
+    /// forgets the users of a crashed node sooner if it restarts under the [same name](crate::Redis::with_node_name).
     ///
     /// If the Tracker has a `pool_size` above 1, or sends a message in an unknown format, the node logs a warning and
     /// stops sharing presences until it restarts. Broadcasts continue.

@@ -43,9 +43,9 @@ pub struct Options {
     standalone: bool,
     #[command(flatten)]
     keys: VerifierOptions,
-    /// Gives rights to each valid token, such as 'inbox:{sub}', 'org:{org_id}:*' or 'doc:*=presence,send'; the default
-    /// right is join
-    #[arg(long, value_name = "PATTERN[=RIGHTS]", env = "WINGBEAT_ALLOW")]
+    /// Gives permissions to each valid token, such as 'inbox:{sub}', 'org:{org_id}:*' or 'doc:*=presence,send'; the
+    /// default permission is join
+    #[arg(long, value_name = "PATTERN[=PERMISSIONS]", env = "WINGBEAT_ALLOW")]
     allow: Vec<String>,
     /// Lets everybody join these topics and listen, also without a token
     #[arg(long, value_name = "PATTERN", env = "WINGBEAT_PUBLIC")]

@@ -22,11 +22,11 @@ pub(crate) struct KeptTopics {
     pub(crate) limits: String,
 }
 
-/// Reads `PATTERN[=RIGHTS]`.
+/// Reads `PATTERN[=PERMISSIONS]`.
 pub(crate) fn allowed(text: &str) -> Result<TopicRule, String> {
     let (pattern, rights) = text.split_once('=').unwrap_or((text, "join"));
     let rights = Rights::parse(rights.split(','))
-        .map_err(|why| format!("{why}; the form is PATTERN or PATTERN=RIGHTS, such as doc:*=presence,send"))?;
+        .map_err(|why| format!("{why}; the form is PATTERN or PATTERN=PERMISSIONS, such as doc:*=presence,send"))?;
     rule(pattern, rights)
 }
 
