@@ -25,6 +25,10 @@ pub(super) fn write_ref(output: &mut Vec<u8>, reference: &Ref<'_>) {
 pub(super) fn write_response(output: &mut Vec<u8>, response: &str, status: &str) {
     output.extend_from_slice(b"{\"response\":");
     output.extend_from_slice(response.as_bytes());
+    // Nearly all replies have this status, which needs no search for escapes.
+    if status == "ok" {
+        return output.extend_from_slice(b",\"status\":\"ok\"}");
+    }
     output.extend_from_slice(b",\"status\":");
     write_string(output, status);
     output.push(b'}');

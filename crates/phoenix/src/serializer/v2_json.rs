@@ -121,6 +121,7 @@ fn split_plain(text: &str) -> Option<UncheckedMessage<'_>> {
 }
 
 /// Splits `text` at its first comma into an item, which must be `null` or a string without escapes, and the rest.
+#[inline(always)]
 pub(super) fn plain_item(text: &str) -> Option<(&str, &str)> {
     let rest = match text.strip_prefix('"') {
         Some(inner) => inner.get(json::plain_bytes(inner.as_bytes())..)?.strip_prefix('"')?,
