@@ -21,9 +21,9 @@ pub(crate) struct HttpPermit {
 
 impl HttpPermit {
     /// Creates the permit for a connection that the worker passes to hyper.
-    pub(crate) fn new(permit: ConnectionPermit, turn: &mut Turn) -> Self {
-        turn.state.stats.http_connections += 1;
+    pub(crate) fn new(permit: ConnectionPermit, turn: &Turn) -> Self {
         let inbox = turn.workers.inbox(turn.worker()).clone();
+        inbox.http().add();
         let buffers = Some(turn.workers.memory().charge(HTTP_CONNECTION_BYTES));
         Self { permit: Some(permit), buffers, guard: Some(TaskGuard::new(inbox.tasks())), inbox }
     }
@@ -33,8 +33,14 @@ impl HttpPermit {
     /// # Errors
     /// The worker has ended.
     pub(crate) fn announce(inbox: Inbox) -> Result<Self, SendError> {
-        inbox.post_always(Command::Run(Box::new(|turn| turn.state.stats.http_connections += 1)))?;
-        Ok(Self { permit: None, buffers: None, guard: Some(TaskGuard::new(inbox.tasks())), inbox })
+        inbox.http().add();
+        let permit = Self { permit: None, buffers: None, guard: Some(TaskGuard::new(inbox.tasks())), inbox };
+        permit.wake_worker().map(|()| permit)
+    }
+
+    /// Causes a turn, after which the worker publishes its statistics.
+    fn wake_worker(&self) -> Result<(), SendError> {
+        self.inbox.post_always(Command::Run(Box::new(|_| {})))
     }
 
     pub(crate) fn connection(&self) -> Option<&ConnectionPermit> {
@@ -68,6 +74,8 @@ impl HttpPermit {
 
 impl Drop for HttpPermit {
     fn drop(&mut self) {
-        let _ = self.inbox.post_always(Command::Run(Box::new(|turn| turn.state.stats.http_connections -= 1)));
+        if self.inbox.http().remove() {
+            let _ = self.wake_worker();
+        }
     }
 }

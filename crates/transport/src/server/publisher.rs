@@ -54,6 +54,7 @@ impl StatsPublisher {
         }
         let (inbox, stats) = (turn.workers.inbox(turn.state.worker), &mut turn.state.stats);
         stats.inbox_commands = inbox.waiting() as u64;
+        stats.http_connections = inbox.http().publish();
         inbox.publish(stats);
         // Publish again even if no other turn follows, to count the queued output and to release unused buffers.
         self.is_stale = stats.output_bytes > 0 || keeps_buffers;

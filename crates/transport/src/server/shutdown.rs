@@ -127,7 +127,7 @@ impl Shutdown {
 
     /// Whether the worker can end: the server shuts down, and nothing is left to wait for or the time is over.
     pub(crate) fn is_done(&self, turn: &Turn) -> bool {
-        let is_empty = || turn.slots.is_empty() && turn.state.stats.http_connections == 0;
+        let is_empty = || turn.slots.is_empty() && turn.workers.inbox(turn.worker()).http().open() == 0;
         let progress = self.progress.borrow();
         progress
             .as_ref()

@@ -28,6 +28,7 @@ use crate::id::{ConnectionId, WorkerId};
 use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
+use crate::worker::http_count::HttpCount;
 use crate::worker::task_guard::{TaskCounts, TaskGuard};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::WorkerStatus;
@@ -197,6 +198,7 @@ struct InboxState {
     waiting: AtomicUsize,
     max_waiting: usize,
     tasks: Arc<TaskCounts>,
+    http: HttpCount,
     observed: Arc<WorkerStatus>,
     /// The statistics that the worker has published.
     stats: Mutex<Stats>,
@@ -232,6 +234,7 @@ impl Inbox {
             waiting: AtomicUsize::new(0),
             max_waiting,
             tasks: Arc::default(),
+            http: HttpCount::default(),
             observed: Arc::default(),
             stats: Mutex::default(),
             refused: Mutex::default(),
@@ -249,6 +252,10 @@ impl Inbox {
 
     pub(crate) fn tasks(&self) -> &Arc<TaskCounts> {
         &self.0.tasks
+    }
+
+    pub(crate) fn http(&self) -> &HttpCount {
+        &self.0.http
     }
 
     pub(crate) fn observed(&self) -> &Arc<WorkerStatus> {

@@ -4,6 +4,7 @@ mod budget;
 pub(crate) mod callbacks;
 pub(crate) mod client_log;
 pub(crate) mod held_output;
+pub(crate) mod http_count;
 pub(crate) mod inbox;
 mod input_budget;
 pub(crate) mod messages;
