@@ -1,11 +1,12 @@
 //! The allocator of the program, and its settings for a server that runs for a long time in little memory.
 
+mod plain;
 mod system;
 
 use std::time::Duration;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: plain::PlainAllocator = plain::PlainAllocator;
 
 /// How often the allocator gets the chance to return free memory to the system.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(5);
