@@ -6,8 +6,7 @@ use std::cell::Cell;
 use std::fmt::{Display, Write as _};
 use std::sync::{Arc, OnceLock};
 
-use serde_json::value::RawValue;
-use wingbeat_phoenix::{EncodeError, Outgoing, Ref, Serializer};
+use wingbeat_phoenix::{EncodeError, Outgoing, Serializer};
 use wingbeat_transport::{EncodedMessage, MessageKind};
 
 /// The highest number of different serializers in one endpoint. With more, the endpoint does not start.
@@ -150,14 +149,15 @@ pub(crate) fn encode_at(
     let kind = if serializer.is_binary(outgoing) { MessageKind::Binary } else { MessageKind::Text };
     let mut text = String::with_capacity(POSITION_BYTES);
     write!(text, "\"{position}\"").expect("a string takes any text");
-    let position: &RawValue = serde_json::from_str(&text).expect("a position has no character to escape");
+    // A position has no character to escape.
+    let position = wingbeat_phoenix::hooks::unchecked_ref(&text);
     EncodedMessage::try_with(kind, |output| {
         // Reserves space for the whole frame at once. Otherwise the buffer would grow in several steps, which is costly
         // for a frame that often has only one receiver.
         if let Outgoing::Broadcast { topic, event, payload } = outgoing {
             output.reserve(POSITION_BYTES + topic.len() + event.len() + payload.borrow().len());
         }
-        serializer.encode_at(outgoing, &Ref::from_raw(position), output)
+        serializer.encode_at(outgoing, &position, output)
     })
 }
 

@@ -2,3 +2,10 @@
 
 pub use crate::readable::{MAX_DEPTH, check_readable};
 pub use crate::unchecked::UncheckedMessage;
+
+/// A ref with this JSON text, which must be valid.
+#[inline]
+#[must_use]
+pub fn unchecked_ref(json: &str) -> crate::Ref<'_> {
+    crate::Ref::from_json(json)
+}

@@ -10,7 +10,7 @@ const MIN_KEY_CHARACTERS: usize = 16;
 
 /// Each key is filled with zeros to a multiple of this size, so the time of a comparison does not reveal its length. A
 /// header field cannot contain zeros.
-const PADDED_BYTES: usize = 256;
+const PADDED_BYTES: usize = 128;
 
 /// The API keys, each with its padding.
 pub(super) struct ApiKeys(Vec<Vec<u8>>);
@@ -26,7 +26,7 @@ impl ApiKeys {
             length @ ..MIN_KEY_CHARACTERS => Err(format!(
                 "expected at least {MIN_KEY_CHARACTERS} characters, found {length}; `openssl rand -hex 32` makes a key"
             )),
-            _ => Ok(padded(key)),
+            _ => Ok(padded(key.as_bytes())),
         };
         keys.iter().map(|key| check(key.as_ref().map_err(String::clone)?)).collect::<Result<_, _>>().map(Self)
     }
@@ -35,9 +35,9 @@ impl ApiKeys {
     /// response.
     pub(super) fn check(&self, headers: &HeaderMap) -> Result<(), &'static str> {
         let field = headers.get(AUTHORIZATION).ok_or("expected `Bearer KEY`, found no such header field")?;
-        let token = field.to_str().ok().and_then(|field| field.split_once(' '));
+        let token = field.as_bytes().split_at_checked("bearer ".len());
         let (_, token) = token
-            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"bearer "))
             .ok_or("expected `Bearer KEY`, found another form")?;
         let token = padded(token.trim_ascii());
         let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | are_equal(key, &token));
@@ -45,9 +45,11 @@ impl ApiKeys {
     }
 }
 
-fn padded(key: &str) -> Vec<u8> {
-    let mut bytes = vec![0; key.len().next_multiple_of(PADDED_BYTES)];
-    bytes[..key.len()].copy_from_slice(key.as_bytes());
+fn padded(key: &[u8]) -> Vec<u8> {
+    let padded_len = key.len().next_multiple_of(PADDED_BYTES);
+    let mut bytes = Vec::with_capacity(padded_len);
+    bytes.extend_from_slice(key);
+    bytes.resize(padded_len, 0);
     bytes
 }
 
@@ -65,7 +67,7 @@ mod tests {
 
     #[test]
     fn only_the_whole_key_is_accepted() {
-        for length in [16, 17, 255, 256, 257, 512] {
+        for length in [16, 17, 127, 128, 129, 256] {
             let key = "k".repeat(length);
             let keys = ApiKeys::new(&[Ok("another-key-of-the-api".into()), Ok(key.clone())]).unwrap();
             let accepts = |token: &str| {

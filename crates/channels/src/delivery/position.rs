@@ -49,7 +49,26 @@ impl Position {
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { mark, place: LogPlace { offset, index } } = self;
-        write!(f, "@{mark:x}.{offset}.{index}")
+        // Each message of a history needs this text, and `write!` takes several times as long.
+        let mut text = [0; "@ffffffff.18446744073709551615.4294967295".len()];
+        let start = write_at_end::<10>(&mut text, b'.', (*index).into());
+        let start = write_at_end::<10>(&mut text[..start], b'.', *offset);
+        let start = write_at_end::<16>(&mut text[..start], b'@', (*mark).into());
+        f.write_str(str::from_utf8(&text[start..]).expect("digits are text"))
+    }
+}
+
+/// Writes `prefix` and the digits of `number` to the end of `text`. Returns the index of `prefix`.
+fn write_at_end<const RADIX: u64>(text: &mut [u8], prefix: u8, mut number: u64) -> usize {
+    let mut at = text.len() - 1;
+    loop {
+        text[at] = b"0123456789abcdef"[(number % RADIX) as usize];
+        at -= 1;
+        number /= RADIX;
+        if number == 0 {
+            text[at] = prefix;
+            return at;
+        }
     }
 }
 
