@@ -46,11 +46,17 @@ impl LogConnections {
         let kept = self.reader.lock().take();
         let mut reader = match kept {
             Some(reader) => reader,
-            None => Box::pin(open(&self.address)).await?,
+            None => Box::pin(self.open_reader()).await?,
         };
         let answer = within(BLOCK_TIMEOUT + TIMEOUT, commands.query_async(&mut reader)).await?;
         *self.reader.lock() = Some(reader);
         Ok(answer)
+    }
+
+    /// If Redis refuses a further connection, the reader takes that of the appends, because they have a fallback.
+    async fn open_reader(&self) -> RedisResult<ServerConnection> {
+        let opened = open(&self.address).await;
+        opened.or_else(|error| self.writer.try_lock().ok().and_then(|mut kept| kept.take()).ok_or(error))
     }
 
     /// Runs a command that does not block.

@@ -16,6 +16,19 @@ async fn length(log: &dyn SharedLog) -> u64 {
     last + 1 - first
 }
 
+/// Repeats an append until it takes a new connection, and returns the client id of that connection.
+async fn append_on_new_connection(server: &Server, log: &dyn SharedLog, id: u64) -> u64 {
+    // Redis numbers its clients in order, so the link's connections have lower ids than this one.
+    let newest: u64 = run(server, "CLIENT ID").expect("an id");
+    eventually_async("an append takes a new connection", async || {
+        log.append(id, "entry".into()).await.ok()?;
+        let clients: String = run(server, "CLIENT LIST").expect("a list");
+        let client = clients.lines().rfind(|client| client.contains("cmd=evalsha"))?;
+        client.split(['=', ' ']).nth(1)?.parse::<u64>().ok().filter(|client| *client > newest)
+    })
+    .await
+}
+
 #[tokio::test]
 async fn a_full_log_exceeds_its_size_by_one_step_at_most() {
     let Some(server) = Server::redis("") else { return };
@@ -52,15 +65,7 @@ async fn appends_get_their_own_connection_and_replace_it_when_it_is_lost() {
     let node = Node::start(Redis::connect(server.url()));
     let log = node.log();
     for id in 1..=2 {
-        // Redis numbers its clients in order, so the link's connections have lower ids than this one.
-        let newest: u64 = run(&server, "CLIENT ID").expect("an id");
-        let writer = eventually_async("an append takes a new connection", async || {
-            log.append(id, "entry".into()).await.ok()?;
-            let clients: String = run(&server, "CLIENT LIST").expect("a list");
-            let client = clients.lines().rfind(|client| client.contains("cmd=evalsha"))?;
-            client.split(['=', ' ']).nth(1)?.parse::<u64>().ok().filter(|client| *client > newest)
-        })
-        .await;
+        let writer = append_on_new_connection(&server, &*log, id).await;
         run::<()>(&server, &format!("CLIENT KILL ID {writer}")).expect("it is allowed");
     }
     assert_eq!(node.last_offset().await, 2);
@@ -81,4 +86,16 @@ async fn appends_work_while_redis_refuses_further_connections() {
     .await;
     log.append(2, "entry".into()).await.expect("space");
     assert_eq!(length(&*log).await, 2);
+}
+
+#[tokio::test]
+async fn reads_work_although_appends_have_taken_the_last_connection() {
+    let Some(server) = Server::redis("") else { return };
+    let node = Node::start(Redis::connect(server.url()));
+    let log = node.log();
+    append_on_new_connection(&server, &*log, 1).await;
+    run::<()>(&server, "CONFIG SET maxclients 1").expect("it is allowed");
+    assert_eq!(log.read(0).await.expect("a connection").len(), 1);
+    log.append(2, "entry".into()).await.expect("space");
+    assert_eq!(log.read(1).await.expect("a connection").len(), 1);
 }
