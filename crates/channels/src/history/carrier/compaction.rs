@@ -133,8 +133,11 @@ impl CheckpointKeeper {
         }
         // While a history runs empty, wait for the end. A checkpoint of its rest would stay for slow nodes.
         let expired: u64 = contents.iter().map(|content| content.expired_bytes).sum();
-        let gain = self.bytes_between(covered.max(self.first_note.unwrap_or(u64::MAX)), self.kept_for_slow_nodes(now));
-        gain >= (GAIN * (live + expired)).max(self.share.min_window / 4)
+        let from = covered.max(self.first_note.unwrap_or(u64::MAX));
+        let min_gain = (GAIN * (live + expired)).max(self.share.min_window / 4);
+        // The first comparison is cheap, and nearly always decides.
+        (self.extent.bytes_from(from) >= min_gain
+            && self.bytes_between(from, self.kept_for_slow_nodes(now)) >= min_gain)
             || self.written - written >= self.window()
             || history.wanted_after >= covered.max(1)
             || (history.is_lost && may_retry)
