@@ -235,7 +235,7 @@ impl Config {
     /// the worker. In return, one core is busy while these connections are active. Under load, and while all
     /// connections are silent, the option changes nothing.
     ///
-    /// `bench/README.md` in the repository has measurements of the latency and the CPU use.
+    /// `bench/README.md` in the repository shows how to measure the latency and the CPU use.
     #[must_use]
     pub fn with_spin(self, spin: Duration) -> Self {
         Self { spin: spin.min(MAX_SPIN), ..self }
