@@ -109,7 +109,7 @@ fn memory(contenders: &[&Contender], suite: &Suite, placement: Placement) -> io:
     for contender in contenders {
         let mut series = Series::new(&contender.program);
         for _ in 0..suite.rounds.min(MAX_MEMORY_ROUNDS) {
-            let running = contender.start_without_huge_pages(placement)?;
+            let running = contender.start_for_memory(placement)?;
             let memory = Users::new(running.target(), contender.protocol).memory(MEMORY_USERS);
             series.rounds.push(memory.map_err(|error| contender.blame(&error))?.bytes_each);
         }

@@ -73,10 +73,12 @@ impl Contender {
         self.start_as(&mut Command::new(&self.program.path), placement)
     }
 
-    /// Starts the server for a measurement of memory. With huge pages, the first users make megabytes resident, and
-    /// later users fill them. The later users would then seem to need too little memory.
-    pub(super) fn start_without_huge_pages(&self, placement: Placement) -> io::Result<Running> {
-        self.start_as(Command::new(&self.program.path).env("MIMALLOC_ALLOW_THP", "0"), placement)
+    /// Starts the server so that its resident memory is what it uses. With huge pages, the first users would make
+    /// megabytes resident, which later users fill. And mimalloc would keep a table that the server has outgrown for
+    /// some seconds, so the result would depend on the moment of the measurement.
+    pub(super) fn start_for_memory(&self, placement: Placement) -> io::Result<Running> {
+        let settings = [("MIMALLOC_ALLOW_THP", "0"), ("MIMALLOC_PURGE_DELAY", "0")];
+        self.start_as(Command::new(&self.program.path).envs(settings), placement)
     }
 
     fn start_as(&self, command: &mut Command, placement: Placement) -> io::Result<Running> {
