@@ -135,7 +135,7 @@ impl SharedLog for BrokerLog {
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         let mut command = redis::cmd("EVAL");
         command.arg(BOUNDS).arg(2).arg(self.key("state")).arg(self.key("entries"));
-        // A node asks every few seconds, so a NAT or Redis never finds the connection for appends idle.
+        // A node asks at least every 10 s, which keeps the connection for appends open through a NAT.
         Box::pin(self.calls.call_in_place(move |connection| async move {
             let (last, oldest): (Option<u64>, Option<String>) = connection.log.run(&command).await?;
             let last = last.unwrap_or(0);

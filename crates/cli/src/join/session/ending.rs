@@ -39,7 +39,7 @@ impl JoinSession {
             return self.silence();
         }
         let limit = self.rejoin_timeout.unwrap_or(self.timeout);
-        self.remark(&format!("cannot join the channel again within {limit:?}; --rejoin-timeout SECONDS tries longer"));
+        self.remark(&format!("cannot join the channel again within {limit:?}; --rejoin-timeout TIME tries longer"));
         self.outcome.take_failure().unwrap_or_else(|| Failure::lost("the channel was lost"))
     }
 
