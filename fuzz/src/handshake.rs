@@ -28,12 +28,6 @@ fn limits() -> HeadLimits {
 
 fn request(bytes: &[u8]) {
     let whole = parse_head(bytes, limits());
-    // A request that the server passes to hyper without parsing it must be complete, and within the limits.
-    match (crate::request_line::peek_path(bytes, limits()), &whole) {
-        (Some(path), Ok(Some((request, _)))) => assert_eq!(request.uri().path(), path),
-        (None, _) | (_, Err(HeadError::Malformed)) => {}
-        (Some(path), _) => panic!("{path:?}, but {whole:?}"),
-    }
     let end = match &whole {
         Ok(Some((_, used))) => *used,
         Ok(None) | Err(_) => bytes.len(),

@@ -42,9 +42,6 @@ mod network;
 #[allow(dead_code, unreachable_pub)]
 #[path = "../../crates/transport/src/mount/proxy_protocol.rs"]
 mod proxy_protocol;
-#[rustfmt::skip]
-#[path = "../../crates/transport/src/server/request_line.rs"]
-mod request_line;
 
 // Private files of the crates `channels` and `token`: the requests of the HTTP API, the envelopes between nodes, and
 // the Erlang terms in tokens.

@@ -62,6 +62,9 @@ fn ws_s2_http_1_1_at_least() {
         check_refused(&request, &server, 505, "HTTP");
     }
     check_refused("hello\r\n\r\n", &server, 400, "malformed");
+    for field in ["X Id: 1", "X-Id", "X-Id: \0", "X-Id: 1\r\n 2"] {
+        check_refused(&format!("POST /no-mount HTTP/1.1\r\nHost: a\r\n{field}\r\n\r\n"), &server, 400, "malformed");
+    }
     check_refused("\x16\x03\x01\n\r\n", &server, 400, "malformed");
 }
 

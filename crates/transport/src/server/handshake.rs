@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::StatusCode;
 use wingbeat_base::warn_throttled;
-use wingbeat_websocket::handshake::{may_complete_head, parse_head};
+use wingbeat_websocket::handshake::may_complete_head;
+use wingbeat_websocket::hooks::parse_head_lazily;
 
 use crate::budget::Newcomer;
 use crate::connection::timers::EndAction;
@@ -21,7 +22,6 @@ use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Request, proxy_protocol};
 use crate::server::opening::{handle_answer, respond};
-use crate::server::request_line::peek_path;
 use crate::server::state::ServerState;
 use crate::stream::Stream;
 use crate::worker::watchdog::WorkerActivity;
@@ -93,12 +93,10 @@ impl Handshakes {
             return None;
         }
         let listener = Some(cx.connection_ref().listener);
-        let is_for_hyper = |path| !matches!(self.server.find_route(path, listener), Some((AnyMount::Socket(_), _)));
-        if peek_path(input, limits).is_some_and(is_for_hyper) {
-            self.hand_over(cx, input);
-            return Some(input.len());
-        }
-        match parse_head(input, limits) {
+        // Check the head of a request for hyper, too. hyper would refuse a malformed one without a reason, and close the
+        // connection while the body still arrives.
+        let is_socket = |path: &str| matches!(self.server.find_route(path, listener), Some((AnyMount::Socket(_), _)));
+        match parse_head_lazily(input, limits, is_socket) {
             Ok(Some((request, used))) => self.route(cx, request.into_parts().0, input, used),
             Ok(None) => None,
             Err(error) => {

@@ -16,7 +16,6 @@ pub(crate) mod pauses;
 pub(crate) mod publisher;
 mod read_queues;
 pub(crate) mod reports;
-mod request_line;
 mod reserve;
 pub(crate) mod running;
 pub(crate) mod shutdown;

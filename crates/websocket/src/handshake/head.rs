@@ -107,6 +107,20 @@ pub fn may_complete_head(new_bytes: &[u8]) -> bool {
 ///
 /// The head is malformed or exceeds `limits`. This is reported as early as possible, even if the head is incomplete.
 pub fn parse_head(bytes: &[u8], limits: HeadLimits) -> Result<Option<(Request<()>, usize)>, HeadError> {
+    parse_head_lazily(bytes, limits, |_| true)
+}
+
+/// Checks a head like [`parse_head`], but copies its header fields into the request only if its path `needs_fields`.
+/// The copies are most of the work.
+///
+/// # Errors
+///
+/// The same as [`parse_head`].
+pub fn parse_head_lazily(
+    bytes: &[u8],
+    limits: HeadLimits,
+    needs_fields: impl FnOnce(&str) -> bool,
+) -> Result<Option<(Request<()>, usize)>, HeadError> {
     check_blank(bytes)?;
     let mut lines = alloc::vec![httparse::EMPTY_HEADER; limits.max_headers];
     let mut parsed = httparse::Request::new(&mut lines);
@@ -123,7 +137,9 @@ pub fn parse_head(bytes: &[u8], limits: HeadLimits) -> Result<Option<(Request<()
     *request.method_mut() = Method::from_bytes(method.as_bytes()).map_err(|_| HeadError::Malformed)?;
     *request.uri_mut() = Uri::try_from(target).map_err(|_| HeadError::Malformed)?;
     *request.version_mut() = if parsed.version == Some(0) { Version::HTTP_10 } else { Version::HTTP_11 };
-    *request.headers_mut() = header_map(parsed.headers)?;
+    if needs_fields(request.uri().path()) {
+        *request.headers_mut() = header_map(parsed.headers)?;
+    }
     Ok(Some((request, used)))
 }
 

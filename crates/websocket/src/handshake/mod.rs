@@ -26,7 +26,7 @@ mod client_handshake;
 mod error;
 mod extended_connect;
 mod extension;
-mod head;
+pub(crate) mod head;
 mod offers;
 pub(crate) mod redact;
 mod request;
