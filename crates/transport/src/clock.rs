@@ -27,11 +27,12 @@ pub(crate) fn now() -> Instant {
 /// # Errors
 /// The future has not finished in time.
 pub async fn timeout<F: Future>(limit: Duration, future: F) -> Result<F::Output, Elapsed> {
-    let (begun, really_begun, mut future) = (now(), Instant::now(), pin!(future));
+    let begun = now();
+    let mut future = pin!(future);
     let result = tokio::time::timeout(limit, &mut future).await;
-    // Use the shorter of tokio's time and the real time: a test that advances tokio's clock is no pause of the process.
-    let late = || now().saturating_duration_since(begun).min(really_begun.elapsed()).saturating_sub(limit);
-    match result.is_err().then(late).and_then(respite) {
+    let late = || now().saturating_duration_since(begun).saturating_sub(limit);
+    // A test that advances tokio's clock is no pause of the process, however slowly the test runs.
+    match (result.is_err() && is_real()).then(late).and_then(respite) {
         Some(respite) => tokio::time::timeout(respite, future).await,
         None => result,
     }
@@ -40,4 +41,44 @@ pub async fn timeout<F: Future>(limit: Duration, future: F) -> Result<F::Output,
 /// The extension of a timeout whose timer has fired this late; `None` if the delay is no sign of a pause.
 pub(crate) fn respite(late: Duration) -> Option<Duration> {
     (late > MAX_TIMER_DELAY).then(|| late.min(MAX_RESPITE))
+}
+
+/// Whether tokio's clock shows the real time. It does unless a test has paused it.
+fn is_real() -> bool {
+    let before = Instant::now();
+    let shown = now();
+    (before..=Instant::now()).contains(&shown)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use futures_util::future::poll_immediate;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_millis(1);
+
+    #[tokio::test]
+    async fn a_pause_of_the_process_extends_a_timeout() {
+        let begun = Instant::now();
+        let blocked = async {
+            std::thread::sleep(3 * MAX_TIMER_DELAY);
+            pending::<()>().await;
+        };
+        timeout(LIMIT, blocked).await.expect_err("it never ends");
+        assert!(begun.elapsed() > 5 * MAX_TIMER_DELAY);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_of_a_paused_clock_extends_no_timeout_in_a_slow_test() {
+        let mut timeout = pin!(timeout(LIMIT, pending::<()>()));
+        assert!(poll_immediate(&mut timeout).await.is_none());
+        std::thread::sleep(3 * MAX_TIMER_DELAY);
+        tokio::time::advance(Duration::from_secs(60)).await;
+        let jumped_to = now();
+        timeout.await.expect_err("it never ends");
+        assert_eq!(now(), jumped_to);
+    }
 }
