@@ -28,7 +28,7 @@ use crate::mount::request::RequestSource;
 use crate::server::Server;
 use crate::server::running::Running;
 use crate::server::state::ServerState;
-use crate::worker::inbox::Workers;
+use crate::worker::workers::Workers;
 
 /// A tower service that answers requests with the mounts of a [`Server`]. Use it with hyper or in a tower stack; with
 /// the feature `axum`, use [`router`](Self::router). Requests may have any body type. Cloning is cheap, and all clones

@@ -14,7 +14,7 @@ use crate::mount::{Request, Upgrade};
 use crate::options::SocketOptions;
 use crate::server::opening::Adoption;
 use crate::stream::{PolledStream, Stream};
-use crate::worker::inbox::Workers;
+use crate::worker::workers::Workers;
 
 /// The connection was not opened, and its handler was not called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -29,7 +29,7 @@ use crate::mount::http_mount::HttpMount;
 use crate::observer::RequestHead;
 use crate::observer::redaction::Redaction;
 use crate::options::SocketOptions;
-use crate::worker::inbox::Workers;
+use crate::worker::workers::Workers;
 use bytes::Bytes;
 use http::request::Parts;
 use wingbeat_websocket::deflate::{DeflateGrant, DeflateParams};

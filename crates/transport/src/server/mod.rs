@@ -55,8 +55,9 @@ use crate::server::running::Running;
 use crate::server::state::ServerState;
 use crate::system::{self, Acceptor};
 use crate::websocket::WebSocket;
-use crate::worker::inbox::{Inbox, InboxReceiver, Workers};
+use crate::worker::inbox::{Inbox, InboxReceiver};
 use crate::worker::watchdog::{Watchdog, checks};
+use crate::worker::workers::Workers;
 
 /// How many refused connections may stay open until their clients have read the refusal. Each takes a file descriptor.
 const MAX_TURNED_AWAY: usize = 64;

@@ -22,9 +22,10 @@ use crate::mount::{Answer, Upgrade};
 use crate::send_error::SendError;
 use crate::server::shutdown::Shutdown;
 use crate::stream::Stream;
-use crate::worker::inbox::{Command, Workers};
+use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::WorkerActivity;
+use crate::worker::workers::Workers;
 
 /// Carries out the answer of a mount. If the answer is not ready, a task waits for it.
 pub(crate) fn handle_answer(cx: &mut Context<'_>, answer: Answer) {

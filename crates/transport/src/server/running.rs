@@ -20,7 +20,7 @@ use crate::server::shutdown::ShutdownOrder;
 use crate::server::state::ServerState;
 use crate::server::tls::TlsError;
 use crate::system::{Signal, Signals};
-use crate::worker::inbox::Workers;
+use crate::worker::workers::Workers;
 
 /// How long a worker may take to drop its remaining connections and end, after the deadline of a drain or shutdown.
 const END_TIME: Duration = Duration::from_secs(2);

@@ -21,8 +21,9 @@ use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
 use crate::options::drain::{Drain, DrainRound, Drainer};
 use crate::server::opening::respond;
-use crate::worker::inbox::{Command, Workers};
+use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
+use crate::worker::workers::Workers;
 
 /// How long a drain waits at most for a connection that was just accepted to send its request.
 const MAX_HEAD_TIME: Duration = Duration::from_secs(1);

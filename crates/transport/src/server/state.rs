@@ -14,7 +14,7 @@ use crate::server::descriptors::Descriptors;
 use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
 use crate::server::reserve::ListenerReserve;
-use crate::worker::inbox::Workers;
+use crate::worker::workers::Workers;
 
 pub(crate) struct ServerState {
     pub(crate) config: Config,

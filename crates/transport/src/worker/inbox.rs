@@ -10,26 +10,23 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Wake};
 
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use wingbeat_websocket::CloseCode;
 
-use crate::budget::{InputBudgets, QueueAccount, ServerMemory};
+use crate::budget::{QueueAccount, ServerMemory};
 use crate::connection::SpaceNotifier;
-use crate::connection::quota::ConnectionQuota;
-use crate::handle::ConnectionHandle;
 use crate::handler::Info;
-use crate::id::{ConnectionId, WorkerId};
+use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
 use crate::worker::http_count::HttpCount;
-use crate::worker::task_guard::{TaskCounts, TaskGuard};
+use crate::worker::task_guard::TaskCounts;
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::WorkerStatus;
 
@@ -273,7 +270,7 @@ impl Inbox {
     }
 
     /// The statistics of the worker, including handshakes that were refused outside of it.
-    fn stats(&self) -> Stats {
+    pub(super) fn stats(&self) -> Stats {
         let mut stats = self.0.stats.lock().clone();
         for (status, count) in &*self.0.refused.lock() {
             *stats.handshakes.entry(*status).or_default() += count;
@@ -303,6 +300,19 @@ impl Inbox {
         let is_full =
             self.waiting() >= self.0.max_waiting || account.is_full() && account.bytes() / 2 >= account.max_bytes();
         if is_full { Err(SendError::Busy) } else { self.push(command, bytes) }
+    }
+
+    /// As [`Workers::check`](crate::Workers::check).
+    pub(super) fn check(&self, max_bytes: usize) -> Result<(), SendError> {
+        if self.is_current() {
+            Ok(())
+        } else if self.0.sender.is_closed() {
+            Err(SendError::Closed)
+        } else if self.is_full_for(0) || self.is_full_for(max_bytes.min(LARGE_BYTES)) {
+            Err(SendError::Busy)
+        } else {
+            Ok(())
+        }
     }
 
     fn is_full_for(&self, message_bytes: usize) -> bool {
@@ -401,179 +411,4 @@ fn catch_up(turn: &mut Turn) {
         turn.apply(command);
     }
     IS_CATCHING_UP.set(false);
-}
-
-/// All workers of a server, for any thread. Cloning is cheap.
-#[derive(Clone, Debug)]
-pub struct Workers {
-    inboxes: Arc<[Inbox]>,
-    quota: Arc<ConnectionQuota>,
-    budgets: Arc<InputBudgets>,
-    /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
-    /// `catch_unwind`.
-    pub(crate) closing: Arc<AssertUnwindSafe<watch::Sender<ClosingProgress>>>,
-}
-
-/// How far a shutdown has come.
-#[derive(Debug)]
-pub(crate) struct ClosingProgress {
-    /// The number of workers that have not closed all their connections.
-    serving: usize,
-    /// When the time of the shutdown is over.
-    pub(crate) by: Option<std::time::Instant>,
-}
-
-wingbeat_base::unwind_safe!(Workers);
-
-impl Workers {
-    pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota) -> Self {
-        Self {
-            closing: Arc::new(AssertUnwindSafe(watch::Sender::new(ClosingProgress {
-                serving: inboxes.len(),
-                by: None,
-            }))),
-            inboxes: inboxes.into(),
-            budgets: Arc::new(InputBudgets::new(quota.memory())),
-            quota: Arc::new(quota),
-        }
-    }
-
-    pub(crate) fn memory(&self) -> &ServerMemory {
-        self.quota.memory()
-    }
-
-    pub(crate) fn budgets(&self) -> &InputBudgets {
-        &self.budgets
-    }
-
-    /// Counts the connections of all workers.
-    pub(crate) fn quota(&self) -> &ConnectionQuota {
-        &self.quota
-    }
-
-    /// The number of workers, at least one.
-    #[must_use]
-    #[allow(clippy::len_without_is_empty)]
-    pub fn len(&self) -> usize {
-        self.inboxes.len()
-    }
-
-    /// The statistics of all workers together. They are at most 0.1 s old.
-    #[must_use]
-    pub fn stats(&self) -> Stats {
-        let mut sum = Stats::default();
-        self.inboxes.iter().for_each(|inbox| sum.add(&inbox.stats()));
-        sum
-    }
-
-    /// Whether a callback or a task has blocked a worker for 5 s, and still does. All clients of that worker wait. A
-    /// liveness probe should fail in this case, because only a restart ends a deadlock.
-    #[must_use]
-    pub fn is_any_stuck(&self) -> bool {
-        self.inboxes.iter().any(|inbox| inbox.observed().is_stuck())
-    }
-
-    /// The ids of the workers.
-    pub fn ids(&self) -> impl Iterator<Item = WorkerId> + use<> {
-        (0..self.inboxes.len() as u16).map(WorkerId)
-    }
-
-    pub(crate) fn inbox(&self, worker: WorkerId) -> &Inbox {
-        &self.inboxes[worker.index()]
-    }
-
-    /// Returns a handle to a connection, even if the connection has ended.
-    #[must_use]
-    pub fn handle(&self, id: ConnectionId) -> ConnectionHandle {
-        ConnectionHandle { id, inbox: self.inbox(id.worker).clone() }
-    }
-
-    /// Returns a guard for a task of `worker`. All workers keep running until no guard is left, or the time of the
-    /// drain or shutdown is over.
-    pub fn task_guard(&self, worker: WorkerId) -> TaskGuard {
-        TaskGuard::new(self.inbox(worker).tasks())
-    }
-
-    /// Waits until a drain or shutdown has ended all WebSockets. A task that loops while it holds a
-    /// [guard](Self::task_guard) should finish when this returns. Cancel-safe.
-    pub async fn closed(&self) {
-        // This cannot fail: `self` keeps the sender.
-        let _ = self.closing.subscribe().wait_for(|closing| closing.serving == 0).await;
-    }
-
-    /// Records that a drain or shutdown begins, with the deadline `by`.
-    pub(crate) fn note_deadline(&self, by: std::time::Instant) {
-        self.closing.send_modify(|closing| closing.by = Some(by));
-    }
-
-    /// Each worker calls this once, when it has closed all its connections for a shutdown.
-    pub(crate) fn note_closed(&self) {
-        self.closing.send_modify(|closing| closing.serving -= 1);
-    }
-
-    /// Whether all workers have closed their connections, and all tasks have finished.
-    pub(crate) fn are_finished(&self) -> bool {
-        self.closing.borrow().serving == 0 && TaskCounts::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
-    }
-
-    /// Checks, without waking `worker`, that it would take jobs with messages of up to `max_bytes` now.
-    ///
-    /// # Errors
-    /// As [`run`](Self::run).
-    #[doc(hidden)]
-    pub fn check(&self, worker: WorkerId, max_bytes: usize) -> Result<(), SendError> {
-        match self.inbox(worker) {
-            inbox if inbox.is_current() => Ok(()),
-            inbox if inbox.0.sender.is_closed() => Err(SendError::Closed),
-            inbox if inbox.is_full_for(0) || inbox.is_full_for(max_bytes.min(LARGE_BYTES)) => Err(SendError::Busy),
-            _ => Ok(()),
-        }
-    }
-
-    /// Runs `job` on the thread of `worker`: right after the current callback if this is called in that worker, else
-    /// when the worker reads its inbox.
-    ///
-    /// # Errors
-    /// [`SendError::Busy`] if the worker's inbox is full, [`SendError::Closed`] if the worker has ended.
-    pub fn run(&self, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
-        self.inbox(worker).post(Command::Run(Box::new(job)))
-    }
-
-    /// As [`run`](Self::run), but `job` runs after everything that any thread has sent to `worker` before.
-    ///
-    /// The difference shows in a callback on `worker` itself. There, a job of `run` overtakes the jobs in the inbox.
-    /// With this method, the worker executes its inbox first. The jobs from the inbox may then run before the callback
-    /// has returned, as soon as the callback sends something.
-    ///
-    /// # Errors
-    /// As [`run`](Self::run).
-    pub fn run_in_order(
-        &self,
-        worker: WorkerId,
-        job: impl FnOnce(&mut Turn) + Send + 'static,
-    ) -> Result<(), SendError> {
-        self.inbox(worker).post_in_order(Box::new(job), 0, true)
-    }
-
-    /// As [`run`](Self::run), but also works if the worker's inbox is full. Use it only for jobs that must not be lost
-    /// and whose number is limited, for example if only one of its kind can be pending.
-    ///
-    /// # Errors
-    /// [`SendError::Closed`] if the worker has ended.
-    pub fn run_always(&self, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
-        self.inbox(worker).post_even_if_full(Command::Run(Box::new(job)))
-    }
-
-    /// Runs `job` on every worker, as [`run`](Self::run) does on one.
-    ///
-    /// # Errors
-    /// The first error, after every worker was tried.
-    pub fn run_everywhere(&self, job: impl Fn(&mut Turn) + Send + Sync + 'static) -> Result<(), SendError> {
-        let job = Arc::new(job);
-        let post = |worker| {
-            let job = job.clone();
-            self.run(worker, move |turn| job(turn))
-        };
-        self.ids().map(post).fold(Ok(()), Result::and)
-    }
 }

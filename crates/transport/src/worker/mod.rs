@@ -11,3 +11,4 @@ pub(crate) mod messages;
 pub(crate) mod task_guard;
 pub(crate) mod turn;
 pub(crate) mod watchdog;
+pub(crate) mod workers;

@@ -30,8 +30,9 @@ use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::stream::Stream;
 use crate::system::Poller;
-use crate::worker::inbox::{Command, InboxReceiver, StreamWaker, Workers};
+use crate::worker::inbox::{Command, InboxReceiver, StreamWaker};
 use crate::worker::watchdog::Watchdog;
+use crate::worker::workers::Workers;
 
 /// If the cork, the turn's shared write buffer, is larger than this, the worker writes all output and empties it, even
 /// in the middle of a turn.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::{ConnectionActivity, SLOW, Suspect, Watchdog, WatchdogThread, WorkerActivity, WorkerStatus};
 use crate::id::WorkerId;
-use crate::worker::inbox::Workers;
 use crate::worker::turn::Turn;
+use crate::worker::workers::Workers;
 
 /// How often the watchdog thread checks what each worker is doing.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
