@@ -48,13 +48,13 @@ fn ch_a25_terminate_is_dropped_after_its_grace_period() {
 #[test]
 fn an_expired_channel_ends_with_an_error() {
     let server = serve_stays(MountOptions::default());
+    let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     client.join("1", "stay:other");
-    client.send(r#"["2","2","stay:a","phx_join",{"expires":1}]"#);
-    client.expect(&[
-        &format!(r#"["2","2","stay:a","phx_reply",{OK}]"#),
-        r#"["2","2","stay:a","phx_error",{"reason":"token_expired"}]"#,
-    ]);
+    client
+        .check(r#"["2","2","stay:a","phx_join",{"expires":1}]"#, &[&format!(r#"["2","2","stay:a","phx_reply",{OK}]"#)]);
+    clock.advance(Duration::from_millis(1) + PRECISION);
+    client.expect(&[r#"["2","2","stay:a","phx_error",{"reason":"token_expired"}]"#]);
     assert_eq!(server.logged(), "stay:a expired");
     client.check(
         r#"["1","3","stay:other","count",{}]"#,
