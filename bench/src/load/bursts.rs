@@ -99,6 +99,8 @@ impl<L: Link> BurstRun<L> {
             RunLength::Bursts(count) => (0..count).try_for_each(|_| self.burst(&mut events))?,
             RunLength::Time(duration) => {
                 let end = meter.since() + duration;
+                // Send at least one burst, because a pause of this process can outlast a short measurement.
+                self.burst(&mut events)?;
                 while Instant::now() < end {
                     self.burst(&mut events)?;
                 }

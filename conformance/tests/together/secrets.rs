@@ -106,7 +106,7 @@ impl Observer for Printer {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_an_observer_gets_shows_no_secret() {
     let (sender, printed) = channel();
     let supabase = Supabase::new(Keys::new().with_api_key(MARKER, "anon"));
