@@ -11,7 +11,7 @@
 //! | wait for a state that no event announces | [`eventually`] |
 //! | put a faulty network before a server | [`FaultyProxy`] |
 //! | write temporary files | [`Folder`] |
-//! | collect a log | [`LogBuffer`] |
+//! | collect a log | [`LogBuffer`], [`is_slow_turn`] |
 //!
 //! Unit tests in a crate's `src` cannot use the kit: they are published with the crate, and the kit is not.
 
@@ -28,7 +28,7 @@ mod wait;
 pub use folder::Folder;
 pub use http::{Response, ask, ask_to_end, dial, read_some, upgrade};
 pub use identity::Identity;
-pub use log_buffer::LogBuffer;
+pub use log_buffer::{LogBuffer, is_slow_turn};
 pub use peer::Peer;
 pub use program::{Lines, Program, signal};
 pub use proxy::{Fault, FaultyProxy, random_size};

@@ -1,4 +1,4 @@
-//! A log in memory.
+//! A log in memory, and the lines of a log that a test must ignore.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -23,6 +23,12 @@ impl LogBuffer {
     pub fn take(&self) -> String {
         String::from_utf8(std::mem::take(&mut self.0.lock().expect("no panic"))).expect("text")
     }
+}
+
+/// Whether `line` is a worker's warning about a slow turn or task. A busy machine can cause one at any time, even while
+/// the worker's clock is paused, so a test that counts warnings must ignore it.
+pub fn is_slow_turn(line: &str) -> bool {
+    line.contains(" worker=") && line.contains(" spent=")
 }
 
 impl Write for LogBuffer {

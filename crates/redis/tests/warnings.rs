@@ -15,16 +15,16 @@ use wingbeat_engine::TopicKey;
 use wingbeat_engine::hooks::HeldPort;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::{Phoenix, Redis, Routing};
-use wingbeat_testkit::{LogBuffer, PATIENCE, eventually_async};
+use wingbeat_testkit::{LogBuffer, PATIENCE, eventually_async, is_slow_turn};
 use wingbeat_token::hooks::etf::{self, Term};
 
 use crate::node::{Node, host_and_port, run, says, with_hello};
 
 static LOG: LazyLock<LogBuffer> = LazyLock::new(LogBuffer::default);
 
-/// The warnings and errors since the last call.
+/// The warnings and errors since the last call, without slow turns.
 fn take_log() -> String {
-    LOG.take()
+    LOG.take().split_inclusive('\n').filter(|line| !is_slow_turn(line)).collect()
 }
 
 async fn take_log_until(text: &str) -> String {

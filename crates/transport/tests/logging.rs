@@ -13,7 +13,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
-use wingbeat_testkit::{eventually, upgrade};
+use wingbeat_testkit::{eventually, is_slow_turn, upgrade};
 use wingbeat_transport::{
     Context, Handler, HttpAnswer, HttpMount, Message, Redaction, Request, RequestBody, ResponseBody, Server,
     SocketOptions, refuse,
@@ -79,7 +79,7 @@ static SERVER: LazyLock<TestServer> = LazyLock::new(|| {
     start(server.handler("/own", SocketOptions::default(), open))
 });
 
-/// Starts a server whose clock is paused. Otherwise a delayed worker would log that a callback blocks it.
+/// Starts a server whose clock is paused, so that a delayed worker reaches no timeout.
 fn start(server: Server) -> TestServer {
     let server = TestServer::start(server);
     server.pause_clock();
@@ -213,6 +213,7 @@ fn moments_are_logged_with_what_one_looks_for() {
         *level < Level::DEBUG
             && line.starts_with("wingbeat")
             && !line.contains(start)
+            && !is_slow_turn(line)
             && !IN_OTHER_TESTS.iter().any(|words| line.contains(words))
     };
     assert_eq!(lines().into_iter().filter(loud).collect::<Vec<_>>(), []);

@@ -1,5 +1,5 @@
 //! Collects the log lines of the level `info` and above. A test case reads only the lines of its own worker: the
-//! servers of earlier cases still run, and the watchdog reports any worker that a busy machine has delayed.
+//! servers of earlier cases still run.
 
 use std::fmt::Debug;
 use std::sync::Mutex;
@@ -17,9 +17,10 @@ struct Log;
 
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        // Ignore the lines of `observer::limits`. They have one throttle for the whole process, so they depend on how
-        // long earlier test cases took.
-        *metadata.level() <= Level::INFO && metadata.target() != "wingbeat_transport::observer::limits"
+        // Ignore the lines that depend on the real time. Those of `limits` have one throttle for the whole process, and
+        // the watchdog reports any worker that a busy machine has delayed.
+        let ignored = ["wingbeat_transport::observer::limits", "wingbeat_transport::worker::watchdog::checks"];
+        *metadata.level() <= Level::INFO && !ignored.contains(&metadata.target())
     }
 
     fn event(&self, event: &Event<'_>) {

@@ -22,7 +22,6 @@ const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
 /// While `ada` has one WebSocket, a client tries to connect again and again.
 fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &str) -> String {
     let site = Site::start(change);
-    // Pause the clock. Otherwise the worker would also log a line whenever a busy machine has made it slow.
     let (clock, worker, address) = (Clock::pause(site.running.workers()), site.worker(), site.address());
     let (mut ada, _) = Client::connect_with(address, "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
     ada.expect_silence();

@@ -12,7 +12,7 @@ use wingbeat::Drain;
 use wingbeat::channels::LongPollOptions;
 use wingbeat::channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat::prelude::*;
-use wingbeat_testkit::Program;
+use wingbeat_testkit::{Program, is_slow_turn};
 
 /// The idle timeout at `/short`, and the timeout of the channel `quiet`. It runs on the real clock, so it must be
 /// longer than a busy machine delays a test between two messages.
@@ -189,9 +189,9 @@ impl Server {
         self.program.stderr.up_to(text).lines().last().expect("a line").to_owned()
     }
 
-    /// Waits until the process has ended without an error, and returns the rest of its log.
+    /// Waits until the process has ended without an error, and returns the rest of its log without slow turns.
     pub(super) fn into_log(mut self) -> Vec<String> {
-        let log: Vec<_> = self.program.stderr.by_ref().collect();
+        let log: Vec<_> = self.program.stderr.by_ref().filter(|line| !is_slow_turn(line)).collect();
         assert!(self.program.wait().success(), "{log:#?}");
         log
     }

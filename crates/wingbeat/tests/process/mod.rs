@@ -49,9 +49,7 @@ fn all_work_finishes_at_sigterm(setup: Setup) {
     }
     assert!(std::io::read_to_string(saving).expect("a response").starts_with("HTTP/1.1 200"));
     assert_eq!(count(&log, "wrote after the request"), 1);
-    // Ignore warnings about slow turns: the server measures them on the real clock, so a busy machine can cause them.
-    let mut lines = log.iter().filter(|line| !(line.contains(" worker=") && line.contains(" spent=")));
-    assert_eq!(lines.find(|line| line.contains("WARN") || line.contains("ERROR")), None);
+    assert_eq!(log.iter().find(|line| line.contains("WARN") || line.contains("ERROR")), None);
 }
 
 #[test]
