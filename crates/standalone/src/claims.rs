@@ -46,9 +46,13 @@ pub(crate) struct UserClaims {
     pub(crate) sub: Box<str>,
     pub(crate) issued_at: Option<SystemTime>,
     pub(crate) expires_at: SystemTime,
-    /// The claim `info`: a JSON object, which becomes the meta of the user's presence.
-    pub(crate) info: Option<Box<RawValue>>,
     pub(crate) rules: Box<[TopicRule]>,
+    rare: Option<Box<RareClaims>>,
+}
+
+/// The claims that many servers do not use. They are boxed to save memory, because each connection keeps its claims.
+struct RareClaims {
+    info: Option<Box<RawValue>>,
     in_patterns: Box<[ClaimValues]>,
 }
 
@@ -71,14 +75,33 @@ impl UserClaims {
             sub: user_id(user).map_err(named(&names.user))?,
             issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
             expires_at,
-            info: raw.info.map(as_map).map(info).transpose().map_err(named("info"))?,
+            rare: RareClaims::read(json, raw.info, names)?,
             rules: rules(raw.topics.map_or("{}", as_map)).map_err(named("topics"))?,
-            in_patterns: names.in_patterns.iter().map(|name| values(json, name)).collect(),
         })
     }
 
     pub(crate) fn placeholders(&self) -> Placeholders<'_> {
-        Placeholders { sub: &self.sub, claims: &self.in_patterns }
+        Placeholders { sub: &self.sub, claims: self.rare.as_ref().map_or(&[], |rare| &rare.in_patterns) }
+    }
+
+    /// The claim `info`: a JSON object, which becomes the meta of the user's presence.
+    pub(crate) fn info(&self) -> Option<&RawValue> {
+        self.rare.as_ref()?.info.as_deref()
+    }
+
+    pub(crate) fn forget_info(&mut self) {
+        if let Some(rare) = &mut self.rare {
+            rare.info = None;
+        }
+    }
+}
+
+impl RareClaims {
+    /// Returns `None` if the token has no `info`, and no pattern names a claim.
+    fn read(json: &str, raw_info: Option<&RawValue>, names: &ClaimNames) -> Result<Option<Box<Self>>, String> {
+        let info = raw_info.map(as_map).map(info).transpose().map_err(named("info"))?;
+        let in_patterns: Box<[_]> = names.in_patterns.iter().map(|name| values(json, name)).collect();
+        Ok((info.is_some() || !in_patterns.is_empty()).then(|| Box::new(Self { info, in_patterns })))
     }
 }
 

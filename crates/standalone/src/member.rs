@@ -31,8 +31,9 @@ pub(crate) struct Member {
     claims: Option<Box<UserClaims>>,
     /// The rights under the current tokens. A later revocation need not update them, because it removes the member.
     rights: Rights,
-    /// The meta with which the user is listed; `None` without the right `presence`.
-    meta: Option<Box<RawValue>>,
+    /// The meta with which the user is listed; `None` without the right `presence`. The outer box makes the pointer
+    /// thin, which saves memory for all other members.
+    meta: Option<Box<Box<RawValue>>>,
 }
 
 /// The payload of a join, and of a channel's `reauth`.
@@ -70,7 +71,7 @@ impl Channel for Member {
         if !member.rights.join {
             return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
         }
-        member.meta = member.due_meta(cx);
+        member.meta = member.due_meta(cx).map(Box::new);
         let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
         cx.join_presence(sub(cx).to_owned(), meta).await?;
         Ok(Joined::from(member).deaf_to(HIDDEN))
@@ -116,7 +117,9 @@ impl Member {
             )));
         }
         // The `info` of a join's token describes the user in this topic, such as a role, so it ends with the rights.
-        claims.info.take_if(|_| is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at));
+        if is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at) {
+            claims.forget_info();
+        }
         cx.expire_at(claims.expires_at);
         self.claims = Some(Box::new(claims));
         Ok(())
@@ -134,8 +137,8 @@ impl Member {
     fn due_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
         self.rights.presence.then(|| {
             let of_socket = cx.socket().claims.lock();
-            let info = self.claims.as_deref().into_iter().chain(&*of_socket).find_map(|claims| claims.info.clone());
-            info.unwrap_or_else(|| RawValue::from_string("{}".into()).expect("an empty object"))
+            let info = self.claims.as_deref().into_iter().chain(&*of_socket).find_map(UserClaims::info);
+            info.map_or_else(|| RawValue::from_string("{}".into()).expect("an empty object"), RawValue::to_owned)
         })
     }
 
@@ -149,7 +152,7 @@ impl Member {
             (Some(old), Some(new)) if old.get() == new.get() => true,
             (Some(_), Some(new)) => match cx.update(sub(cx).to_owned(), &new) {
                 Ok(_) => {
-                    self.meta = Some(new);
+                    self.meta = Some(Box::new(new));
                     true
                 }
                 // A full server would refuse a new join, too. So the member keeps its old meta until the next token.

@@ -18,7 +18,7 @@ use super::slots::TopicSlot;
 use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, notice_pause};
 use crate::limits::Rate;
 use crate::refusal::{Refusal, to_millis};
-use crate::socket::KeptRequest;
+use crate::socket::{KeptRequest, MountState};
 use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 
@@ -35,8 +35,6 @@ pub(super) struct Expiry {
     /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
     alarm: ExpiryAlarm,
     request: KeptRequest,
-    /// When the socket opened. The token bucket `renewals` counts its time from this instant.
-    opened_at: Instant,
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
@@ -44,9 +42,9 @@ pub(super) struct Expiry {
 
 impl Expiry {
     pub(super) fn new(expires_at: SystemTime, request: KeptRequest, cx: &mut transport::Context<'_>) -> Self {
-        let (deadline, opened_at) = (deadline_of(Some(expires_at)), Instant::now());
+        let deadline = deadline_of(Some(expires_at));
         let alarm = next_alarm(deadline, cx);
-        Self { deadline, alarm, request, opened_at, renewals: Bucket::default(), check: None }
+        Self { deadline, alarm, request, renewals: Bucket::default(), check: None }
     }
 
     fn renew(&mut self, expires_at: Option<SystemTime>, cx: &mut transport::Context<'_>) {
@@ -56,11 +54,11 @@ impl Expiry {
 
     /// Counts a renewal towards its rate limit. Refuses the renewal if it exceeds the limit, or if an earlier one is
     /// still being checked.
-    fn admit(&mut self) -> Result<(), Refusal> {
+    fn admit(&mut self, mounted: &MountState) -> Result<(), Refusal> {
         if self.check.is_some() {
             return Err(Refusal::reason("busy"));
         }
-        self.renewals.take(RENEWALS.refill(), 1, nanos(self.opened_at.elapsed())).map_err(Refusal::rate_limited)
+        self.renewals.take(RENEWALS.refill(), 1, nanos(mounted.started_at.elapsed())).map_err(Refusal::rate_limited)
     }
 
     fn remaining(&self) -> Option<Payload> {
@@ -116,7 +114,7 @@ impl OpenSocket<'_> {
     #[cold]
     pub(super) fn reauth(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
-        let admitted = expiry.admit();
+        let admitted = expiry.admit(&self.client.mounted);
         let check = match admitted.and_then(|()| self.socket.renew(message.payload, &expiry.request)) {
             Ok(check) => check,
             Err(refusal) => return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx),
