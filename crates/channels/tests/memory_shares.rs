@@ -13,7 +13,8 @@ use wingbeat_channels::{
 use crate::support::Client;
 use crate::support::broker::Broker;
 
-const LARGE: usize = 100_000;
+/// Exactly four pushes of this size fit into half of the share, even while other queues make the share a little smaller.
+const LARGE: usize = 110_000;
 
 struct User;
 
@@ -79,7 +80,7 @@ impl Sender {
 
     fn fill_share(&mut self, event: &str) {
         let relayed = (0..10).filter(|_| self.push(event, LARGE)).count();
-        assert!((4..=5).contains(&relayed), "expected half of the share, found {relayed} pushes");
+        assert_eq!(relayed, 4, "a sender gets half of the share");
     }
 
     fn retry_until_relayed(&mut self, event: &str) {
