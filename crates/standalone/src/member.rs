@@ -32,7 +32,7 @@ pub(crate) struct Member {
     /// The rights under the current tokens. A later revocation need not update them, because it removes the member.
     rights: Rights,
     /// The meta with which the user is listed; `None` without the right `presence`. The outer box makes the pointer
-    /// thin, which saves memory for all other members.
+    /// thin, so that a member without presence takes less memory.
     meta: Option<Box<Box<RawValue>>>,
 }
 

@@ -35,6 +35,7 @@ pub(super) struct Expiry {
     /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
     alarm: ExpiryAlarm,
     request: KeptRequest,
+    /// Counts its time from the start of the mount, so that a socket need not store an instant for it.
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
