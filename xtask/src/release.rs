@@ -13,6 +13,7 @@ pub(crate) const RELEASES: &[&str] = &[
     "c077ef258ba6d720bbc70723fb51a302e16c52e0",
     "2dd2c2ecc06ea965534d232e1f2a760a9553f7bb",
     "01ed9062ade7049ec9977a3db44df50f65745000",
+    "931218f059e52de1af99f1f2c2960e17679e9988",
 ];
 
 const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
