@@ -3,6 +3,7 @@
 //! the whole size of `Connection`, so state that only some connections need belongs in `RareConnectionState`.
 
 pub(crate) mod burst;
+pub(crate) mod close_timeouts;
 pub(crate) mod closing;
 pub(crate) mod congestion;
 pub(crate) mod deadlines;
@@ -15,6 +16,7 @@ pub(crate) mod rare;
 pub(crate) mod rate_limit;
 pub(crate) mod reading;
 pub(crate) mod sending;
+pub(crate) mod set_timeouts;
 pub(crate) mod timers;
 pub(crate) mod turn_state;
 pub(crate) mod writing;

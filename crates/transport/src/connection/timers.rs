@@ -1,16 +1,10 @@
-//! Timeouts of an open connection: silence, Pings, messages that take too long, and the closing handshake. Also the
-//! pauses of reading, by the rate limit or by the application.
-//!
-//! A peer that reads queued data is alive, even if it sends nothing: it can answer a Ping or a Close only after it has
-//! read everything before it.
-
-use std::time::Duration;
+//! The timers of a connection, and the timeout of a message. Also the pauses of reading, by the rate limit or by the
+//! application.
 
 use wingbeat_websocket::CloseCode;
 
 use crate::closed::Cause;
-use crate::connection::deadlines::{NEVER, TICK, Tick, ticks};
-use crate::connection::keep_alive::SilenceVerdict;
+use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::rate_limit::RateVerdict;
 use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
 
@@ -30,12 +24,6 @@ impl Connection {
         if self.idle_ticks != NEVER {
             self.deadline = now.saturating_add(self.idle_ticks);
         }
-    }
-
-    /// The tick in which the peer last sent something, computed from the deadline. Valid only on a connection with
-    /// keep-alive Pings.
-    fn heard(&self) -> Tick {
-        self.deadline.saturating_sub(self.idle_ticks)
     }
 }
 
@@ -112,108 +100,6 @@ impl ConnectionMut<'_> {
             }
             _ => self.handle_overdue_close(),
         }
-    }
-}
-
-/// Methods that handle a silent peer.
-impl ConnectionMut<'_> {
-    /// Handles a peer that has sent nothing for the idle timeout: closes the connection, unless the peer is known to be
-    /// alive.
-    fn handle_idleness(&mut self) {
-        let idle_ticks = self.connection.idle_ticks;
-        // Restart the idle timeout if the peer's input waits because reading is paused, or if the peer still reads
-        // queued data.
-        if self.connection.is_kept_waiting() || self.is_peer_reading(idle_ticks) {
-            return self.set_deadline(self.turn.deadlines.now.saturating_add(idle_ticks));
-        }
-        self.close(Cause::Idle, self.connection.options.idle_close, "");
-    }
-
-    /// Handles a peer that has sent nothing for the keep-alive interval plus its timeout.
-    #[cold]
-    fn handle_silence(&mut self) -> Option<EndAction> {
-        let now = self.turn.deadlines.now;
-        let (heard, idle_ticks) = (self.connection.heard(), self.connection.idle_ticks);
-        let keep_alive = self.connection.keep_alive_mut()?;
-        let timeout = match keep_alive.judge(heard, now) {
-            SilenceVerdict::TooLong { timeout } => timeout,
-            SilenceVerdict::Until(at) => {
-                self.ping_if_due();
-                self.set_deadline(at);
-                return None;
-            }
-        };
-        if self.connection.is_kept_waiting() || self.is_peer_reading(timeout) {
-            self.set_deadline(now.saturating_add(idle_ticks));
-            return None;
-        }
-        // A peer that ignores Pings will not answer a Close either, so the connection ends without waiting for that
-        // answer.
-        tracing::debug!(connection = ?self.id(), "the peer does not answer pings");
-        self.close(Cause::Idle, self.connection.options.idle_close, "no answer to a ping");
-        Some(EndAction::Finish)
-    }
-
-    /// Sends a Ping if one is due, unless the socket is full. In that case, the peer shows that it is alive by reading
-    /// the queued data.
-    fn ping_if_due(&mut self) {
-        let (heard, now) = (self.connection.heard(), self.turn.deadlines.now);
-        let is_blocked = self.connection.output.is_blocked;
-        let Some(keep_alive) = self.connection.keep_alive_mut() else { return };
-        if keep_alive.is_due(heard, now) && !is_blocked {
-            let payload = keep_alive.next_payload();
-            self.write_corked(0, |connection, cork| {
-                let _ = connection.protocol.send_ping(&payload, cork);
-            });
-        }
-    }
-
-    /// Whether the peer has read some of the queued data since the last call. The first call returns `true`, unless the
-    /// peer's system has acknowledged nothing for `within`.
-    #[cold]
-    fn is_peer_reading(&mut self, within: Tick) -> bool {
-        if self.writes_more() || self.connection.stream.transfer().is_some() {
-            return true;
-        }
-        let connection = &mut *self.connection;
-        let Some(delivery) = connection.stream.delivery().filter(|_| !connection.lost) else { return false };
-        if delivery.silence > TICK * within {
-            return false;
-        }
-        if delivery.waiting == 0 {
-            // The peer has acknowledged all output. If the last part arrived since the previous call, the peer may
-            // still be reading it from its own buffer, so it counts as reading once more.
-            return connection.rare.as_mut().is_some_and(|rare| rare.acknowledged.take().is_some());
-        }
-        connection.rare_mut().acknowledged.replace(delivery.acknowledged) != Some(delivery.acknowledged)
-    }
-}
-
-/// Methods for the timeout of the closing handshake.
-impl ConnectionMut<'_> {
-    /// Handles the end of the close timeout: the peer has not answered the server's Close, or has not closed the TCP
-    /// connection after it. A peer that still reads earlier data gets more time, because it may not have seen the Close
-    /// yet.
-    #[cold]
-    fn handle_overdue_close(&mut self) -> Option<EndAction> {
-        let within = ticks(self.connection.options.close_timeout);
-        if self.is_peer_reading(within) && self.prolong_closing() {
-            return None;
-        }
-        // If the server has not sent its FIN yet, send it instead of dropping the socket. Dropping the socket while the
-        // peer still sends causes a reset, and the peer then loses what it has not read.
-        Some(if self.connection.phase == ConnectionPhase::Closing { EndAction::Finish } else { EndAction::Lose })
-    }
-
-    /// Starts the close timeout again. Returns `false` if the delivery timeout is over.
-    pub(crate) fn prolong_closing(&mut self) -> bool {
-        let (connection, deadlines) = (&mut *self.connection, &self.turn.deadlines);
-        let (close_timeout, most) = (connection.options.close_timeout, connection.options.delivery_timeout);
-        let most = most.map_or(NEVER, |most: Duration| deadlines.after(most));
-        let by = *connection.rare_mut().delivered_by.get_or_insert(most);
-        let deadline = deadlines.after(close_timeout).min(by);
-        self.set_deadline(deadline);
-        by > self.turn.deadlines.now
     }
 }
 
