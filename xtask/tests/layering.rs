@@ -147,7 +147,16 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["stream"],
     &["output"],
     &["connection", "options"],
-    &["context.rs", "duplex.rs", "handle.rs", "handler.rs", "message_stream.rs", "websocket.rs", "worker"],
+    &[
+        "context.rs",
+        "duplex.rs",
+        "handle.rs",
+        "handler.rs",
+        "loop_queue.rs",
+        "message_stream.rs",
+        "websocket.rs",
+        "worker",
+    ],
     &["config.rs", "error.rs", "http", "mount", "server"],
     &["hooks.rs"],
 ];

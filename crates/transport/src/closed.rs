@@ -19,12 +19,29 @@ pub struct Closed {
     pub reason: String,
     /// What ended the connection.
     pub cause: Cause,
+    pub(crate) limit: Option<EndLimit>,
 }
 
 impl Closed {
+    /// The name of the server's limit that has ended the connection, if one has. The log uses the same names.
+    ///
+    /// | name | limit |
+    /// |---|---|
+    /// | `idle_timeout` | the peer showed no sign of life |
+    /// | `message_size`, `fragments`, `message_timeout`, `rate` | the options for received messages |
+    /// | `output`, `output_stall` | the output queue was full, or made no progress for ten minutes |
+    /// | `input_budget`, `output_budget` | the server's memory |
+    /// | `close_timeout`, `delivery_timeout`, `shutdown_timeout` | the time for closing |
+    ///
+    /// After a limit, the last messages of either side may be missing, even if the peer has answered the Close.
+    #[must_use]
+    pub fn limit(&self) -> Option<&'static str> {
+        self.limit.map(EndLimit::name)
+    }
+
     /// Describes a connection that has ended without a Close from the peer, and so has the code 1006.
     pub(crate) fn unanswered(cause: Cause, sent: Option<CloseCode>) -> Self {
-        Self { code: CloseCode::ABNORMAL, sent, reason: String::new(), cause }
+        Self { code: CloseCode::ABNORMAL, sent, reason: String::new(), cause, limit: None }
     }
 }
 
@@ -50,7 +67,8 @@ pub enum Cause {
     TooBig,
     /// The peer was silent for longer than the idle timeout, or did not answer a Ping.
     Idle,
-    /// The peer did not read, or too slowly, and its output queue or the budget of its worker was full.
+    /// The peer did not read, or too slowly: its output queue or the budget of its worker was full, or its output made
+    /// no progress for ten minutes.
     SlowConsumer,
     /// The peer closed the TCP connection without a Close (§7.1.5: 1006).
     Lost,
@@ -69,6 +87,42 @@ impl From<&ProtocolError> for Cause {
             CloseCode::INVALID_PAYLOAD => Self::Encoding,
             CloseCode::TOO_BIG | CloseCode::POLICY => Self::TooBig,
             _ => Self::Protocol,
+        }
+    }
+}
+
+/// A limit that ends a connection. Each connection stores one, so this takes a byte instead of a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EndLimit {
+    IdleTimeout,
+    MessageSize,
+    Fragments,
+    MessageTimeout,
+    Rate,
+    Output,
+    OutputStall,
+    InputBudget,
+    OutputBudget,
+    CloseTimeout,
+    DeliveryTimeout,
+    ShutdownTimeout,
+}
+
+impl EndLimit {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::IdleTimeout => "idle_timeout",
+            Self::MessageSize => "message_size",
+            Self::Fragments => "fragments",
+            Self::MessageTimeout => "message_timeout",
+            Self::Rate => "rate",
+            Self::Output => "output",
+            Self::OutputStall => "output_stall",
+            Self::InputBudget => "input_budget",
+            Self::OutputBudget => "output_budget",
+            Self::CloseTimeout => "close_timeout",
+            Self::DeliveryTimeout => "delivery_timeout",
+            Self::ShutdownTimeout => "shutdown_timeout",
         }
     }
 }

@@ -72,7 +72,7 @@ impl Context<'_> {
     /// Moves the handler's messages from the turn's `AnswerBuffer` to the output, and executes the posted commands.
     /// Call this before any operation except adding another message to that buffer.
     #[inline]
-    fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         if self.turn.state.answers.are_open() {
             let input = self.input;
             self.connection().settle_answers(input);
@@ -101,7 +101,7 @@ impl Context<'_> {
         self.connection_ref().peer_addr()
     }
 
-    /// Whether messages can be sent: the handshake is done, and the server has not sent a Close.
+    /// Whether messages can be sent: the handshake is done, the server has not sent a Close, and no write has failed.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.connection_ref().phase == ConnectionPhase::Open
@@ -257,11 +257,12 @@ impl Context<'_> {
         self.prepare().compression = compression;
     }
 
-    /// Sets how long the peer may be silent, counted from now; `None` for no limit. This has no effect with
-    /// [`SocketOptions::keep_alive`](crate::SocketOptions::keep_alive), which uses Pings to check a silent peer.
+    /// Sets how long the peer may be silent, counted from now; `None` for no limit. The server then sends no Pings.
+    /// This has no effect with [`SocketOptions::keep_alive`](crate::SocketOptions::keep_alive).
     pub fn set_idle_timeout(&mut self, idle_timeout: Option<Duration>) {
         let mut connection = self.connection();
         if connection.keep_alive().is_none() {
+            connection.has_default_timeout = false;
             connection.set_idle_ticks(idle_timeout.map_or(NEVER, ticks));
         }
     }
@@ -317,7 +318,7 @@ impl Context<'_> {
     /// waits. This has no effect after the server has sent a Close, because it must read the peer's answer.
     pub fn pause(&mut self) {
         self.settle();
-        if self.is_open() {
+        if self.connection_ref().is_before_close() {
             self.connection().set_paused(true);
         }
     }

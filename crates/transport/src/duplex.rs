@@ -6,8 +6,9 @@ use std::task::{Context, Poll, ready};
 use futures_util::{Sink, Stream};
 use wingbeat_websocket::{CloseCode, OwnedMessage};
 
+use crate::loop_queue::Incoming;
 use crate::send_error::SendError;
-use crate::websocket::{Incoming, WebSocket, WebSocketState};
+use crate::websocket::{WebSocket, WebSocketState};
 
 /// Like [`WebSocket::recv`]: returns complete messages, and ends when the connection is closed. There are no errors;
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.

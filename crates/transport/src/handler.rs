@@ -93,8 +93,7 @@ pub trait Handler: Any + Send {
     /// Called for each Ping. The server has already queued the Pong, ahead of any message that this callback sends.
     fn handle_ping(&mut self, payload: &[u8], cx: &mut Context<'_>) {}
 
-    /// Called for each Pong, also for unsolicited ones. Pongs that answer the Pings of [`KeepAlive`](crate::KeepAlive)
-    /// are not reported.
+    /// Called for each Pong, also for unsolicited ones. Pongs that answer the server's own Pings are not reported.
     fn handle_pong(&mut self, payload: &[u8], cx: &mut Context<'_>) {}
 
     /// Called for each value from [`ConnectionHandle::info`](crate::ConnectionHandle::info) or

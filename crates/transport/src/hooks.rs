@@ -18,15 +18,22 @@ use crate::{
 #[doc(hidden)]
 impl Context<'_> {
     /// Returns a future if the server has stopped reading from the peer because too much output is queued. The future
-    /// is ready when the server reads again or the connection ends.
+    /// is ready when the peer has caught up or the connection ends.
     #[inline]
     pub fn wait_for_space(&mut self) -> Option<impl Future<Output = ()> + Send + use<>> {
-        if !self.is_congested() || !self.is_open() || self.connection_ref().has_space() {
+        let is_behind = self.is_congested() && self.is_open() && !self.connection_ref().has_space();
+        if !is_behind || self.connection_ref().takes_more_answers() {
             return None;
         }
         let (notifier, space) = tokio::sync::oneshot::channel();
         self.connection().wait_instead_of_cancelled(notifier);
         Some(async { _ = space.await })
+    }
+
+    /// Whether [`pause`](Self::pause) has an effect.
+    #[must_use]
+    pub fn can_pause(&self) -> bool {
+        self.connection_ref().is_before_close()
     }
 
     /// For work that outlives this connection: counts as one connection of the same address until the result is

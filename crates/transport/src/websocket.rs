@@ -3,49 +3,28 @@
 //! An internal [`Handler`] passes the messages to the task through a queue of limited size. While the queue is full,
 //! the server does not read from the peer, so a slow loop slows down only its own peer.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll, ready};
 
 use futures_util::{FutureExt as _, StreamExt};
-use tokio::sync::{mpsc, oneshot};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::task::coop;
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
-use crate::budget::Claim;
 use crate::closed::Closed;
+use crate::connection::Recipient;
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
+use crate::loop_queue::{Feeder, Incoming, LoopQueue, Supply};
 use crate::message::EncodedMessage;
 use crate::message_stream::MessageStream;
 use crate::send_error::SendError;
 use crate::worker::inbox::Command;
 use crate::worker::task_guard::TaskGuard;
-
-/// How many received messages may wait for the task of a [`WebSocket`]. The docs of [`WebSocket::waiting_messages`] and
-/// `README.md` repeat this number.
-const MAX_WAITING: usize = 16;
-
-/// Once the large messages in the queue have this many bytes in total, the server stops reading until the task has
-/// emptied the queue.
-const MAX_WAITING_BYTES: usize = 4 << 20;
-
-/// What [`WebSocket::recv_any`] returns: by default, only messages.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Incoming {
-    /// A complete message.
-    Message(OwnedMessage),
-    /// A part of a message, instead of complete messages; see
-    /// [`SocketOptions::has_fragments`](crate::SocketOptions::has_fragments).
-    Fragment(Fragment<'static>),
-    /// A text that was not checked to be UTF-8; see [`SocketOptions::checks_text`](crate::SocketOptions::checks_text).
-    UncheckedText(Vec<u8>),
-    /// A Ping, which the server has already answered; see
-    /// [`SocketOptions::has_control_frames`](crate::SocketOptions::has_control_frames).
-    Ping(Vec<u8>),
-    /// A Pong.
-    Pong(Vec<u8>),
-}
 
 /// The state of a [`WebSocket`]. An enum takes less memory than two fields, and suffices because no send is pending
 /// once the connection has ended.
@@ -75,8 +54,7 @@ pub(crate) enum WebSocketState {
 /// ```
 pub struct WebSocket {
     pub(crate) handle: ConnectionHandle,
-    messages: mpsc::Receiver<Incoming>,
-    closed: oneshot::Receiver<Closed>,
+    queue: Arc<Mutex<LoopQueue>>,
     pub(crate) stage: WebSocketState,
     subprotocol: Option<Box<str>>,
 }
@@ -98,11 +76,14 @@ impl WebSocket {
         F: FnOnce(WebSocket) -> Fut + Send + 'static,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        Accepted { serve: Some(serve), messages: None, closed: None, queued: None }
+        Accepted { serve: Some(serve), feeder: Feeder::default() }
     }
 
     /// Returns the next message, or `None` once the connection is closed. Cancel-safe: no message is lost if the future
     /// is dropped.
+    ///
+    /// You can still answer the messages before the peer's Close. The server answers that Close when this method
+    /// reaches it, when the socket is dropped, or when you have taken no message for 1 s.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         self.next().await
     }
@@ -114,10 +95,17 @@ impl WebSocket {
     }
 
     pub(crate) fn poll_recv_any(&mut self, cx: &mut TaskContext<'_>) -> Poll<Option<Incoming>> {
-        let incoming = ready!(self.messages.poll_recv(cx));
-        if self.messages.is_empty() {
-            self.ask_for_more();
+        let budget = ready!(coop::poll_proceed(cx));
+        let mut queue = self.queue.lock();
+        let incoming = queue.messages.pop_front();
+        if queue.note_attempt(incoming.is_some()) {
+            self.call_handler();
         }
+        if incoming.is_none() && queue.supply != Supply::Ended {
+            queue.wait(cx.waker());
+            return Poll::Pending;
+        }
+        budget.made_progress();
         Poll::Ready(incoming)
     }
 
@@ -151,7 +139,9 @@ impl WebSocket {
         self.subprotocol.as_deref()
     }
 
-    /// Starts the closing handshake. [`closed`](Self::closed) returns how the connection ended.
+    /// Starts the closing handshake. [`closed`](Self::closed) returns how the connection ended. Until the peer
+    /// answers, [`recv`](Self::recv) returns its messages, for at most
+    /// [`SocketOptions::close_timeout`](crate::SocketOptions::close_timeout).
     pub fn close(&self, code: CloseCode, reason: &str) {
         let _ =
             self.handle.inbox.post_even_if_full(Command::Close { to: self.handle.id(), code, reason: reason.into() });
@@ -160,13 +150,14 @@ impl WebSocket {
     /// Waits until the connection has ended, and returns how. Messages that arrive after this call are dropped.
     /// Cancel-safe.
     pub async fn closed(&mut self) -> &Closed {
-        self.messages.close();
+        self.stop_receiving();
         if let WebSocketState::Open(_) = self.stage {
-            // Reading may be paused because the queue was full. It must continue, because the peer's Close comes after
-            // these messages.
-            self.ask_for_more();
-            let lost = |_| Closed::unanswered(crate::Cause::Lost, None);
-            self.stage = WebSocketState::Ended((&mut self.closed).await.unwrap_or_else(lost));
+            let closed = poll_fn(|cx| {
+                let mut queue = self.queue.lock();
+                queue.wait(cx.waker());
+                queue.closed.take().map_or(Poll::Pending, Poll::Ready)
+            });
+            self.stage = WebSocketState::Ended(closed.await);
         }
         match &self.stage {
             WebSocketState::Ended(closed) => closed,
@@ -178,7 +169,7 @@ impl WebSocket {
     /// reading from the peer.
     #[must_use]
     pub fn waiting_messages(&self) -> usize {
-        self.messages.len()
+        self.queue.lock().messages.len()
     }
 
     /// A handle to the connection. Another task can send through a clone of it while this task receives.
@@ -187,9 +178,17 @@ impl WebSocket {
         &self.handle
     }
 
-    fn ask_for_more(&self) {
-        let _ =
-            self.handle.inbox.post_even_if_full(Command::Info { to: self.handle.id(), info: Box::new(ResumeReading) });
+    /// Reading may be paused because the queue was full. It must continue, because the peer's Close comes after the
+    /// unread messages.
+    fn stop_receiving(&self) {
+        if std::mem::replace(&mut self.queue.lock().supply, Supply::Ended) != Supply::Ended {
+            self.call_handler();
+        }
+    }
+
+    /// Makes the handler look at the queue.
+    fn call_handler(&self) {
+        let _ = self.handle.info_always(());
     }
 }
 
@@ -197,20 +196,16 @@ impl Drop for WebSocket {
     fn drop(&mut self) {
         let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::NORMAL };
         self.close(code, "");
+        self.stop_receiving();
+        self.queue.lock().messages = VecDeque::new();
     }
 }
-
-/// The info that the task sends to the handler when it has taken all queued messages, or wants no more.
-struct ResumeReading;
 
 /// The handler that passes messages to a [`WebSocket`]. The log and the metric `wingbeat_slow_turns_total` show the
 /// name of this type, so it must not change.
 struct Accepted<F> {
     serve: Option<F>,
-    messages: Option<mpsc::Sender<Incoming>>,
-    closed: Option<oneshot::Sender<Closed>>,
-    /// Counts in the input budget the large messages that were queued since the queue was last empty.
-    queued: Option<Box<Claim>>,
+    feeder: Feeder,
 }
 
 impl<F, Fut> Handler for Accepted<F>
@@ -220,84 +215,47 @@ where
 {
     fn handle_open(&mut self, cx: &mut Context<'_>) {
         let Some(serve) = self.serve.take() else { return };
-        let (sender, messages) = mpsc::channel(MAX_WAITING);
-        let (closed_sender, closed) = oneshot::channel();
-        (self.messages, self.closed) = (Some(sender), Some(closed_sender));
+        cx.connection().recipient = Recipient::Loop;
+        let queue = self.feeder.queue.clone();
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();
         let guard = TaskGuard::new(handle.inbox.tasks());
-        let serving = serve(WebSocket { handle, messages, closed, stage: WebSocketState::Open(None), subprotocol });
+        let serving = serve(WebSocket { handle, queue, stage: WebSocketState::Open(None), subprotocol });
         // Use `map`, because an `async` block would store the application's future twice: as a capture, and while it is
         // awaited.
         tokio::spawn(serving.map(|()| drop(guard)));
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
-        self.hand_over(Incoming::Message(message.into()), cx);
+        self.feeder.hand_over(Incoming::Message(message.into()), cx);
     }
 
     fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
-        self.hand_over(Incoming::Fragment(fragment.into_owned()), cx);
+        self.feeder.hand_over(Incoming::Fragment(fragment.into_owned()), cx);
     }
 
     fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut Context<'_>) {
-        self.hand_over(Incoming::UncheckedText(text.to_owned()), cx);
+        self.feeder.hand_over(Incoming::UncheckedText(text.to_owned()), cx);
     }
 
     fn handle_ping(&mut self, payload: &[u8], cx: &mut Context<'_>) {
         if cx.connection_ref().options.has_control_frames {
-            self.hand_over(Incoming::Ping(payload.to_owned()), cx);
+            self.feeder.hand_over(Incoming::Ping(payload.to_owned()), cx);
         }
     }
 
     fn handle_pong(&mut self, payload: &[u8], cx: &mut Context<'_>) {
         if cx.connection_ref().options.has_control_frames {
-            self.hand_over(Incoming::Pong(payload.to_owned()), cx);
+            self.feeder.hand_over(Incoming::Pong(payload.to_owned()), cx);
         }
     }
 
-    /// Resumes reading if the queue has space. The queue may have filled up again since the task sent
-    /// [`ResumeReading`].
     fn handle_info(&mut self, _: Info, cx: &mut Context<'_>) {
-        let Some(messages) = &self.messages else { return };
-        if messages.capacity() == MAX_WAITING || messages.is_closed() {
-            self.queued = None;
-        }
-        if !self.is_full() {
-            cx.resume();
-        }
+        self.feeder.check_queue(cx);
     }
 
     fn handle_close(&mut self, closed: Closed, _: &mut Context<'_>) {
-        self.messages = None;
-        if let Some(closed_sender) = self.closed.take() {
-            let _ = closed_sender.send(closed);
-        }
-    }
-}
-
-impl<F> Accepted<F> {
-    fn is_full(&self) -> bool {
-        let has_large = self.queued.as_ref().is_some_and(|claim| claim.bytes() >= MAX_WAITING_BYTES);
-        self.messages.as_ref().is_some_and(|messages| (messages.capacity() == 0 || has_large) && !messages.is_closed())
-    }
-
-    fn hand_over(&mut self, incoming: Incoming, cx: &mut Context<'_>) {
-        let Some(messages) = &self.messages else { return };
-        let bytes = match &incoming {
-            Incoming::Message(message) => message.as_message().as_bytes().len(),
-            Incoming::Fragment(fragment) => fragment.bytes().len(),
-            Incoming::UncheckedText(bytes) | Incoming::Ping(bytes) | Incoming::Pong(bytes) => bytes.len(),
-        };
-        // `try_send` can fail without harm. While the connection is open, the queue has space, because reading pauses
-        // when it is full. And if the task has dropped the queue, nobody needs the message.
-        if messages.try_send(incoming).is_ok() && bytes > Claim::UNCOUNTED_BYTES {
-            let claim = self.queued.get_or_insert_with(|| Box::new(cx.claim_input()));
-            claim.set(claim.bytes() + bytes);
-        }
-        if self.is_full() {
-            cx.pause();
-        }
+        self.feeder.end(closed);
     }
 }
 

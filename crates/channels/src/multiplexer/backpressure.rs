@@ -70,7 +70,7 @@ impl OpenSocket<'_> {
     #[inline]
     pub(super) fn ignores_messages(&self, cx: &transport::Context<'_>) -> bool {
         let state = self.rare.as_ref().and_then(|rare| rare.backpressure.as_ref());
-        state.is_some_and(|state| state.pause.is_some()) && !cx.is_open()
+        state.is_some_and(|state| state.pause.is_some()) && !cx.can_pause()
     }
 
     /// Stops counting the waiting pushes, because the connection has ended.
@@ -149,7 +149,7 @@ impl OpenSocket<'_> {
             _ => None,
         };
         let fullest = self.slots.iter().enumerate().filter_map(|(index, slot)| Some((can_free(slot)?, index))).max();
-        let Some((_, index)) = fullest.filter(|_| alarm.is_current() && cx.is_open()) else { return Ok(()) };
+        let Some((_, index)) = fullest.filter(|_| alarm.is_current() && cx.can_pause()) else { return Ok(()) };
         self.client.note_limit("pause_timeout", Some(&self.slots[index].topic));
         let SlotStage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
         busy.mailbox = Mailbox::default();

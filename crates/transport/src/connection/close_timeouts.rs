@@ -1,24 +1,90 @@
-//! How long the server waits for the end of a connection that is closing.
+//! How long the server waits for the end of a connection that is closing. It checks after each close timeout whether
+//! there is a reason to go on, until the delivery timeout is over.
 
 use std::time::Duration;
 
+use wingbeat_websocket::CloseCode;
+
+use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::timers::EndAction;
-use crate::connection::{ConnectionMut, ConnectionPhase};
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase, Recipient};
+
+impl Connection {
+    /// Whether the server waits for the peer as long as that is alive: after an orderly close, unless the application
+    /// has set a close timeout.
+    fn is_patient(&self) -> bool {
+        matches!(self.closing, Some((Cause::Peer, _) | (Cause::Local, CloseCode::NORMAL)))
+            && self.options.has_default_close_timeout()
+            && !self.lost
+    }
+
+    /// Whether the rest of the input waits for the application, after an end that is not meant to stop the peer. A
+    /// congested handler may never resume, because it waits for `handle_drained`.
+    fn waits_for_application(&self) -> bool {
+        matches!(self.closing, Some((Cause::Shutdown | Cause::Io(_), _)))
+            && self.is_kept_waiting()
+            && (self.recipient == Recipient::Loop || !self.congested)
+    }
+}
 
 impl ConnectionMut<'_> {
     /// Handles the end of the close timeout: the peer has not answered the server's Close, or has not closed the TCP
-    /// connection after it. A peer that still reads earlier data gets more time, because it may not have seen the Close
-    /// yet.
+    /// connection after it.
     #[cold]
     pub(super) fn handle_overdue_close(&mut self) -> Option<EndAction> {
-        let within = ticks(self.connection.options.close_timeout);
-        if self.is_peer_reading(within) && self.prolong_closing() {
-            return None;
+        if self.connection.waits_for_application() || self.may_still_read() {
+            if self.prolong_closing() {
+                return None;
+            }
+            self.note_end_limit(EndLimit::DeliveryTimeout);
+        } else if self.connection.left_over || self.connection.protocol.is_receiving() {
+            self.note_dropped_input();
         }
+        let limit = if self.connection.is_patient() { EndLimit::IdleTimeout } else { EndLimit::CloseTimeout };
+        self.connection.end_limit.get_or_insert(limit);
         // If the server has not sent its FIN yet, send it instead of dropping the socket. Dropping the socket while the
         // peer still sends causes a reset, and the peer then loses what it has not read.
         Some(if self.connection.phase == ConnectionPhase::Closing { EndAction::Finish } else { EndAction::Lose })
+    }
+
+    /// Whether the peer may still be reading the output before the server's Close.
+    fn may_still_read(&mut self) -> bool {
+        let timeout = self.connection.options.close_timeout;
+        if !self.connection.is_patient() {
+            return self.is_peer_reading(ticks(timeout));
+        }
+        let is_delivered = self.connection.is_shut && self.connection.stream.sent().unacknowledged == 0;
+        !is_delivered && !self.is_peer_dead(timeout)
+    }
+
+    /// Call this after a read from a connection that is not open. During a shutdown, which has its own deadline, the
+    /// peer's Close may come after a long upload.
+    #[cold]
+    pub(super) fn note_late_input(&mut self) {
+        let Connection { phase, closing, has_default_timeout, recipient, .. } = *self.connection;
+        if phase == ConnectionPhase::Closing
+            && matches!(closing, Some((Cause::Shutdown, _)))
+            && (has_default_timeout || recipient == Recipient::Loop)
+        {
+            self.prolong_closing();
+        }
+    }
+
+    /// Whether the application has closed the connection so long ago that it gets no more messages. The server still
+    /// reads, to find the peer's Close.
+    #[inline]
+    pub(crate) fn drops_input(&self) -> bool {
+        let until = self.connection.rare.as_ref().and_then(|rare| rare.input_until);
+        until.is_some_and(|until| until <= self.turn.deadlines.now)
+    }
+
+    /// Tells the log and the application, once, that the close timeout has cost the rest of the input.
+    pub(crate) fn note_dropped_input(&mut self) {
+        if self.connection.end_limit.is_none() && self.connection.recipient != Recipient::FinishedLoop {
+            self.note_end_limit(EndLimit::CloseTimeout);
+            self.tell_loop();
+        }
     }
 
     /// Starts the close timeout again. Returns `false` if the delivery timeout is over.

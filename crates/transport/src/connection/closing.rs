@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
-use crate::closed::{Cause, Closed};
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::closed::{Cause, Closed, EndLimit};
+use crate::connection::deadlines::NEVER;
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase, Recipient};
+use crate::output::Output;
 use crate::send_error::SendError;
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. It is shorter than
@@ -19,6 +21,14 @@ impl Connection {
     /// connection.
     pub(crate) fn record_error(&mut self, error: &io::Error) {
         self.closing.get_or_insert((Cause::Io(error.kind()), CloseCode::ABNORMAL));
+    }
+
+    /// Frees the output, which can no longer be written. Returns whether this is the first call.
+    pub(super) fn discard_output(&mut self) -> bool {
+        self.output = Output::default();
+        // Fail the waiting senders now. Later they would get `Ok`, because the emptied output has space.
+        self.settle_waiting(Err(SendError::Closed));
+        !std::mem::replace(&mut self.lost, true)
     }
 
     /// Frees the input that was not delivered. All further input is ignored.
@@ -35,7 +45,7 @@ impl Connection {
     }
 
     /// The code of the server's Close, if the server closed first.
-    fn sent_code(&self) -> Option<CloseCode> {
+    pub(super) fn sent_code(&self) -> Option<CloseCode> {
         self.closing.map(|(_, code)| code).filter(|code| *code != CloseCode::ABNORMAL)
     }
 
@@ -47,34 +57,67 @@ impl Connection {
             matches!(cause, Cause::Protocol | Cause::Encoding | Cause::TooBig | Cause::SlowConsumer | Cause::Panic);
         // If the server has failed the connection, report the code of the server's Close instead of 1006.
         let code = sent.filter(|_| has_failed).unwrap_or(CloseCode::ABNORMAL);
-        Closed { code, ..Closed::unanswered(cause, sent) }
+        Closed { code, limit: self.end_limit, ..Closed::unanswered(cause, sent) }
     }
 
-    /// How the connection ended, if the peer has sent the Close `frame`. The server has also sent a Close, either first
-    /// or as the answer.
-    pub(crate) fn answered(&self, frame: Option<CloseFrame>) -> Closed {
-        let cause = self.closing.map_or(Cause::Peer, |(cause, _)| cause);
+    /// Records that the peer has sent the Close `frame`, and returns how the connection has ended.
+    pub(crate) fn answered(&mut self, frame: Option<CloseFrame>) -> Closed {
+        // The peer has sent its Close before it made a write fail.
+        self.closing.take_if(|(cause, _)| matches!(cause, Cause::Io(_)));
+        let (cause, _) = *self.closing.get_or_insert((Cause::Peer, CloseCode::ABNORMAL));
         let (code, reason) = match frame {
             Some(frame) => (frame.code(), frame.reason().to_owned()),
             None => (CloseCode::NO_STATUS, String::new()),
         };
-        Closed { code, sent: self.sent_code(), reason, cause }
+        Closed { code, sent: self.sent_code(), reason, cause, limit: self.end_limit }
     }
 }
 
 impl ConnectionMut<'_> {
     /// Sends a Close, and starts to wait for the peer's (RFC 6455 §7.1.2).
     pub(crate) fn close(&mut self, cause: Cause, code: CloseCode, reason: &str) {
-        if self.connection.phase != ConnectionPhase::Open {
+        if !self.connection.is_before_close() {
             return;
         }
+        // The peer has closed first, and gets the answer that it waits for.
+        if code == CloseCode::NORMAL && self.connection.holds_end() {
+            return self.finish_loop();
+        }
+        self.write_corked(0, |connection, cork| connection.protocol.close(Some(CloseFrame::new(code, reason)), cork));
+        self.connection.closing.get_or_insert((cause, code));
+        self.end_output();
+        if cause == Cause::Local {
+            let until = self.connection.deadline;
+            self.connection.rare_mut().input_until.get_or_insert(until);
+        }
+        // A loop keeps its pause, because its queue has no space for more messages.
+        self.connection.paused &= self.connection.recipient == Recipient::Loop;
+    }
+
+    /// Ends only the output after a failed write. The input that has arrived is still delivered.
+    #[cold]
+    pub(super) fn handle_write_error(&mut self, error: &io::Error) {
+        self.connection.record_error(error);
+        if !matches!(self.connection.phase, ConnectionPhase::Open | ConnectionPhase::Closing) {
+            return self.mark_lost();
+        }
+        if self.connection.discard_output() {
+            // Without this, the protocol would go on answering Pings.
+            self.connection.protocol.close(None, &mut Vec::new());
+            self.connection.hung_up = true;
+            self.connection.readable = true;
+            self.end_output();
+        }
+    }
+
+    /// Refuses all further messages to the peer, and waits for the end of its input.
+    fn end_output(&mut self) {
         self.abort_message();
-        self.write_corked(0, |connection, cork| {
-            connection.protocol.close(Some(CloseFrame::new(code, reason)), cork);
-            connection.phase = ConnectionPhase::Closing;
-            connection.closing = Some((cause, code));
-            connection.paused = false;
-        });
+        self.connection.phase = ConnectionPhase::Closing;
+        self.end_pause(NEVER);
+        if self.connection.holds_end() {
+            self.finish_loop();
+        }
         self.set_deadline(self.turn.deadlines.after(self.connection.options.close_timeout));
         self.read_again();
     }
@@ -95,13 +138,13 @@ impl ConnectionMut<'_> {
         // If the server has already sent a Close, the handler gets the cause of that earlier Close.
         let (cause, code) = (Cause::from(error), error.close_code());
         match code {
-            CloseCode::TOO_BIG => self.note_limit("message_size"),
-            CloseCode::POLICY => self.note_limit("fragments"),
+            CloseCode::TOO_BIG => self.note_end_limit(EndLimit::MessageSize),
+            CloseCode::POLICY => self.note_end_limit(EndLimit::Fragments),
             _ => {}
         }
         let closed = match self.connection.closing {
             Some(_) => self.connection.unanswered(),
-            None => Closed { code, sent: Some(code), reason: String::new(), cause },
+            None => Closed { code, sent: Some(code), reason: String::new(), cause, limit: self.connection.end_limit },
         };
         Closed { reason: error.to_string(), ..closed }
     }

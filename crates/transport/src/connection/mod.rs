@@ -2,13 +2,13 @@
 //! and, while idle, no buffer. It has no reference to its handler, which the worker calls. Each idle connection takes
 //! the whole size of `Connection`, so state that only some connections need belongs in `RareConnectionState`.
 
-pub(crate) mod burst;
 pub(crate) mod close_timeouts;
 pub(crate) mod closing;
 pub(crate) mod congestion;
 pub(crate) mod deadlines;
 pub(crate) mod deflate_pools;
 pub(crate) mod fragments;
+pub(crate) mod held_end;
 pub(crate) mod keep_alive;
 pub(crate) mod large_buffers;
 pub(crate) mod quota;
@@ -17,6 +17,8 @@ pub(crate) mod rate_limit;
 pub(crate) mod reading;
 pub(crate) mod sending;
 pub(crate) mod set_timeouts;
+pub(crate) mod silence;
+pub(crate) mod slow_reader;
 pub(crate) mod timers;
 pub(crate) mod turn_state;
 pub(crate) mod writing;
@@ -29,13 +31,12 @@ use tokio::sync::oneshot;
 use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{self as websocket, CloseCode, Role};
 
-use crate::budget::MessageState;
-use crate::closed::Cause;
+use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::deflate_pools::PoolId;
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::rare::RareConnectionState;
-use crate::connection::turn_state::TurnState;
+use crate::connection::turn_state::{DeferredEvent, TurnState};
 use crate::id::ConnectionId;
 use crate::observer::limits::{ReachedLimit, count_limit};
 use crate::options::SocketOptions;
@@ -54,7 +55,8 @@ pub(crate) enum ConnectionPhase {
     Deciding,
     /// Both sides can send messages. Deadline: the idle timeout.
     Open,
-    /// The server has sent a Close, and waits for the peer's (RFC 6455 §7.1.3). Deadline: the close timeout.
+    /// The output has ended, with the server's Close (RFC 6455 §7.1.3) or with a failed write. The server still
+    /// receives. Deadline: the close timeout.
     Closing,
     /// The server ignores all input. It writes the queued output and then a FIN, and waits for the peer's FIN, because
     /// a reset would destroy data that the peer has not read (§7.1.1). Deadline: the close timeout.
@@ -70,6 +72,17 @@ pub(crate) enum InputVolume {
     Medium,
     /// A read was large, and no smaller read has emptied the socket since.
     Bulk,
+}
+
+/// The part of the application that takes the messages of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Recipient {
+    /// A message is handled when its callback returns.
+    Callbacks,
+    /// The handler queues the messages for the task of a [`WebSocket`](crate::WebSocket).
+    Loop,
+    /// The server no longer waits for that task: it wants no more messages, or no more will come.
+    FinishedLoop,
 }
 
 /// Notifies a sender that waits until the output has space.
@@ -105,7 +118,7 @@ pub(crate) struct Connection {
     pub(crate) left_over: bool,
     /// The server has sent a FIN.
     pub(crate) is_shut: bool,
-    /// The socket has failed, or the server has given it up. The worker ends the connection after the current callback.
+    /// The output is discarded, because a write has failed or the server has given the connection up.
     pub(crate) lost: bool,
     /// The decoder returns messages in parts instead of whole, because the options ask for fragments or for text
     /// without the UTF-8 check.
@@ -130,6 +143,11 @@ pub(crate) struct Connection {
     pub(crate) listener: u8,
     /// Whether messages are compressed by default.
     pub(crate) compression: Compression,
+    pub(crate) recipient: Recipient,
+    /// The application has set no timeout for a silent peer, so the rule of `silence.rs` applies.
+    pub(crate) has_default_timeout: bool,
+    /// The first limit that has ended the connection, or a part of its input.
+    pub(crate) end_limit: Option<EndLimit>,
     pub(crate) protocol: websocket::Connection,
     /// Counts this connection towards the server's limits until it is dropped.
     pub(crate) permit: ConnectionPermit,
@@ -142,10 +160,10 @@ pub(crate) struct Connection {
     pub(crate) deadline: Tick,
     /// When the deadline queue checks this connection next.
     scheduled: Tick,
-    /// How long the peer of an open connection may send nothing, in ticks.
+    /// After how many ticks without input the deadline of an open connection is over.
     pub(crate) idle_ticks: Tick,
-    /// Why the connection is ending, and the code of the server's Close. After an I/O error without a Close, the code
-    /// is 1006.
+    /// Why the connection is ending, and the code of the server's Close. The code is 1006 if the server did not
+    /// close first.
     pub(crate) closing: Option<(Cause, CloseCode)>,
 }
 
@@ -191,6 +209,20 @@ impl ConnectionMut<'_> {
         }
     }
 
+    /// As [`note_limit`](Self::note_limit), for a limit that ends the connection. The handler learns of it, too.
+    pub(crate) fn note_end_limit(&mut self, limit: EndLimit) {
+        self.connection.end_limit.get_or_insert(limit);
+        self.note_limit(limit.name());
+    }
+
+    /// Lets the handler of a loop know that no more messages will come.
+    fn tell_loop(&mut self) {
+        if self.connection.recipient == Recipient::Loop {
+            let id = self.id();
+            self.turn.events.push_back(DeferredEvent::InputEnds(id));
+        }
+    }
+
     /// Makes the worker read this connection again without waiting for its socket, if there may be input.
     pub(crate) fn read_again(&mut self) {
         if self.connection.readable || self.connection.left_over {
@@ -219,6 +251,9 @@ impl Connection {
             listener: 0,
             pool: None,
             compression: Compression::Auto,
+            recipient: Recipient::Callbacks,
+            has_default_timeout: false,
+            end_limit: None,
             takes_parts: false,
             receives_large: false,
             read_doublings: 0,
@@ -255,17 +290,12 @@ impl Connection {
     pub(crate) fn receives_messages(&self) -> bool {
         matches!(self.phase, ConnectionPhase::Open | ConnectionPhase::Closing)
             && !self.paused
-            && (self.has_space() || self.must_read())
+            && (self.has_space() || self.reads_while_behind())
     }
 
-    /// Whether to read from the peer although much output is queued. Long polling needs this, because a client's POST
-    /// cannot wait until that output is sent. So does a large message that was admitted, because others may wait for
-    /// its memory.
-    #[cold]
-    fn must_read(&self) -> bool {
-        self.arrival().is_some_and(|message| message.is_large() && message.state() == MessageState::Admitted)
-            || self.options.reads_during_bursts && self.output.burst().is_some()
-            || self.stream.transfer().is_some_and(|transfer| transfer.has_urgent_input)
+    /// Whether the connection is open, or only a write has failed.
+    pub(crate) fn is_before_close(&self) -> bool {
+        self.phase == ConnectionPhase::Open || self.phase == ConnectionPhase::Closing && self.sent_code().is_none()
     }
 
     /// Whether the peer may have sent input that the server has not handled, because reading is paused.

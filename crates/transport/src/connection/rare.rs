@@ -7,8 +7,10 @@ use crate::budget::{ArrivingMessage, Claim, MessageState};
 use crate::connection::Connection;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::fragments::UnfinishedMessage;
+use crate::connection::held_end::HeldEnd;
 use crate::connection::keep_alive::KeepAliveState;
 use crate::connection::rate_limit::RateMeter;
+use crate::connection::silence::Silence;
 use crate::observer::RequestHead;
 
 /// The part of a connection's state that few connections need.
@@ -49,6 +51,10 @@ pub(crate) struct RareConnectionState {
     pub(crate) acknowledged: Option<u64>,
     /// When the server drops a closing connection, even if the peer still reads.
     pub(crate) delivered_by: Option<Tick>,
+    /// When the messages of a connection that the application has closed stop being delivered.
+    pub(crate) input_until: Option<Tick>,
+    pub(crate) silence: Option<Silence>,
+    pub(crate) held_end: Option<HeldEnd>,
     /// The request, until it is answered, if the log or an observer needs it.
     pub(crate) request: Option<Box<RequestHead>>,
 }
@@ -65,16 +71,20 @@ impl RareConnectionState {
             && self.gathered.is_empty()
             && self.unfinished.is_none()
             && self.delivered_by.is_none()
+            && self.input_until.is_none()
+            && self.silence.is_none()
+            && self.held_end.is_none()
             && self.request.is_none()
     }
 
-    /// The earliest of four times: the next Ping, the timeout and the next check of an incomplete message, and the end
-    /// of a pause for the rate limit.
+    /// The earliest timer of an open connection: the next Ping, the timeout and the next check of an incomplete
+    /// message, and the end of a pause for the rate limit or for a loop.
     pub(crate) fn next_timer(&self) -> Tick {
         let ping_at = self.keep_alive.as_ref().map_or(NEVER, |keep_alive| keep_alive.ping_at);
         let read_at = self.meter.as_ref().and_then(|meter| meter.paused_until);
         let check_at = if self.arrival.is_some() { self.check_at } else { NEVER };
-        ping_at.min(check_at).min(self.message_by.unwrap_or(NEVER)).min(read_at.unwrap_or(NEVER))
+        let held_until = self.held_end.as_ref().map_or(NEVER, |held| held.until);
+        ping_at.min(check_at).min(held_until).min(self.message_by.unwrap_or(NEVER)).min(read_at.unwrap_or(NEVER))
     }
 }
 

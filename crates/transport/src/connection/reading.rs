@@ -38,6 +38,10 @@ impl ConnectionMut<'_> {
         if !connection.protocol.is_receiving() || connection.is_metered() || self.turn.watcher.is_on() {
             return None;
         }
+        // That path also knows whether a connection that is closing may still deliver the message.
+        if connection.phase != ConnectionPhase::Open {
+            return None;
+        }
         let buffers = &mut self.turn.large_buffers;
         let space = connection.protocol.payload_space(&mut |bytes| buffers.take(bytes))?;
         connection.receives_large = true;
@@ -74,6 +78,8 @@ impl ConnectionMut<'_> {
         };
         if connection.phase == ConnectionPhase::Open {
             connection.note_input(self.turn.deadlines.now);
+        } else {
+            self.note_late_input();
         }
     }
 
@@ -82,6 +88,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn keep_input(&mut self, rest: &[u8]) -> bool {
         self.keep_rest(rest);
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() {
+            self.connection.end_silence();
             self.watch_message();
             return true;
         }
@@ -109,7 +116,7 @@ impl ConnectionMut<'_> {
 
     /// Handles the end of the input: the peer has closed its sending side, or a read has failed with `error`.
     #[cold]
-    pub(crate) fn handle_end(&mut self, error: Option<io::Error>) -> EndAction {
+    pub(crate) fn handle_end(&mut self, error: Option<io::Error>) -> Option<EndAction> {
         if let Some(error) = error {
             let connection = &mut *self.connection;
             let is_new = matches!(connection.phase, ConnectionPhase::Preamble | ConnectionPhase::Head)
@@ -118,15 +125,18 @@ impl ConnectionMut<'_> {
                 self.turn.stats.tls_failures += 1;
             }
             connection.record_error(&error);
-            return EndAction::Lose;
+            return Some(EndAction::Lose);
+        }
+        if self.hold_end() {
+            return None;
         }
         // The peer may have closed only its sending side, and can then still get the queued data.
         self.write();
         let connection = &mut *self.connection;
         if (connection.output.is_empty() && !connection.output.is_blocked) || connection.lost {
-            return EndAction::Lose;
+            return Some(EndAction::Lose);
         }
         (connection.readable, connection.hung_up) = (false, true);
-        EndAction::Finish
+        Some(EndAction::Finish)
     }
 }

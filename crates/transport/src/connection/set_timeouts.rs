@@ -1,9 +1,10 @@
-//! Handles a silent peer if the application has set an idle timeout, keep-alive Pings or a close timeout.
+//! Handles a silent peer if the application has set an idle timeout or keep-alive Pings.
 //!
 //! A peer that reads queued data is alive, even if it sends nothing: it can answer a Ping or a Close only after it has
 //! read everything before it.
 
-use crate::closed::Cause;
+use wingbeat_websocket::CloseCode;
+
 use crate::connection::deadlines::{TICK, Tick};
 use crate::connection::keep_alive::SilenceVerdict;
 use crate::connection::timers::EndAction;
@@ -27,7 +28,9 @@ impl ConnectionMut<'_> {
         if self.connection.is_kept_waiting() || self.is_peer_reading(idle_ticks) {
             return self.set_deadline(self.turn.deadlines.now.saturating_add(idle_ticks));
         }
-        self.close(Cause::Idle, self.connection.options.idle_close, "");
+        // Another code belongs to a protocol on top, such as that of Phoenix, whose Close has no reason.
+        let is_plain = self.connection.options.idle_close == CloseCode::GOING_AWAY;
+        self.close_as_idle(if is_plain { "idle timeout" } else { "" });
     }
 
     /// Handles a peer that has sent nothing for the keep-alive interval plus its timeout.
@@ -48,11 +51,7 @@ impl ConnectionMut<'_> {
             self.set_deadline(now.saturating_add(idle_ticks));
             return None;
         }
-        // A peer that ignores Pings will not answer a Close either, so the connection ends without waiting for that
-        // answer.
-        tracing::debug!(connection = ?self.id(), "the peer does not answer pings");
-        self.close(Cause::Idle, self.connection.options.idle_close, "no answer to a ping");
-        Some(EndAction::Finish)
+        Some(self.give_up_on_pings())
     }
 
     /// Sends a Ping if one is due, unless the socket is full. In that case, the peer shows that it is alive by reading
@@ -63,9 +62,7 @@ impl ConnectionMut<'_> {
         let Some(keep_alive) = self.connection.keep_alive_mut() else { return };
         if keep_alive.is_due(heard, now) && !is_blocked {
             let payload = keep_alive.next_payload();
-            self.write_corked(0, |connection, cork| {
-                let _ = connection.protocol.send_ping(&payload, cork);
-            });
+            self.send_own_ping(&payload);
         }
     }
 
@@ -73,7 +70,7 @@ impl ConnectionMut<'_> {
     /// peer's system has acknowledged nothing for `within`.
     #[cold]
     pub(super) fn is_peer_reading(&mut self, within: Tick) -> bool {
-        if self.writes_more() || self.connection.stream.transfer().is_some() {
+        if self.probe_progress() || self.connection.stream.transfer().is_some() {
             return true;
         }
         let connection = &mut *self.connection;

@@ -3,7 +3,7 @@
 
 use wingbeat_websocket::CloseCode;
 
-use crate::closed::Cause;
+use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::rate_limit::RateVerdict;
 use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
@@ -67,12 +67,19 @@ impl ConnectionMut<'_> {
         }
         self.connection.scheduled = NEVER;
         if self.connection.rare.is_some() && self.connection.phase == ConnectionPhase::Open {
-            self.end_pause();
+            self.end_pause(self.turn.deadlines.now);
             self.ping_if_due();
             self.end_overdue_message();
+            self.end_overdue_hold();
         }
-        if self.connection.phase == ConnectionPhase::Open {
-            self.check_burst();
+        // A deadline that is over has its own check of the output.
+        if self.connection.phase == ConnectionPhase::Open && self.connection.deadline > self.turn.deadlines.now
+            || self.connection.stalls_at() <= self.turn.deadlines.now
+        {
+            self.check_stall();
+        }
+        if self.drops_input() {
+            self.set_paused(false);
         }
         let deadline = self.connection.deadline;
         let is_over = deadline <= self.turn.deadlines.now;
@@ -83,16 +90,19 @@ impl ConnectionMut<'_> {
     }
 
     pub(crate) fn schedule_timers(&mut self) {
-        let next = self.connection.rare.as_ref().map_or(NEVER, |rare| rare.next_timer());
-        let next = self.connection.output.burst().map_or(next, |burst| burst.check_at.min(next));
-        if next != NEVER && self.connection.phase == ConnectionPhase::Open {
-            self.schedule(next.max(self.turn.deadlines.now + 1));
-        }
+        let now = self.turn.deadlines.now;
+        let next = match (self.connection.phase, &self.connection.rare) {
+            (ConnectionPhase::Open, Some(rare)) => rare.next_timer(),
+            (ConnectionPhase::Closing, Some(rare)) => rare.input_until.filter(|at| *at > now).unwrap_or(NEVER),
+            _ => NEVER,
+        };
+        self.schedule(next.min(self.connection.stalls_at()).max(now + 1));
     }
 
     /// Handles an expired deadline of a connection whose opening handshake is done.
     pub(crate) fn handle_deadline(&mut self) -> Option<EndAction> {
         match self.connection.phase {
+            ConnectionPhase::Open if self.connection.has_default_timeout => self.ping_or_give_up(),
             ConnectionPhase::Open if self.connection.keep_alive().is_some() => self.handle_silence(),
             ConnectionPhase::Open => {
                 self.handle_idleness();
@@ -144,14 +154,15 @@ impl ConnectionMut<'_> {
             *by = self.turn.deadlines.after(timeout);
             return;
         }
-        self.note_limit("message_timeout");
+        self.note_end_limit(EndLimit::MessageTimeout);
         self.close(Cause::Protocol, CloseCode::POLICY, "a message took too long");
     }
 
     /// Whether the rate limit allows the next message. If not, the server stops reading for a while, or closes the
     /// connection.
     pub(crate) fn is_within_rate(&mut self) -> Result<bool, EndAction> {
-        if self.connection.phase != ConnectionPhase::Open {
+        let is_open = self.connection.phase == ConnectionPhase::Open;
+        if !is_open && !self.drops_input() {
             return Ok(true);
         }
         let (is_paused, now) = (self.connection.paused, self.turn.deadlines.now);
@@ -161,14 +172,14 @@ impl ConnectionMut<'_> {
         }
         match meter.judge(now) {
             RateVerdict::Within => Ok(true),
-            RateVerdict::Paused => {
+            RateVerdict::Paused if is_open => {
                 self.note_limit("rate");
                 self.connection.paused = true;
                 self.schedule_timers();
                 Ok(false)
             }
-            RateVerdict::Exceeded => {
-                self.note_limit("rate");
+            RateVerdict::Paused | RateVerdict::Exceeded => {
+                self.note_end_limit(EndLimit::Rate);
                 self.close(Cause::Protocol, CloseCode::POLICY, "too many messages");
                 Err(EndAction::Finish)
             }
@@ -183,9 +194,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Reads from the peer again after a pause for its rate limit.
-    fn end_pause(&mut self) {
-        let now = self.turn.deadlines.now;
+    /// Reads from the peer again after a pause for its rate limit that is over at `now`.
+    pub(super) fn end_pause(&mut self, now: Tick) {
         if let Some(paused) = self.connection.meter_mut().and_then(|meter| meter.end_pause(now)) {
             self.connection.paused = paused;
             if !paused {
@@ -201,6 +211,11 @@ impl ConnectionMut<'_> {
         }
         if std::mem::replace(&mut self.connection.paused, paused) && !paused {
             self.read_again();
+            // No more input can arrive, so the application may take any time, as long as it makes progress.
+            if self.connection.lost {
+                self.connection.rare_mut().delivered_by = None;
+                self.prolong_closing();
+            }
         }
     }
 }

@@ -63,6 +63,8 @@ const ALLOWANCE_BYTES: u64 = 4 << 20;
 pub(crate) enum DeferredEvent {
     /// Call `handle_drained`: the connection is no longer congested, or has dropped messages to report.
     Drained(ConnectionId),
+    /// Call `handle_info` of a loop's handler: no more messages will come.
+    InputEnds(ConnectionId),
     /// End the connection: its socket has failed, or the server has given it up.
     Lost(ConnectionId),
 }
@@ -112,6 +114,13 @@ impl TurnState {
     #[inline]
     pub(crate) fn postpones_writes(&self) -> bool {
         self.stats.bytes_sent >= self.postpones_from && self.store.used_bytes() <= self.output_budget.max_bytes() / 2
+    }
+
+    /// Whether so much of the output budget is used that no peer that is behind may ask for more. The answers to the
+    /// requests that are already read must still fit.
+    pub(crate) fn is_output_short(&self) -> bool {
+        let used_bytes = self.store.used_bytes();
+        used_bytes > self.output_budget.min_bytes / 4 && used_bytes > self.output_budget.max_bytes() / 4
     }
 
     /// Empties the shared write buffer. Call this only when no connection's output refers to that buffer.

@@ -1,14 +1,12 @@
 //! Writes the output of a connection. All messages of one turn usually leave in one write, at the end of the turn. If
-//! the socket fails, the connection is only marked as lost, because a callback may be using it: the worker removes it
-//! after the callback.
+//! a write fails, the connection stays until its input has ended.
 
 use std::io;
 
 use crate::connection::deadlines::NEVER;
 use crate::connection::turn_state::DeferredEvent;
 use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
-use crate::output::{Output, WriteOutcome};
-use crate::send_error::SendError;
+use crate::output::WriteOutcome;
 
 /// If more bytes than this are queued, they are written before the end of the turn.
 const WRITE_EARLY_BYTES: usize = 256 << 10;
@@ -154,8 +152,7 @@ impl ConnectionMut<'_> {
             connection.output.copy_from_cork(&self.turn.cork, &mut self.turn.store);
             // A TLS stream can accept a whole write and be blocked afterwards. No output was left queued then, so the
             // time since which the peer reads nothing was not recorded. Record it now.
-            connection.output.note_blocked(0, self.turn.deadlines.now, connection.options.output_limits());
-            return self.note_congestion();
+            return self.note_blocked(0);
         }
         if !connection.output.is_empty() || connection.stream.has_unsent() {
             let (bytes, messages) = (connection.output.len(), connection.output.messages());
@@ -204,15 +201,22 @@ impl ConnectionMut<'_> {
                 let (bytes, messages) =
                     (bytes.saturating_sub(output.len()), messages.saturating_sub(output.messages()));
                 self.turn.stats.count_written(bytes, messages);
-                output.note_blocked(bytes, self.turn.deadlines.now, self.connection.options.output_limits());
                 self.turn.stalled.push(self.index);
-                self.note_congestion();
+                self.note_blocked(bytes);
             }
-            Err(error) => {
-                self.connection.record_error(&error);
-                self.mark_lost();
-            }
+            Err(error) => self.handle_write_error(&error),
         }
+    }
+
+    fn note_blocked(&mut self, written_bytes: usize) {
+        let limits = self.connection.options.output_limits();
+        self.connection.output.note_blocked(
+            written_bytes,
+            self.turn.deadlines.now,
+            limits,
+            self.turn.is_output_short(),
+        );
+        self.note_congestion();
     }
 
     #[inline]
@@ -229,8 +233,9 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         if connection.is_waited_for && connection.has_space() {
             connection.settle_waiting(Ok(()));
+            self.continue_hold();
         }
-        if connection.congested {
+        if self.connection.congested {
             self.note_drain();
         }
         let connection = &mut *self.connection;
@@ -244,23 +249,16 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Marks the connection as lost and discards its output, because its socket has failed or the server gives it up.
-    /// The worker ends the connection after the current callback.
+    /// Gives the connection up, and discards its output. A callback may be using it, so the worker ends it afterwards.
     #[cold]
     pub(crate) fn mark_lost(&mut self) {
-        let connection = &mut *self.connection;
-        connection.output = Output::default();
-        // Fail the waiting senders now. Later they would get `Ok`, because the emptied output has space.
-        connection.settle_waiting(Err(SendError::Closed));
-        if !connection.lost {
-            connection.lost = true;
-            // Leave the open phase, so that a callback that sends in a loop gets `SendError::Closed` and stops.
-            if connection.phase == ConnectionPhase::Open {
-                connection.phase = ConnectionPhase::Closing;
-            }
-            let id = self.id();
-            self.turn.events.push_back(DeferredEvent::Lost(id));
+        self.connection.discard_output();
+        // Leave the open phase, so that a callback that sends in a loop gets `SendError::Closed` and stops.
+        if self.connection.phase == ConnectionPhase::Open {
+            self.connection.phase = ConnectionPhase::Closing;
         }
+        let id = self.id();
+        self.turn.events.push_back(DeferredEvent::Lost(id));
     }
 
     /// Handles the event that the socket is writable again: writes the queued output, and resumes reading.
@@ -301,6 +299,7 @@ impl ConnectionMut<'_> {
     /// Call this when the socket has accepted some of the queued data. Restarts the idle or close timeout, because the
     /// peer is alive, even if it is slow.
     pub(crate) fn note_progress(&mut self) {
+        self.note_alive();
         match self.connection.phase {
             ConnectionPhase::Open if self.connection.idle_ticks != NEVER => {
                 self.connection.note_input(self.turn.deadlines.now);

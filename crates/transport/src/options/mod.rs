@@ -25,17 +25,23 @@ pub struct SocketOptions {
     /// Limits for received frames, messages and fragments. Default: [`Limits::DEFAULT`].
     pub limits: Limits,
     /// How long the peer may be silent before the server closes the connection; `None` for no limit. Default: 60 s. A
-    /// peer that still reads queued data is not silent.
+    /// peer that still reads queued data is not silent, nor one whose input waits for the application.
+    ///
+    /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected. If
+    /// you set this option, the server sends no Pings.
+    ///
+    /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for ten
+    /// minutes, or for this time if it is longer.
     ///
     /// If the process is stopped or a callback blocks the worker, this pause does not count towards the timeouts of
     /// connections. It does not postpone the end of a drain or the expiry of credentials.
     pub idle_timeout: Option<Duration>,
     /// The close code for a silent peer. Default: 1001.
     pub idle_close: CloseCode,
-    /// After how much silence the server sends a Ping, and how long the peer may take to answer. Default: `None`, no
-    /// Pings. If it is set, [`idle_timeout`](Self::idle_timeout) is ignored.
+    /// After how much silence the server sends a Ping, and how long the peer may take to answer. Default: `None`, so
+    /// [`idle_timeout`](Self::idle_timeout) applies. If this is set, that option is ignored.
     pub keep_alive: Option<KeepAlive>,
-    /// How long a message may take from its first byte to its last; `None` for no limit. Default: 5 min. Beyond it the
+    /// How long a message may take from its first byte to its last; `None` for no limit. Default: 15 min. Beyond it the
     /// server closes the connection with 1008. The idle timeout does not cover this, because a peer that sends byte by
     /// byte is never silent.
     pub message_timeout: Option<Duration>,
@@ -43,7 +49,12 @@ pub struct SocketOptions {
     pub rate_limit: Option<RateLimit>,
     /// How long the peer may take to answer the server's Close, and to close the TCP connection after it. Default: 5 s.
     /// Beyond it the server drops the socket. The time starts again whenever the peer reads some of the data before the
-    /// Close, so a slow reader gets all of it. A peer that reads nothing is dropped after twice the time at the latest.
+    /// Close. A peer that reads nothing is dropped after twice the time at the latest.
+    ///
+    /// Unless you set this option, the server waits longer after a close with 1000 and after the peer's own Close: until
+    /// the peer has sent nothing and read nothing for 60 s. So a slow reader gets all data before the Close.
+    ///
+    /// After your own close with any code, the handler gets the peer's messages for at most this time.
     pub close_timeout: Duration,
     /// How long a peer that keeps reading may take to read all data before the Close; `None` for no limit. Default:
     /// 10 min, counted from the first restart of [`close_timeout`](Self::close_timeout). After that, the server drops
@@ -54,12 +65,11 @@ pub struct SocketOptions {
     /// system's buffer.
     pub delivery_timeout: Option<Duration>,
     /// The size of a connection's output queue, in bytes of memory. Default: 1 MiB. Beyond it:
-    /// [`when_full`](Self::when_full). While more than 64 KiB wait, the server does not read from the peer; broadcasts
-    /// that may be dropped do not count.
+    /// [`when_full`](Self::when_full). The server stops reading from a peer that asks faster than it reads the
+    /// answers, so that such a peer does not fill the queue.
     ///
     /// If this option, `max_output_messages` and `when_full` are left at their defaults, a burst may add 24 MiB to a
-    /// full queue while the peer is catching up. The server closes the connection if the peer reads nothing for 30 s.
-    /// After the first 30 s, the queue must also become shorter in every 30 s.
+    /// full queue.
     ///
     /// [`Config::output_budget_bytes`](crate::Config::output_budget_bytes) limits the memory of all queues together.
     pub max_output_bytes: usize,
@@ -97,9 +107,14 @@ pub struct SocketOptions {
     /// The application has called `with_max_output`. Its limits are then strict, even if they equal the defaults, which
     /// a burst may exceed.
     is_output_limited: bool,
+    /// The application has set this timeout, perhaps to the default time.
+    is_idle_timeout_set: bool,
+    is_close_timeout_set: bool,
     pub(crate) reads_during_bursts: bool,
 }
 
+pub(crate) const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const DEFAULT_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_OUTPUT: OutputLimits = OutputLimits { max_bytes: 1 << 20, max_messages: 1024 };
 
 /// The default budget for context takeover, shared by all mounts without their own.
@@ -110,12 +125,12 @@ impl Default for SocketOptions {
     fn default() -> Self {
         Self {
             limits: Limits::DEFAULT,
-            idle_timeout: Some(Duration::from_secs(60)),
+            idle_timeout: Some(DEFAULT_IDLE_TIMEOUT),
             idle_close: CloseCode::GOING_AWAY,
             keep_alive: None,
-            message_timeout: Some(Duration::from_secs(300)),
+            message_timeout: Some(Duration::from_secs(900)),
             rate_limit: None,
-            close_timeout: Duration::from_secs(5),
+            close_timeout: DEFAULT_CLOSE_TIMEOUT,
             delivery_timeout: Some(Duration::from_secs(600)),
             max_output_bytes: DEFAULT_OUTPUT.max_bytes,
             max_output_messages: DEFAULT_OUTPUT.max_messages,
@@ -129,6 +144,8 @@ impl Default for SocketOptions {
             check_origin: CheckOrigin::SameHost,
             drainer: None,
             is_output_limited: false,
+            is_idle_timeout_set: false,
+            is_close_timeout_set: false,
             reads_during_bursts: false,
         }
     }
@@ -146,6 +163,27 @@ impl SocketOptions {
         self.output_limits() == DEFAULT_OUTPUT && self.when_full == WhenFull::Close && !self.is_output_limited
     }
 
+    pub(crate) fn has_default_idle_timeout(&self) -> bool {
+        self.idle_timeout == Some(DEFAULT_IDLE_TIMEOUT) && !self.is_idle_timeout_set && self.keep_alive.is_none()
+    }
+
+    pub(crate) fn has_default_close_timeout(&self) -> bool {
+        self.close_timeout == DEFAULT_CLOSE_TIMEOUT && !self.is_close_timeout_set
+    }
+
+    /// Sets how long the peer may be silent before the server closes the connection; `None` for no limit. The server
+    /// then sends no Pings.
+    #[must_use]
+    pub fn with_idle_timeout(self, idle_timeout: Option<Duration>) -> Self {
+        Self { idle_timeout, is_idle_timeout_set: true, ..self }
+    }
+
+    /// Sets how long the peer may take to answer the server's Close, also after an orderly close.
+    #[must_use]
+    pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
+        Self { close_timeout, is_close_timeout_set: true, ..self }
+    }
+
     /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it.
     #[must_use]
     pub fn with_max_output(self, max_output_bytes: usize, max_output_messages: usize) -> Self {
@@ -155,8 +193,6 @@ impl SocketOptions {
     setters! {
         /// Sets the limits for received frames, messages and fragments.
         fn with_limits(limits: Limits);
-        /// Sets how long the peer may be silent before the server closes the connection; `None` for no limit.
-        fn with_idle_timeout(idle_timeout: Option<Duration>);
         /// Sets the close code for a silent peer.
         fn with_idle_close(idle_close: CloseCode);
         /// Sends Pings, and closes connections whose peer does not answer.
@@ -165,8 +201,6 @@ impl SocketOptions {
         fn with_message_timeout(message_timeout: Option<Duration>);
         /// Sets how much the peer may send.
         fn with_rate_limit(rate_limit: RateLimit);
-        /// Sets how long the peer may take to answer the server's Close.
-        fn with_close_timeout(close_timeout: Duration);
         /// Sets how long a peer that keeps reading may take to read all data before the Close; `None` for no limit.
         fn with_delivery_timeout(delivery_timeout: Option<Duration>);
         /// Sets what happens to a message that does not fit into the output queue.

@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use crate::budget::output::{Charge, StoredFrame};
 use crate::output::SHARED_FROM_BYTES;
-use crate::output::burst::Burst;
-use crate::output::policy::{DroppedMessages, WhenShed};
+use crate::output::policy::{DroppedMessages, OutputLimits, WhenShed};
 use crate::output::store::{ChunkSlice, OpenChunks, OutputStore, QueuedBytes};
 
 #[derive(Debug, Default)]
@@ -17,7 +16,11 @@ pub(super) struct Backlog {
     pub(super) segments: VecDeque<Segment>,
     pub(super) bytes: usize,
     pub(super) messages: usize,
-    pub(super) burst: Option<Burst>,
+    pub(super) burst_limits: Option<OutputLimits>,
+    /// By how much the answers to a peer that is behind have outrun its reading.
+    pub(super) unread_answer_bytes: usize,
+    /// The worker's output budget was short when this queue last changed.
+    pub(super) is_budget_short: bool,
     /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first
     /// refused output.
     pub(super) progressed_at: Option<u32>,

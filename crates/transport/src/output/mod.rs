@@ -8,7 +8,6 @@
 
 pub(crate) mod answers;
 mod backlog;
-pub(crate) mod burst;
 pub(crate) mod policy;
 pub(crate) mod store;
 
@@ -18,7 +17,6 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::output::backlog::{Backlog, DropTag, Excess, SegmentData};
-use crate::output::burst::Burst;
 use crate::output::policy::{DropPolicy, DroppedMessages, OutputLimits, Shedding, SpaceVerdict, WhenShed};
 use crate::output::store::{OutputStore, QueuedBytes};
 use crate::stream::Stream;
@@ -26,8 +24,8 @@ use crate::stream::Stream;
 /// Frames of at least this size can be queued without a copy.
 pub(crate) const SHARED_FROM_BYTES: usize = 16 << 10;
 
-/// While more bytes than this are queued, the server does not read from the peer. Messages that may be dropped under a
-/// `Shedding` do not count: if they kept arriving faster than the peer reads, the server would never read again.
+/// While more bytes than this are queued, senders wait, and the server reads from the peer only as `slow_reader.rs`
+/// allows. Messages that may be dropped under a `Shedding` do not count, because they may keep the queue full for ever.
 pub(crate) const PAUSE_OUTPUT_BYTES: usize = 64 << 10;
 
 /// If more than this is queued when a message with a `Shedding` arrives, the worker first writes the output, to see
@@ -128,16 +126,25 @@ impl Output {
 
 /// Methods for a peer that reads more slowly than the server sends.
 impl Output {
-    pub(crate) fn burst(&self) -> Option<&Burst> {
-        self.backlog.as_ref()?.burst.as_ref()
+    /// The higher limits of a queue that holds a burst.
+    pub(crate) fn burst_limits(&self) -> Option<OutputLimits> {
+        self.backlog.as_ref()?.burst_limits
     }
 
-    pub(crate) fn burst_mut(&mut self) -> Option<&mut Burst> {
-        self.backlog.as_mut()?.burst.as_mut()
+    pub(crate) fn begin_burst(&mut self, limits: OutputLimits) {
+        self.sealed().burst_limits = Some(limits);
     }
 
-    pub(crate) fn begin_burst(&mut self, burst: Burst) {
-        self.sealed().burst = Some(burst);
+    /// Records that answers have made the queue grow from `before_bytes`.
+    pub(crate) fn count_answers(&mut self, before_bytes: usize) {
+        if let added_bytes @ 1.. = self.undroppable_bytes().saturating_sub(before_bytes) {
+            self.backlog.get_or_insert_default().unread_answer_bytes += added_bytes;
+        }
+    }
+
+    /// Whether the peer asks faster than it reads, or the worker has little memory for answers.
+    pub(crate) fn holds_back_requests(&self) -> bool {
+        self.backlog.as_ref().is_some_and(|it| it.unread_answer_bytes > PAUSE_OUTPUT_BYTES || it.is_budget_short)
     }
 
     /// The last tick in which the socket accepted some of this queue. If it has accepted nothing yet, the tick in which
@@ -158,15 +165,16 @@ impl Output {
 
     /// Records that a write in the tick `now` has left output in the queue. Ends a burst if the queue has shrunk to
     /// half of `limits`.
-    pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits) {
+    pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits, is_budget_short: bool) {
         let has_caught_up = self.undroppable_bytes() <= limits.max_bytes / 2;
         let Some(backlog) = &mut self.backlog else { return };
+        backlog.is_budget_short = is_budget_short;
         backlog.blocked_at.get_or_insert(now);
         backlog.progressed_at.get_or_insert(now);
         if written_bytes > 0 {
             backlog.progressed_at = Some(now);
-            backlog.burst.take_if(|_| has_caught_up);
-            backlog.burst.iter_mut().for_each(|burst| burst.has_read = true);
+            backlog.burst_limits.take_if(|_| has_caught_up);
+            backlog.unread_answer_bytes = backlog.unread_answer_bytes.saturating_sub(written_bytes);
         }
     }
 

@@ -298,6 +298,9 @@ impl EventLoop {
         connection.readable |= event.is_readable || connection.hung_up;
         if event.is_writable {
             connection.handle_writable();
+        } else if event.is_readable {
+            // While the output is blocked, this input may stay unread.
+            connection.note_alive();
         }
         // If the peer has closed its side, a write may fail and end the connection. So read the peer's last messages at
         // once, instead of queueing the connection for later.
@@ -319,7 +322,8 @@ impl EventLoop {
     fn read(&mut self, index: u32) -> bool {
         self.take_left_over(index);
         let Some(mut connection) = self.turn.connection(index) else { return false };
-        if !connection.may_read() || !connection.readable || connection.left_over || connection.lost {
+        // After a failed write, even a paused connection is read once. It ends at once if no input is left.
+        if !(connection.may_read() || connection.lost) || !connection.readable || connection.left_over {
             return false;
         }
         if connection.waits_for_memory() {
@@ -335,11 +339,16 @@ impl EventLoop {
                 Err(error) if error.kind() == ErrorKind::Interrupted => return true,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     connection.readable = false;
+                    // Without a budget, tokio's streams also refuse to return input that has arrived.
+                    if connection.lost && tokio::task::coop::has_budget_remaining() {
+                        connection.mark_lost();
+                    }
                     return false;
                 }
                 read => {
-                    let end = connection.handle_end(read.err());
-                    self.turn.context(index).into_iter().for_each(|cx| cx.end(end));
+                    if let Some(end) = connection.handle_end(read.err()) {
+                        self.turn.context(index).into_iter().for_each(|cx| cx.end(end));
+                    }
                     return false;
                 }
             };

@@ -15,6 +15,7 @@ use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::keep_alive::KeepAliveState;
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::rate_limit::RateMeter;
+use crate::connection::silence::PING_INTERVAL;
 use crate::context::Context;
 use crate::id::WorkerId;
 use crate::mount::decision::{LaterAnswer, poll_answer};
@@ -79,7 +80,9 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     let now = connection.turn.deadlines.now;
     let keep_alive = options.keep_alive.map(|keep_alive| KeepAliveState::new(keep_alive, now));
     let idle_ticks = keep_alive.as_ref().map(KeepAliveState::max_silence);
-    connection.set_idle_ticks(idle_ticks.unwrap_or_else(|| options.idle_timeout.map_or(NEVER, ticks)));
+    connection.has_default_timeout = options.has_default_idle_timeout();
+    let idle_timeout = if connection.has_default_timeout { Some(PING_INTERVAL) } else { options.idle_timeout };
+    connection.set_idle_ticks(idle_ticks.unwrap_or_else(|| idle_timeout.map_or(NEVER, ticks)));
     if let Some(keep_alive) = keep_alive {
         connection.rare_mut().keep_alive = Some(keep_alive);
         connection.schedule_timers();

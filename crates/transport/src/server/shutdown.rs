@@ -13,7 +13,7 @@ use wingbeat_base::random_fraction;
 use wingbeat_websocket::CloseCode;
 
 use crate::clock;
-use crate::closed::Cause;
+use crate::closed::{Cause, EndLimit};
 use crate::connection::timers::EndAction;
 use crate::connection::{Connection, ConnectionPhase};
 use crate::context::Context;
@@ -254,8 +254,9 @@ fn refuse_undecided(cx: &mut Context<'_>) {
 
 /// Ends the handlers of connections whose peers have not answered the Close. Their output is still written.
 fn finish_unanswered(turn: &mut Turn) {
-    turn.for_each(|cx| {
+    turn.for_each(|mut cx| {
         if cx.connection_ref().phase == ConnectionPhase::Closing {
+            cx.connection().note_end_limit(EndLimit::ShutdownTimeout);
             cx.end(EndAction::Finish);
         }
     });

@@ -22,7 +22,7 @@ use self::memory::{MemoryStream, Transfer};
 pub(crate) use self::polled::PolledStream;
 pub(crate) use self::tls::TlsStream;
 use crate::budget::output::OutputLedger;
-use crate::system::{DeliveryProgress, Poller, ReadOutcome, Socket};
+use crate::system::{DeliveryProgress, Poller, ReadOutcome, SentBytes, Socket};
 
 /// A byte stream that never blocks, and reports its readiness to the worker's [`Poller`].
 pub(crate) enum Stream {
@@ -119,6 +119,14 @@ impl Stream {
             Self::Plain(socket) => socket.descriptor(),
             Self::Tls(stream) => stream.socket.descriptor(),
             Self::Polled(_) => None,
+        }
+    }
+
+    pub(crate) fn sent(&self) -> SentBytes {
+        match self {
+            Self::Plain(socket) => socket.sent(),
+            Self::Tls(stream) => stream.socket.sent(),
+            Self::Polled(stream) => SentBytes { written: stream.written, unacknowledged: 0 },
         }
     }
 

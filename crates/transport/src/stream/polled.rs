@@ -32,6 +32,8 @@ pub(crate) struct PolledStream {
     pub(super) peer_addr: Option<SocketAddr>,
     /// Called when the stream is ready.
     pub(super) waker: Waker,
+    /// The number of written bytes, modulo 2^32.
+    pub(super) written: u32,
     /// The written data is not completely flushed.
     pub(super) has_unsent: bool,
     pub(super) is_long_poll: bool,
@@ -47,7 +49,16 @@ impl PolledStream {
         let is_sse = any.downcast_ref().is_some_and(MemoryStream::takes_lines);
         let goes_over_http = is_long_poll || is_sse || any.is::<TokioIo<Upgraded>>();
         let waker = Waker::noop().clone();
-        Self { io: Box::pin(io), peer_addr, waker, has_unsent: false, is_long_poll, goes_over_http, _guard: guard }
+        Self {
+            io: Box::pin(io),
+            peer_addr,
+            waker,
+            written: 0,
+            has_unsent: false,
+            is_long_poll,
+            goes_over_http,
+            _guard: guard,
+        }
     }
 
     /// Reads until the buffer is full or the stream has no more data. In the second case, the waker is called when more
@@ -78,7 +89,11 @@ impl PolledStream {
             while !rest.is_empty() {
                 match self.poll(|io, cx| io.poll_write(cx, rest)) {
                     Poll::Ready(Ok(0)) => return Err(ErrorKind::WriteZero.into()),
-                    Poll::Ready(Ok(count)) => (written, rest) = (written + count, &rest[count..]),
+                    Poll::Ready(Ok(count)) => {
+                        self.written = self.written.wrapping_add(count as u32);
+                        written += count;
+                        rest = &rest[count..];
+                    }
                     Poll::Ready(Err(error)) => return Err(error),
                     Poll::Pending if written == 0 => return Err(ErrorKind::WouldBlock.into()),
                     Poll::Pending => return Ok(written),

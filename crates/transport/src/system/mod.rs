@@ -55,3 +55,18 @@ pub(crate) struct DeliveryProgress {
     /// Time since the peer's last acknowledgement, even if that acknowledged nothing new. Zero if it is not known.
     pub(crate) silence: Duration,
 }
+
+/// How much a stream has sent. Unlike [`DeliveryProgress`], this takes at most one system call.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SentBytes {
+    /// The bytes that the stream has accepted, modulo 2^32. Zero if they are not counted.
+    pub(crate) written: u32,
+    /// Those of them that the peer has not acknowledged. Zero if that is not known.
+    pub(crate) unacknowledged: u32,
+}
+
+impl SentBytes {
+    pub(crate) fn acknowledged(self) -> u32 {
+        self.written.wrapping_sub(self.unacknowledged)
+    }
+}

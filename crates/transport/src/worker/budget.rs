@@ -7,7 +7,7 @@ use wingbeat_websocket::CloseCode;
 
 use crate::budget::output::Arrears;
 use crate::clock;
-use crate::closed::Cause;
+use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::TICK;
 use crate::worker::turn::Turn;
 
@@ -108,7 +108,7 @@ impl Turn {
                         ranking.extend(arrears(self, reader).and_then(|arrears| rank((reader, arrears))));
                         continue;
                     }
-                    connection.note_limit("output_budget");
+                    connection.note_end_limit(EndLimit::OutputBudget);
                     connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
                     connection.mark_lost();
                 }

@@ -55,6 +55,7 @@ impl Turn {
             if let Some(event) = self.state.events.pop_front() {
                 match event {
                     DeferredEvent::Drained(to) => self.call(to, WorkerActivity::Drained, Handler::handle_drained),
+                    DeferredEvent::InputEnds(to) => self.info(to, Box::new(())),
                     DeferredEvent::Lost(id) => lost.push(id),
                 }
                 continue;

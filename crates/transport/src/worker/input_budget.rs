@@ -2,6 +2,7 @@
 //! the connection is closed if the budget refuses the message.
 
 use crate::budget::{ArrivingMessage, Claim, MAX_WAIT, MessageProgress, MessageState};
+use crate::closed::EndLimit;
 use crate::connection::deadlines::TICK;
 use crate::connection::{Connection, ConnectionPhase};
 use crate::context::Context;
@@ -77,7 +78,7 @@ impl Context<'_> {
         let received_bytes = connection.protocol.received_bytes() + connection.rare_mut().gathered.len();
         let is_paused = connection.paused || connection.readable && connection.may_read();
         // Clients with a shorter timeout also give up sooner on their heartbeats.
-        let max_wait = MAX_WAIT.min(TICK * connection.idle_ticks / 6);
+        let max_wait = MAX_WAIT.min(TICK * connection.max_silence() / 6);
         self.change_arrival(|message| message.check(received_bytes, is_paused, max_wait));
     }
 
@@ -97,7 +98,7 @@ impl Context<'_> {
         if self.connection_ref().phase == ConnectionPhase::Lingering {
             return;
         }
-        self.connection().note_limit("input_budget");
+        self.connection().note_end_limit(EndLimit::InputBudget);
         self.connection().close_for_input();
         let id = self.id();
         self.turn.run_later(move |turn| turn.context_of(id).into_iter().for_each(|mut cx| cx.finish_unanswered()));

@@ -7,7 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use wingbeat_websocket::{CloseFrame, Fragment, Message, MessageKind, ProtocolError, Received, ReceivedFragment};
 
-use crate::connection::ConnectionPhase;
+use crate::connection::silence::PING_PAYLOAD;
+use crate::connection::{ConnectionPhase, Recipient};
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::worker::callbacks::Panicked;
@@ -35,6 +36,23 @@ enum FastPathEnd {
     Failed(ProtocolError),
 }
 
+/// Stands in for the handler of a connection whose messages are no longer delivered.
+struct InputDropper;
+
+impl Handler for InputDropper {
+    fn handle_message(&mut self, _: Message<'_>, cx: &mut Context<'_>) {
+        cx.connection().note_dropped_input();
+    }
+
+    fn handle_fragment(&mut self, _: Fragment<'_>, cx: &mut Context<'_>) {
+        cx.connection().note_dropped_input();
+    }
+
+    fn handle_unchecked_text(&mut self, _: &[u8], cx: &mut Context<'_>) {
+        cx.connection().note_dropped_input();
+    }
+}
+
 impl Context<'_> {
     /// Decodes `input` and delivers its messages, while the connection receives messages. Returns how many bytes were
     /// used, or `None` if none were.
@@ -45,6 +63,7 @@ impl Context<'_> {
     fn take_messages(&mut self, input: &mut [u8]) -> Option<usize> {
         let mut used = 0;
         let (takes_parts, is_metered) = (self.connection_ref().takes_parts, self.connection_ref().is_metered());
+        let drops_input = self.connection().drops_input();
         loop {
             let before = used;
             if is_metered && used < input.len() && !self.is_within_rate() {
@@ -52,9 +71,13 @@ impl Context<'_> {
                 return if is_over { Some(input.len()) } else { (used > 0).then_some(used) };
             }
             self.turn.watchdog.note(WorkerActivity::Message, self.index);
-            let run = self.catch(|handler, cx| match takes_parts {
-                false => cx.deliver_messages(handler, input, &mut used),
-                true => cx.deliver_fragments(handler, input, &mut used),
+            let behind_bytes = self.behind_bytes();
+            let run = self.catch(|handler, cx| {
+                let handler = if drops_input { &mut InputDropper } else { handler };
+                match takes_parts {
+                    false => cx.deliver_messages(handler, input, &mut used),
+                    true => cx.deliver_fragments(handler, input, &mut used),
+                }
             });
             if is_metered {
                 self.connection().count_input(used - before);
@@ -63,6 +86,7 @@ impl Context<'_> {
                 Some(Ok(RunEnd::Over)) | None => break,
                 Some(Ok(RunEnd::Interrupted)) => {
                     self.turn.carry_out();
+                    self.count_answers(behind_bytes);
                     self.slot()?;
                 }
                 Some(Ok(RunEnd::Closed(frame))) => {
@@ -82,7 +106,12 @@ impl Context<'_> {
                 }
             }
         }
+        // The pending commands may end a pause, and no event would report this input again.
+        let was_paused = used == 0 && self.slot().is_some_and(|slot| slot.connection.paused);
         self.turn.carry_out();
+        if was_paused && self.slot().is_some_and(|slot| slot.connection.receives_messages()) {
+            return self.take_messages(input);
+        }
         (used > 0).then_some(used)
     }
 
@@ -90,6 +119,7 @@ impl Context<'_> {
     /// complete.
     pub(crate) fn take_payload(&mut self, count: usize) {
         self.turn.watchdog.note(WorkerActivity::Message, self.index);
+        let behind_bytes = self.behind_bytes();
         let run = self.catch(|handler, cx| {
             match cx.connection().protocol.handle_payload(count) {
                 Ok(Some(received)) => cx.deliver_received(handler, received),
@@ -107,6 +137,30 @@ impl Context<'_> {
             Some(Ok(None)) | None => {}
         }
         self.turn.carry_out();
+        self.count_answers(behind_bytes);
+    }
+
+    /// The size of the output, if the peer is behind with reading it.
+    #[inline]
+    fn behind_bytes(&self) -> Option<usize> {
+        let output = &self.slot()?.connection.output;
+        output.is_blocked.then(|| output.undroppable_bytes())
+    }
+
+    /// Call this after one frame was delivered. What the output has gained since `behind_bytes` answers that frame.
+    #[inline]
+    fn count_answers(&mut self, behind_bytes: Option<usize>) {
+        if let Some(before) = behind_bytes
+            && let Some(mut connection) = self.turn.connection(self.index)
+        {
+            connection.output.count_answers(before);
+        }
+    }
+
+    /// Whether `input` begins with a Close that has to wait for a loop.
+    fn holds_close(&mut self, input: &[u8]) -> bool {
+        let mut connection = self.connection();
+        connection.recipient == Recipient::Loop && connection.protocol.is_close_next(input) && connection.hold_end()
     }
 
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
@@ -163,12 +217,12 @@ impl Context<'_> {
         RunEnd::Over
     }
 
-    /// Writes the output if it is large. Returns whether the worker must check the rate limit, or execute pending
-    /// commands and callbacks, before it delivers the next message.
+    /// Writes the output if it is large. Returns whether the worker must check the rate limit, count answers, or
+    /// execute pending commands and callbacks, before it delivers the next message.
     fn must_pause(&mut self) -> bool {
         let mut connection = self.connection();
         connection.write_early();
-        connection.is_metered() || self.turn.has_pending()
+        connection.is_metered() || connection.output.is_blocked || self.turn.has_pending()
     }
 
     /// The fast path: delivers messages that consist of one frame, as nearly all do. It stops at any other frame, and
@@ -198,6 +252,9 @@ impl Context<'_> {
     /// complete. Returns `Some` if the delivery must stop: after a Close or an error, or if more input is needed.
     #[inline(never)]
     fn deliver_next(&mut self, handler: &mut dyn Handler, input: &mut [u8], used: &mut usize) -> Option<RunEnd> {
+        if self.holds_close(input) {
+            return Some(RunEnd::Over);
+        }
         let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);
         let start = state.cork.len();
         let taken = match connection.pool {
@@ -261,6 +318,7 @@ impl Context<'_> {
     fn deliver_control(&mut self, handler: &mut dyn Handler, control: &Received<'_>) {
         match control {
             Received::Ping(payload) => handler.handle_ping(payload, self),
+            Received::Pong(payload) if **payload == *PING_PAYLOAD => {}
             Received::Pong(payload) => {
                 let mut connection = self.connection();
                 if !connection.keep_alive_mut().is_some_and(|keep_alive| keep_alive.take_pong(payload)) {
@@ -280,10 +338,10 @@ impl Context<'_> {
         let options = self.connection_ref().options.clone();
         while *used < input.len() {
             self.turn.relieve_cork();
-            let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);
-            if !connection.receives_messages() {
+            if !self.connection_ref().receives_messages() || self.holds_close(&input[*used..]) {
                 break;
             }
+            let (connection, state) = (&mut self.turn.slots[self.index as usize].connection, &mut self.turn.state);
             let (start, rest) = (state.cork.len(), &mut input[*used..]);
             let taken = match connection.pool {
                 None => connection.protocol.handle_fragment(options.checks_text, rest, &mut state.cork),

@@ -191,6 +191,15 @@ impl Connection {
         self.heap.as_ref().is_some_and(|heap| heap.message.is_some() || heap.streamed.is_some())
     }
 
+    /// For `wingbeat-transport`: whether no message is incomplete, and `input` begins with a whole Close frame.
+    #[doc(hidden)]
+    pub fn is_close_next(&self, input: &[u8]) -> bool {
+        !self.is_receiving()
+            && Header::decode(input, self.role, false).ok().flatten().is_some_and(|header| {
+                header.opcode == Opcode::Close && header.header_bytes + header.payload_bytes as usize <= input.len()
+            })
+    }
+
     /// Whether a new message has begun since the last call, and is still incomplete. A caller with a clock can use this
     /// to limit the time that one message may take.
     pub fn take_begun(&mut self) -> bool {

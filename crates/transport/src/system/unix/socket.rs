@@ -9,7 +9,7 @@ use rustix::net::{RecvFlags, SendFlags};
 use socket2::SockRef;
 
 use super::{LocalStream, send_queue};
-use crate::system::{DeliveryProgress, ReadOutcome};
+use crate::system::{DeliveryProgress, ReadOutcome, SentBytes};
 
 /// A write to a closed connection must not raise SIGPIPE. Apple has no flag for this, but Rust programs ignore the
 /// signal anyway.
@@ -100,6 +100,11 @@ impl Socket {
 
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         SockRef::from(self).peer_addr().ok()?.as_socket()
+    }
+
+    pub(crate) fn sent(&self) -> SentBytes {
+        let unacknowledged = self.is_tcp.then(|| send_queue::len(self.as_fd())).flatten();
+        SentBytes { written: self.written, unacknowledged: unacknowledged.unwrap_or(0) }
     }
 
     /// The progress of the delivery to the peer, if the operating system reports it.

@@ -11,7 +11,7 @@ use socket2::SockRef;
 use tokio::io::Interest;
 
 use super::LocalStream;
-use crate::system::{DeliveryProgress, ReadOutcome};
+use crate::system::{DeliveryProgress, ReadOutcome, SentBytes};
 
 /// The maximum size of one write. Windows accepts a write of any size while its send buffer is not full, and does not
 /// report what the peer has received. With small writes, the data of a slow reader stays in the output, where the
@@ -58,6 +58,11 @@ impl Socket {
     /// Does nothing: Windows has `TCP_MAXRT` to limit the time for an acknowledgement, but socket2 does not offer that
     /// option.
     pub(crate) fn limit_unacknowledged(&self, _time: std::time::Duration) {}
+
+    /// Windows does not report what the peer has acknowledged, so only blocked output shows its progress.
+    pub(crate) fn sent(&self) -> SentBytes {
+        SentBytes::default()
+    }
 
     pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         let (socket, mut count) = (self.socket()?, 0);

@@ -1,0 +1,98 @@
+//! The rules for a peer that is behind with reading: how much output may wait for it and for how long, and whether the
+//! server still reads from it.
+
+use std::time::Duration;
+
+use wingbeat_websocket::CloseCode;
+
+use crate::budget::MessageState;
+use crate::closed::{Cause, EndLimit};
+use crate::connection::deadlines::{NEVER, Tick, ticks};
+use crate::connection::{Connection, ConnectionMut, ConnectionPhase};
+use crate::output::policy::OutputLimits;
+
+/// How many bytes a burst may add to a full output queue: 16 MiB of payloads, plus space for the topic, event and frame
+/// header around each, and for other messages that are sent meanwhile.
+const MAX_BURST_BYTES: usize = 24 << 20;
+
+/// How long queued output may make no progress. TCP and proxies show a slow reader's progress only in large steps.
+const MAX_STALL: Duration = Duration::from_secs(600);
+
+impl Connection {
+    /// The current limits of the output queue: those of the options, or higher ones while a burst of messages is
+    /// queued.
+    pub(crate) fn output_limits(&self) -> OutputLimits {
+        self.output.burst_limits().unwrap_or(self.options.output_limits())
+    }
+
+    /// Whether to read from the peer although senders have to wait. Long polling always needs this, because a client's
+    /// POST cannot wait until the output is sent. So does a large message that was admitted, because others may wait
+    /// for its memory.
+    #[cold]
+    pub(super) fn reads_while_behind(&self) -> bool {
+        self.phase == ConnectionPhase::Closing
+            || self.takes_more_answers()
+            || self.arrival().is_some_and(|message| message.is_large() && message.state() == MessageState::Admitted)
+            || self.options.reads_during_bursts && self.output.burst_limits().is_some()
+            || self.stream.transfer().is_some_and(|transfer| transfer.has_urgent_input)
+    }
+
+    /// Whether the queue of a peer that is behind can take the answer to another request. If not, the server stops
+    /// reading, so that the peer is slowed down before a limit closes it. Two thirds of the queue stay free: for one
+    /// large answer, and for the answers of tasks, which the server cannot tell from other output.
+    pub(crate) fn takes_more_answers(&self) -> bool {
+        let OutputLimits { max_bytes, max_messages } = self.output_limits();
+        let is_mostly_free = self.output.held() <= max_bytes / 3 && self.output.messages() <= max_messages / 3;
+        (is_mostly_free || self.may_begin_burst()) && !self.output.holds_back_requests()
+    }
+
+    fn may_begin_burst(&self) -> bool {
+        self.output.burst_limits().is_none() && self.options.allows_bursts()
+    }
+
+    /// When the connection ends unless its output makes progress. A longer idle timeout also applies to the output.
+    pub(super) fn stalls_at(&self) -> Tick {
+        let is_judged = self.phase == ConnectionPhase::Open && self.stream.transfer().is_none();
+        let since = self.output.progressed_at().filter(|_| is_judged);
+        since.map_or(NEVER, |since| since.saturating_add(ticks(MAX_STALL).max(self.idle_ticks)))
+    }
+}
+
+impl ConnectionMut<'_> {
+    /// Raises the limits of a full output queue until the peer has caught up, so that it can hold a burst of messages.
+    /// Returns `false` if they are raised already, or the options do not allow it.
+    pub(crate) fn begin_burst(&mut self) -> bool {
+        let may_begin = self.connection.may_begin_burst();
+        if may_begin {
+            // The limit is relative, because the queue may already hold one message of any size.
+            let max_bytes = self.connection.output.held() + MAX_BURST_BYTES;
+            self.connection.output.begin_burst(OutputLimits { max_bytes, max_messages: usize::MAX });
+        }
+        may_begin
+    }
+
+    /// Closes the connection if its output has made no progress for too long.
+    pub(super) fn check_stall(&mut self) {
+        if !self.probe_progress() && self.connection.stalls_at() <= self.turn.deadlines.now {
+            self.note_end_limit(EndLimit::OutputStall);
+            self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "nothing was read for too long");
+        }
+    }
+
+    /// Tries to write to a socket that was full. Returns whether its peer has read something.
+    pub(crate) fn probe_progress(&mut self) -> bool {
+        let has_progressed = self.writes_more();
+        if has_progressed {
+            self.note_progress();
+            self.read_again();
+        }
+        has_progressed
+    }
+
+    /// Closes the connection, because its output queue is full.
+    #[cold]
+    pub(crate) fn close_as_too_slow(&mut self) {
+        self.note_end_limit(EndLimit::Output);
+        self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "too slow");
+    }
+}
