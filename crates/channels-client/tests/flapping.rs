@@ -173,7 +173,7 @@ async fn push_at_random(room: Channel, topic: &'static str, number: u64, records
 }
 
 #[test]
-fn a_day_on_an_unreliable_network() {
+fn a_day_on_an_unreliable_network_under_load() {
     let seed =
         std::env::var("WINGBEAT_SEED").map_or_else(|_| wingbeat_base::random_u64(), |seed| seed.parse().unwrap());
     println!("WINGBEAT_SEED={seed}");

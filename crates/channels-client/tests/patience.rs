@@ -24,7 +24,7 @@ async fn pause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replies_that_arrived_during_a_pause_are_in_time() {
+async fn replies_that_arrived_during_a_pause_are_not_late() {
     let (mut server, options) = Server::start();
     let socket = connect(options.with_long_poll_fallback(2 * SECOND).with_heartbeat(3_600 * SECOND, 30 * SECOND));
     let mut client = server.accept().await;

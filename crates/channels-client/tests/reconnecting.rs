@@ -14,7 +14,7 @@ fn start(server: CountingServer) -> Socket {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cl_j1_a_crowd_returns_spread_out_and_soon() {
+async fn cl_j1_a_crowd_returns_spread_out_and_soon_under_load() {
     check_a_crowd_after_an_outage(start).await;
 }
 

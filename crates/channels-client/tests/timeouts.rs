@@ -96,7 +96,7 @@ async fn each_join_and_push_ends_at_its_own_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn disconnect_ends_in_time_and_no_attempt_follows() {
+async fn disconnect_ends_at_its_timeout_and_no_attempt_follows() {
     for (state, seconds) in STATES {
         let (mut server, _socket) = run(state, async |socket, room| {
             let join = room.join();

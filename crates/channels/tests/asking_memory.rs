@@ -63,7 +63,7 @@ async fn ask_in_vain(app: &Arc<App>, socket: &TestSocket, fate: Fate) {
 }
 
 #[test]
-fn questions_that_time_out_are_dropped_or_lose_their_client_leave_the_heap_as_it_was() {
+fn questions_that_time_out_are_dropped_or_lose_their_client_leave_the_heap_as_it_was_under_load() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     let _runtime = runtime.enter();
     let options = MountOptions::new().with_timeout(None).with_rate_limits(RateLimits::none());

@@ -317,7 +317,7 @@ fn ch_l17_a_drain_ends_sessions() {
 }
 
 #[test]
-fn ch_l11_messages_that_are_not_accepted_in_time_are_answered_with_408() {
+fn ch_l11_messages_that_are_not_accepted_before_the_timeout_are_answered_with_408() {
     let window = Duration::from_secs(3);
     let (server, clock) = serve_paused(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);

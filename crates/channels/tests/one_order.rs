@@ -116,7 +116,7 @@ fn take_part(address: SocketAddr, in_step: &Barrier, broadcast: impl Fn()) -> Se
 }
 
 #[test]
-fn a_hundred_thousand_broadcasts_of_channels_routes_and_threads_arrive_in_order() {
+fn a_hundred_thousand_broadcasts_of_channels_routes_and_threads_arrive_in_order_under_load() {
     let (counter, in_step) = (Counter::default(), Barrier::new(MEMBERS));
     let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(4))
         .with_state(counter.clone())

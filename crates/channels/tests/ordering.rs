@@ -115,7 +115,7 @@ fn said(text: &[u8]) -> (usize, usize) {
 }
 
 #[test]
-fn ch_p10_a_hundred_thousand_messages_of_eight_senders_to_a_hundred_members() {
+fn ch_p10_a_hundred_thousand_messages_of_eight_senders_to_a_hundred_members_under_load() {
     // There is no idle timeout, because most members never send anything, and a slow machine may need long.
     let server = serve_with(2, MountOptions::default().with_timeout(None));
     let address = server.running.local_addr();
@@ -168,7 +168,7 @@ fn ch_p10_a_hundred_thousand_messages_of_eight_senders_to_a_hundred_members() {
 }
 
 #[test]
-fn ch_r28_the_join_reply_precedes_broadcasts_under_load() {
+fn ch_r28_the_join_reply_precedes_broadcasts_in_a_busy_topic() {
     /// Stops the threads that broadcast when it is dropped, so that they end even if the test fails.
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {

@@ -45,7 +45,7 @@ fn kept_websocket(server: CountingServer) -> JoinHandle<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crowd_returns_spread_out_and_soon() {
+async fn a_crowd_returns_spread_out_and_soon_under_load() {
     check_a_crowd_after_an_outage(callback_client).await;
     check_a_crowd_after_an_outage(persistent_websocket).await;
     check_a_crowd_after_an_outage(kept_websocket).await;

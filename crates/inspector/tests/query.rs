@@ -332,7 +332,7 @@ fn cl_in7_only_a_filter_that_looks_inside_has_it_decoded() {
 }
 
 #[test]
-fn cl_in7_a_hundred_thousand_rows() {
+fn cl_in7_a_hundred_thousand_rows_under_load() {
     let Recording { connections, frames } = recording();
     let query = Query::parse("topic:room:* from:server -is:error or bye").expect("a filter");
     let found = (0..100_000).filter(|row| {

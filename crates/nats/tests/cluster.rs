@@ -65,7 +65,7 @@ async fn messages_are_no_larger_than_the_server_accepts() {
 }
 
 #[tokio::test]
-async fn a_new_node_has_the_histories_of_the_old_ones() {
+async fn a_new_node_has_the_histories_of_the_old_ones_under_load() {
     let Some(server) = Server::nats("") else { return };
     histories_outlive_their_nodes(|| Nats::connect(server.url())).await;
 }

@@ -20,7 +20,7 @@ fn by_topic(url: &str) -> Nats {
 }
 
 #[tokio::test]
-async fn it_does_what_every_adapter_must() {
+async fn it_does_what_every_adapter_must_under_load() {
     let Some(server) = Server::nats("") else { return };
     adapter_suite(async |cluster: String, node: String| {
         by_topic(&server.url()).with_cluster(cluster).with_node_name(node)

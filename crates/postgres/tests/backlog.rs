@@ -37,23 +37,23 @@ async fn all_nodes_get_a_bulk_although_one_is_slow(count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes a minute, and shows little more than three nodes do"]
-async fn one_slow_node_gets_five_times_the_log() {
+async fn one_slow_node_gets_five_times_the_log_under_load() {
     all_nodes_get_a_bulk_although_one_is_slow(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_get_five_times_the_log() {
+async fn three_nodes_get_five_times_the_log_under_load() {
     all_nodes_get_a_bulk_although_one_is_slow(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes of CPU"]
-async fn eight_nodes_get_five_times_the_log() {
+async fn eight_nodes_get_five_times_the_log_under_load() {
     all_nodes_get_a_bulk_although_one_is_slow(8).await;
 }
 
 #[tokio::test]
-async fn a_node_that_stays_away_holds_up_nobody_for_long_and_then_closes_its_clients() {
+async fn a_node_that_stays_away_holds_up_nobody_for_long_and_then_closes_its_clients_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let (healthy, sql) = (Node::start(Postgres::connect(server.url())), Sql::connect(&server.url()).await);
     sql.run("CREATE USER away SUPERUSER").await;
@@ -119,7 +119,7 @@ fn broadcasts(prefix: &str, numbers: std::ops::Range<usize>) -> String {
 }
 
 #[tokio::test]
-async fn a_backlog_waits_for_a_report_only_while_that_is_recent_and_was_near_the_end() {
+async fn a_backlog_waits_for_a_report_only_while_that_is_recent_and_was_near_the_end_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let outbox = Outbox::new(&server).await;
     outbox.take("7, NULL").await;
@@ -138,7 +138,7 @@ async fn a_backlog_waits_for_a_report_only_while_that_is_recent_and_was_near_the
 }
 
 #[tokio::test]
-async fn a_logout_overtakes_the_lasting_bulk_of_another_transaction_but_not_its_own() {
+async fn a_logout_overtakes_the_lasting_bulk_of_another_transaction_but_not_its_own_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let outbox = Outbox::new(&server).await;
     outbox.0.run("SELECT count(wingbeat.disconnect(n::text)) FROM generate_series(0, 4999) n").await;
@@ -152,7 +152,7 @@ async fn a_logout_overtakes_the_lasting_bulk_of_another_transaction_but_not_its_
 
 /// Small and large transactions begin, commit and roll back in a random order, between the moves.
 #[tokio::test]
-async fn each_committed_message_is_moved_once_and_after_those_that_committed_before_it_was_sent() {
+async fn each_committed_message_is_moved_once_and_after_those_that_committed_before_it_was_sent_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let (outbox, mut random) = (Outbox::new(&server).await, fastrand::Rng::with_seed(66));
     let mut writers = Vec::new();
@@ -196,7 +196,7 @@ async fn each_committed_message_is_moved_once_and_after_those_that_committed_bef
 
 /// Vacuum cannot remove deleted rows while an older transaction is open.
 #[tokio::test]
-async fn no_statement_reads_the_rows_of_long_ago_or_all_rows_of_a_large_transaction() {
+async fn no_statement_reads_the_rows_of_long_ago_or_all_rows_of_a_large_transaction_under_load() {
     let Some(server) = Server::postgres("autovacuum = off") else { return };
     let (outbox, old) = (Outbox::new(&server).await, Sql::connect(&server.url()).await);
     old.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
@@ -225,7 +225,7 @@ async fn no_statement_reads_the_rows_of_long_ago_or_all_rows_of_a_large_transact
 }
 
 #[tokio::test]
-async fn one_statement_deletes_only_a_part_of_many_old_rows() {
+async fn one_statement_deletes_only_a_part_of_many_old_rows_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let Outbox(sql) = Outbox::new(&server).await;
     let old = "now() - interval '1 hour' + n * interval '1 ms'";

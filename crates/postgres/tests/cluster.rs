@@ -67,14 +67,14 @@ async fn it_does_what_every_adapter_must() {
 }
 
 #[tokio::test]
-async fn it_does_what_every_adapter_must_through_pgbouncer() {
+async fn it_does_what_every_adapter_must_through_pgbouncer_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let Some(pooler) = Server::pgbouncer(&server) else { return };
     run_suite(&pooler.url()).await;
 }
 
 #[tokio::test]
-async fn no_lease_outlasts_its_epoch() {
+async fn no_lease_outlasts_its_epoch_under_load() {
     let Some(server) = Server::postgres("") else { return };
     let sql = Sql::connect(&server.url()).await;
     let connect = async |cluster, node| Postgres::connect(server.url()).with_cluster(cluster).with_node_name(node);
@@ -252,7 +252,7 @@ async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
 }
 
 #[tokio::test]
-async fn a_new_node_has_the_histories_of_the_old_ones() {
+async fn a_new_node_has_the_histories_of_the_old_ones_under_load() {
     let Some(server) = Server::postgres("") else { return };
     histories_outlive_their_nodes(|| QuietLog(Postgres::connect(server.url()))).await;
 }

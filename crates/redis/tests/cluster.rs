@@ -56,7 +56,7 @@ async fn a_node_hears_others_after_a_large_broadcast_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_new_node_has_the_histories_of_the_old_ones() {
+async fn a_new_node_has_the_histories_of_the_old_ones_under_load() {
     let Some(server) = Server::redis("") else { return };
     histories_outlive_their_nodes(|| Redis::connect(server.url())).await;
 }

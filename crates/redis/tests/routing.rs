@@ -73,7 +73,7 @@ async fn cluster_with_the_log_on_the_second() -> Option<[Server; 4]> {
 }
 
 #[tokio::test]
-async fn it_does_what_every_adapter_must() {
+async fn it_does_what_every_adapter_must_under_load() {
     let Some(server) = Server::redis("") else { return };
     adapter_suite(async |cluster: String, node: String| {
         by_topic(&server.url()).with_cluster(cluster).with_node_name(node)
@@ -97,7 +97,7 @@ async fn topics_are_subscribed_again_after_a_restart() {
 }
 
 #[tokio::test]
-async fn topics_spread_over_the_shards_of_a_cluster() {
+async fn topics_spread_over_the_shards_of_a_cluster_under_load() {
     let Some([first, second, third]) = cluster().await else { return };
     for group in 0..=255 {
         match group % 3 {

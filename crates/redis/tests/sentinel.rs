@@ -28,7 +28,7 @@ fn connect(sentinel: &Server) -> Redis {
 }
 
 #[tokio::test]
-async fn it_does_what_every_adapter_must() {
+async fn it_does_what_every_adapter_must_under_load() {
     let Some(primary) = Server::redis("") else { return };
     let sentinel = sentinel(&primary, "");
     adapter_suite(async |cluster: String, node: String| connect(&sentinel).with_cluster(cluster).with_node_name(node))

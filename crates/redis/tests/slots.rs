@@ -73,7 +73,7 @@ pub(crate) async fn cluster<const N: usize>() -> Option<[Server; N]> {
 }
 
 #[tokio::test]
-async fn it_does_what_every_adapter_must() {
+async fn it_does_what_every_adapter_must_under_load() {
     let Some([_owner, seed, _third]) = cluster().await else { return };
     let connect = || Redis::connect(seed.url());
     adapter_suite(async |cluster: String, node: String| connect().with_cluster(cluster).with_node_name(node)).await;

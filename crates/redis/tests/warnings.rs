@@ -44,7 +44,7 @@ fn start(urls: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_node_warns_of_what_is_wrong_and_of_nothing_else() {
+async fn a_node_warns_of_what_is_wrong_and_of_nothing_else_under_load() {
     tracing_subscriber::fmt().with_max_level(Level::WARN).with_ansi(false).with_writer(LOG.writer()).init();
     let Some(server) = Server::redis("") else { return };
     let node = Node::start(Redis::connect(server.url()));

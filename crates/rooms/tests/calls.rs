@@ -166,7 +166,7 @@ fn a_member_whose_call_finds_the_default_queue_full_joins_again() {
 }
 
 #[test]
-fn a_call_without_an_answer_in_time_is_not_repeated() {
+fn a_call_that_times_out_is_not_repeated() {
     here_and_elsewhere(RoomOptions::new().with_timeout(SECOND), async |node, _| {
         let (_, ann) = node.join().await;
         let slow = ann.push("slow", json!({ "n": 1, "ms": 1500 }));

@@ -59,7 +59,7 @@ fn a_deaf_member_gets_no_such_event_from_its_backlog() {
 }
 
 #[test]
-fn a_join_that_waits_for_too_many_changes_ends_after_its_reply() {
+fn a_join_that_waits_for_too_many_changes_ends_after_its_reply_under_load() {
     here_and_elsewhere(RoomOptions::new(), async |node, _| {
         let (_, writer) = node.join().await;
         let write = async {

@@ -78,7 +78,7 @@ fn the_calls_of_other_nodes_that_wait_for_a_room_have_a_limit_in_bytes() {
 }
 
 #[test]
-fn a_crowd_on_a_slow_link_delays_neither_the_members_of_its_room_nor_other_rooms() {
+fn a_crowd_on_a_slow_link_delays_neither_the_members_of_its_room_nor_other_rooms_under_load() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         let (_, member) = guest.join().await;
         owner.call(Edit::Fill { count: 50_000 }).await.unwrap();

@@ -77,7 +77,7 @@ fn an_empty_snapshot_waits_for_the_save_too() {
 }
 
 #[test]
-fn a_crowd_of_joins_that_change_the_room_shares_its_saves() {
+fn a_crowd_of_joins_that_change_the_room_shares_its_saves_under_load() {
     here_and_elsewhere(saving_first(), async |node, store| {
         node.call(Edit::Members).await.unwrap();
         store.get().delay = 200 * MS;

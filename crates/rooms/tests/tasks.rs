@@ -79,7 +79,7 @@ fn a_drain_lets_a_task_finish_while_its_room_serves_the_clients_that_have_moved(
 }
 
 #[test]
-fn a_drain_cancels_a_long_task_in_time_to_save_its_room() {
+fn a_drain_cancels_a_long_task_early_enough_to_save_its_room() {
     alone(RoomOptions::new(), async |node, store| {
         node.order(start(100)).await;
         node.0.drain(Drain::default()).await;

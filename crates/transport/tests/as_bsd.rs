@@ -15,12 +15,26 @@ macro_rules! repeat {
     ($($module:ident),*) => {$(
         #[test]
         fn $module() {
-            repeat(&[concat!(stringify!($module), "::"), "--skip", "_in_real_time"]);
+            super::repeat(&[concat!(stringify!($module), "::"), "--skip", "_in_real_time"]);
         }
     )*};
 }
 
-repeat!(accepting, drain, http, keep_alive, lanes, pressure, security_endings, shutdown, slow_readers, stats, trust);
+mod those_under_load {
+    repeat!(
+        accepting,
+        drain,
+        http,
+        keep_alive,
+        lanes,
+        pressure,
+        security_endings,
+        shutdown,
+        slow_readers,
+        stats,
+        trust
+    );
+}
 
 #[test]
 fn those_in_real_time() {

@@ -138,7 +138,7 @@ fn an_answer_later_may_refuse() {
 }
 
 #[test]
-fn who_is_not_decided_about_in_time_gets_503() {
+fn a_request_whose_decision_times_out_gets_503() {
     let timeout = Duration::from_millis(200);
     let (server, requests) = undecided(config().with_handshake_timeout(timeout));
     let clock = server.pause_clock();

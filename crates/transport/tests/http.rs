@@ -167,7 +167,7 @@ impl Mount for Undecided {
 }
 
 #[test]
-fn who_is_not_decided_about_in_time_gets_503_through_hyper_too() {
+fn a_request_whose_decision_times_out_gets_503_through_hyper_too() {
     let (began, begins) = std::sync::mpsc::channel();
     let server = Server::new(config().with_handshake_timeout(Duration::from_millis(200)));
     let server = server.mount("/later", Undecided(began.clone()));
@@ -240,7 +240,7 @@ fn shutdown_does_not_wait_for_kept_connections_that_ask_nothing() {
 }
 
 #[test]
-fn shutdown_ends_in_time_although_a_request_does_not() {
+fn shutdown_ends_although_a_request_does_not() {
     let (began, begins) = std::sync::mpsc::channel();
     let server = Server::new(config()).mount("/later", Undecided(began.clone()));
     let server = TestServer::of(server.start(Mirror { began }).expect("a loopback port"));

@@ -136,7 +136,7 @@ async fn run(seed: u64) {
 }
 
 #[test]
-fn the_backend_gets_each_visit_once_and_in_order() {
+fn the_backend_gets_each_visit_once_and_in_order_under_load() {
     for seed in 0..SEEDS {
         tokio::runtime::Builder::new_current_thread()
             .enable_all()

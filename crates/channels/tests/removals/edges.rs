@@ -180,7 +180,7 @@ async fn all_users_log_in_again_if_too_many_removals_wait_for_a_worker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_closes_when_the_worker_cannot_remember_more_of_its_kicks() {
+async fn a_connection_closes_when_the_worker_cannot_remember_more_of_its_kicks_under_load() {
     let endpoint = TestEndpoint::start(endpoint(&Notes::default()));
     let ada = enter(&endpoint, "ada").await;
     for _ in 0..4_096 {
@@ -193,7 +193,7 @@ async fn a_connection_closes_when_the_worker_cannot_remember_more_of_its_kicks()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_users_after_a_longer_cut() {
+async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_users_after_a_longer_cut_under_load() {
     for (seconds, crowd, code_of_eve) in [(299, 50_000, None), (303, 0, Some(1013))] {
         let notes = Notes::default();
         let ([near, far], is_cut) = two_nodes(&notes);

@@ -266,17 +266,17 @@ fn act(trial: &Trial, mut peer: Peer, node: &EndpointHandle) -> String {
 }
 
 #[test]
-fn nothing_starts_or_arrives_after_a_removal_on_one_node() {
+fn nothing_starts_or_arrives_after_a_removal_on_one_node_under_load() {
     run(false, (0..200).map(Plan::draw));
 }
 
 #[test]
-fn nothing_starts_or_arrives_after_a_removal_by_another_node() {
+fn nothing_starts_or_arrives_after_a_removal_by_another_node_under_load() {
     run(true, (200..400).map(Plan::draw));
 }
 
 #[test]
-fn a_removal_holds_among_50_000_logouts() {
+fn a_removal_holds_among_50_000_logouts_under_load() {
     let kinds: [fn(&Plan) -> bool; 4] = [
         |plan| plan.way == Way::Disconnect && plan.moment < LOGIN_MOMENTS && plan.transport == Transport::WebSocket,
         |plan| plan.way == Way::Disconnect && plan.moment < LOGIN_MOMENTS && plan.transport == Transport::LongPoll,

@@ -30,7 +30,7 @@ impl Case {
 
 /// All cases run in one test, because they share the log of the process.
 #[test]
-fn limits_and_endings_are_the_same_over_both_transports() {
+fn limits_and_endings_are_the_same_over_both_transports_under_load() {
     log::install();
     let mut wrong = Vec::new();
     for case in [

@@ -102,7 +102,7 @@ async fn cl_gn4_gn9_over_http2_running_requests_finish_before_goaway() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cl_gn9_gn44_requests_that_do_not_end_in_time_are_cancelled() {
+async fn cl_gn9_gn44_requests_that_outlast_their_timeout_are_cancelled() {
     // A WebSocket that is neither used nor dropped.
     let (connection, _events, mut dials) = open();
     let server = async { Peer::accept(dials.accept().await).await };
@@ -250,7 +250,7 @@ async fn cl_gn12_an_observer_gets_every_event() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cl_gn14_every_step_ends_in_time() {
+async fn cl_gn14_every_step_ends_at_its_timeout() {
     let (dial, mut dials) = dials();
     let retry = wingbeat_client::connection::Retry::never();
     let options = ConnectionOptions::default().with_retry(retry);

@@ -97,7 +97,7 @@ async fn the_wait_timeout_holds_in_every_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn close_ends_waiting_requests_at_once_and_running_ones_in_time() {
+async fn close_ends_waiting_requests_at_once_and_running_ones_at_the_timeout() {
     for situation in SITUATIONS {
         let ((connection, _held), begin) = (enter(situation).await, Instant::now());
         let waiting = async { (ask_all(&connection).await, begin.elapsed().as_secs()) };

@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn cl_in18_long_sessions_that_have_nothing_in_common_are_compared_in_time() {
+    fn cl_in18_long_sessions_that_have_nothing_in_common_can_be_compared() {
         let [was, is] = ["a", "b"].map(|name| (0..5_000).map(|index| format!("{name}{index}")).collect::<Vec<_>>());
         let was: Vec<_> = was.iter().map(String::as_str).collect();
         let is: Vec<_> = is.iter().map(String::as_str).collect();

@@ -90,7 +90,7 @@ fn a_message_that_is_larger_than_the_budget_gets_through_and_leaves_space_for_sm
 }
 
 #[test]
-fn the_waiting_messages_are_limited_in_number_and_in_time() {
+fn the_waiting_messages_are_limited_in_number_and_in_age() {
     let budget = budget();
     let mut uploads = [(); 130].map(|()| Upload::begin(&budget, 10 * MB));
     assert_eq!(states(&mut uploads)[127..], [Waiting, Waiting, Refused]);

@@ -237,7 +237,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ranges_of_corks_keep_their_bytes_and_are_copied_once(
+        fn ranges_of_corks_keep_their_bytes_and_are_copied_once_under_load(
             turns in prop::collection::vec(prop::collection::vec((0..150_000_usize, 1..50_000_usize), 1..12), 1..4),
         ) {
             let mut store = OutputStore::default();

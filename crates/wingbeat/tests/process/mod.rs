@@ -53,12 +53,12 @@ fn all_work_finishes_at_sigterm(setup: Setup) {
 }
 
 #[test]
-fn a_thousand_channels_finish_their_work_at_sigterm() {
+fn a_thousand_channels_finish_their_work_at_sigterm_under_load() {
     all_work_finishes_at_sigterm(Setup::Alone);
 }
 
 #[test]
-fn a_thousand_channels_in_axum_finish_their_work_at_sigterm() {
+fn a_thousand_channels_in_axum_finish_their_work_at_sigterm_under_load() {
     all_work_finishes_at_sigterm(Setup::InAxum);
 }
 
