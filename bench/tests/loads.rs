@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::process::Command;
 use std::time::Duration;
 
-use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_HISTORY_TOPIC, SHARED_TOPIC, SOCKET_PATH};
+use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_TOPIC, SOCKET_PATH};
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
 use wingbeat_bench::load::flood::{Flood, FloodLoad};
@@ -14,7 +14,6 @@ use wingbeat_bench::load::idle::{IdleLoad, IdleTransport};
 use wingbeat_bench::load::notifications::{Calls, Protocol, Users};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::slow::SlowLoad;
-use wingbeat_bench::load::sse;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::load::tls::HandshakeLoad;
@@ -133,7 +132,7 @@ fn idle_connections_and_storms_run() {
     let load = IdleLoad { path: "/".into(), from: 50, to: 100, is_echoed: true, lane: IdleTransport::Plain };
     let slope = load.run(&target).expect("a slope");
     assert!(slope.to_bytes > 100_000, "{slope:?}");
-    let storm = StormLoad { path: "/".into(), connections: 200, in_flight: 50, is_checked: false, missed: None };
+    let storm = StormLoad { path: "/".into(), connections: 200, in_flight: 50, is_checked: false };
     assert_eq!(storm.run(&target).expect("a storm").messages, 200);
     let checked = StormLoad { is_checked: true, ..storm };
     assert!(checked.run(&target).is_err(), "an echo is no reply");
@@ -160,9 +159,9 @@ fn who_does_not_read_costs_what_is_allowed_and_misses_what_is_counted() {
     let load = SlowLoad { healthy: 5, stuck: 20, size: 16_384, messages: 400, buffer_bytes: 64 << 10 };
     let slowed = load.run(&target).expect("the load runs");
     assert_eq!(slowed.sent, 20 * 402);
-    assert!(slowed.delivered > 0 && slowed.dropped > 0, "{slowed}");
-    assert_eq!(slowed.delivered + slowed.dropped, slowed.sent, "{slowed}");
-    assert!(slowed.grown_bytes < 22 << 20, "{slowed}");
+    assert!(slowed.delivered > 0 && slowed.dropped > 0, "{slowed:?}");
+    assert_eq!(slowed.delivered + slowed.dropped, slowed.sent, "{slowed:?}");
+    assert!(slowed.grown_bytes < 22 << 20, "{slowed:?}");
 }
 
 #[test]
@@ -182,8 +181,8 @@ fn floods_are_answered_and_leave_memory_as_it_is() {
     ] {
         let (_server, target) = start(SERVERS[1], 1);
         let load = FloodLoad { flood, path: path.into(), connections: 10, duration: DURATION };
-        let flooded = load.run(&target).unwrap_or_else(|error| panic!("{flood:?}: {error}"));
-        assert!(flooded.grown_bytes < most, "{flood:?}: {flooded}");
+        let grown_bytes = load.run(&target).unwrap_or_else(|error| panic!("{flood:?}: {error}"));
+        assert!(grown_bytes < most, "{flood:?}: memory grew by {grown_bytes} bytes");
     }
 }
 
@@ -216,18 +215,6 @@ fn members_of_small_topics_refuse_a_broadcast_that_they_did_not_expect() {
     let _second = SmallTopics::join(&target, TopicKind::Plain, 1).expect("two more broadcast in the same topic");
     let error = first.broadcast(Some(1.0), DURATION).expect_err("the numbers differ");
     assert!(error.to_string().starts_with("expected broadcast 2 on room:000000, got "), "{error}");
-}
-
-#[test]
-fn streams_of_events_count_each_broadcast() {
-    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(1)).expect("the app starts");
-    let target = Target { address: app.local_addr(), pid: None };
-    for (topic, window) in [(SHARED_TOPIC, 1), (SHARED_HISTORY_TOPIC, 16)] {
-        let path = SOCKET_PATH.into();
-        let load = ChannelFanoutLoad { path, topic, size: 64, members: 70, window, duration: DURATION };
-        let report = sse::fanout(&load, &target).unwrap_or_else(|error| panic!("{load:?}: {error}"));
-        assert!(report.messages > 0 && report.messages.is_multiple_of(70 * window as u64), "{load:?}: {report}");
-    }
 }
 
 #[test]

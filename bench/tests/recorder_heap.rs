@@ -1,8 +1,6 @@
 //! Compares the heap memory of the inspector's recorder with its limit. It is a separate program, because the allocator
 //! counts for the whole process.
 
-#![cfg(feature = "inspector")]
-
 use wingbeat_bench::heap::{CountingAllocator, live_bytes};
 use wingbeat_inspector::record::{Connection, Handshake, Side, Timestamp};
 use wingbeat_inspector::{Recorder, RecorderOptions, Tape};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::steps::{BROKERS, NOTIFICATION_PEERS, NPM, POSTGRES, VALGRIND};
+use crate::steps::{BROKERS, NOTIFICATION_PEERS, POSTGRES, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install};
 
@@ -24,8 +24,6 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     match name.as_str() {
         CODEC => codec(workspace, options),
         "nodes" => nodes(workspace, profile, options),
-        "rooms" => rooms(workspace, profile, options),
-        "shared-log" => shared_log(workspace, profile),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
         "all" => {
@@ -60,34 +58,10 @@ fn nodes(workspace: &Workspace, profile: &str, options: &[String]) -> Result<boo
     let programs = folder(workspace, profile);
     let mut command = workspace.command(programs.join("nodes"));
     command.args(options);
-    if options
-        .first()
-        .is_some_and(|name| ["members", "bystander", "topics", "histories", "postgres"].contains(&name.as_str()))
-    {
+    if options.first().is_some_and(|name| name == "postgres") {
         command.arg("--app").arg(programs.join("reference-app"));
     }
     Ok(command.status()?.success())
-}
-
-/// Measures rooms. One program is the server and its load.
-fn rooms(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
-    install::tools(workspace, BROKERS)?;
-    let selection = ["--package", "wingbeat-bench", "--no-default-features", "--features", "rooms"];
-    let mut run = workspace.cargo(["run", "--quiet", "--profile", profile, "--bin", "rooms"]);
-    Ok(run.args(selection).arg("--").args(options).status()?.success())
-}
-
-/// Measures the shared log of the standalone server, on each broker.
-fn shared_log(workspace: &Workspace, profile: &str) -> Result<bool, Failure> {
-    install::tools(workspace, &[BROKERS, POSTGRES, NPM].concat())?;
-    workspace.run(&mut workspace.cargo(["build", "--profile", profile, "--package", "wingbeat-cli"]))?;
-    let mut have_succeeded = true;
-    for script in ["bench/shared-log/keys.mjs", "bench/shared-log/growth.mjs"] {
-        let mut node = workspace.command("node");
-        node.arg(script).env("WINGBEAT_BINARY", folder(workspace, profile).join("wingbeat"));
-        have_succeeded &= node.status()?.success();
-    }
-    Ok(have_succeeded)
 }
 
 /// The folder of a profile's programs.

@@ -34,9 +34,6 @@ struct Arguments {
     /// Threads of each server.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     threads: u16,
-    /// Messages that `slow` publishes. Default: 10,000.
-    #[arg(long)]
-    messages: Option<u64>,
     /// Include the other crates in every cell. Default: only in selected cells.
     #[arg(long)]
     peers: bool,
@@ -90,7 +87,6 @@ fn main() -> ExitCode {
             _ => Format::Table,
         },
         threads: usize::from(arguments.threads),
-        messages: arguments.messages,
         peers: match (arguments.peers, arguments.no_peers) {
             (true, _) => Peers::All,
             (_, true) => Peers::None,

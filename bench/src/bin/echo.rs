@@ -13,7 +13,6 @@ use std::time::Duration;
 use axum::serve::ListenerExt;
 use clap::{Parser, ValueEnum};
 use slab::Slab;
-use wingbeat_bench::suite::SLOW_LIMIT_BYTES;
 use wingbeat_transport::{
     CheckOrigin, Closed, Config, ConnectionId, Context, DeflateConfig, EncodedMessage, Handler, Listener, Message,
     Server, SocketOptions, TlsConfig, Turn, WebSocket, WhenFull, WorkerId, not_found,
@@ -24,6 +23,8 @@ use wingbeat_websocket::Limits;
 const MAX_MESSAGE_BYTES: usize = 32 << 20;
 /// The most bytes and messages that may wait for a client that does not read.
 const MAX_OUTPUT: (usize, usize) = (64 << 20, 65_536);
+/// The most bytes that may wait for a client on `/slow`.
+const SLOW_LIMIT_BYTES: usize = 1 << 20;
 
 /// Echo and fan-out without channels.
 #[derive(Parser)]
@@ -40,10 +41,6 @@ struct Arguments {
     /// How `/` and `/echo` are implemented.
     #[arg(long, value_enum, default_value = "handler")]
     lane: ServingMode,
-    /// Record the latest frames in this many MiB, like the inspector. Default: no recording.
-    #[cfg(feature = "inspector")]
-    #[arg(long)]
-    inspect: Option<usize>,
 }
 
 /// How connections are served.
@@ -172,12 +169,6 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     // checks these limits.
     let deflating = options.clone().with_limits(Limits::DEFAULT).with_deflate(DeflateConfig::default());
     let mut server = Server::new(config);
-    #[cfg(feature = "inspector")]
-    if let Some(mib) = arguments.inspect {
-        use wingbeat_inspector::{Recorder, RecorderOptions, Tap};
-        let recorder = Recorder::new(RecorderOptions::default().with_max_bytes(mib << 20));
-        server = server.with_observer(std::sync::Arc::new(Tap::new(recorder, None)));
-    }
     for path in ["/", "/echo"] {
         server = match arguments.lane {
             ServingMode::Handler | ServingMode::Tls | ServingMode::Axum => {

@@ -17,7 +17,6 @@ use wingbeat_bench::load::notifications::{API_KEY, Calls, JWT_SECRET, Protocol, 
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::presence::PresenceLoad;
 use wingbeat_bench::load::report::{Meter, Report, histogram};
-use wingbeat_bench::load::slow::SlowLoad;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::load::windows::Pace;
@@ -95,24 +94,6 @@ enum Mode {
         /// Skip the one message that each connection otherwise echoes first.
         #[arg(long)]
         silent: bool,
-    },
-    /// Subscribers on `/slow` that do not read.
-    Slow {
-        /// Payload bytes.
-        #[arg(long, default_value_t = 16_384)]
-        size: usize,
-        /// Subscribers that read.
-        #[arg(long, default_value_t = 100)]
-        healthy: usize,
-        /// Subscribers that do not read.
-        #[arg(long, default_value_t = 500)]
-        stuck: usize,
-        /// Messages to publish.
-        #[arg(long, default_value_t = 10_000)]
-        messages: u64,
-        /// Size of the kernel's buffers for connections that do not read, in bytes.
-        #[arg(long, default_value_t = 65_536)]
-        buffer_bytes: usize,
     },
     /// Pushes with replies in channels of the reference app.
     ChanEcho {
@@ -247,9 +228,6 @@ fn measure(arguments: Arguments) -> Result<String, Box<dyn Error>> {
             let load = ChannelIdleLoad { path, from, to, is_shared: shared, is_pushed: pushed, rest: Duration::ZERO };
             render(load.run(&target)?)?
         }
-        Mode::Slow { size, healthy, stuck, messages, buffer_bytes } => {
-            render(SlowLoad { healthy, stuck, size, messages, buffer_bytes }.run(&target)?)?
-        }
         Mode::Presence { path, members } => render(PresenceLoad { path, members }.run(&target)?)?,
         mode => render(run(mode, &target)?)?,
     };
@@ -276,7 +254,7 @@ fn run(mode: Mode, target: &Target) -> io::Result<Report> {
                 .run(target)
         }
         Mode::JoinStorm { path, connections, in_flight, unchecked } => {
-            StormLoad { path, connections, in_flight, is_checked: !unchecked, missed: None }.run(target)
+            StormLoad { path, connections, in_flight, is_checked: !unchecked }.run(target)
         }
         Mode::Notifications { calls, users, count } => {
             let mut load = Users::new(*target, Protocol::Wingbeat);
@@ -284,7 +262,7 @@ fn run(mode: Mode, target: &Target) -> io::Result<Report> {
             let meter = Meter::start(target.pid, 0)?;
             meter.stop(load.notify(calls, count, Duration::MAX)? as u64, &histogram())
         }
-        Mode::Idle { .. } | Mode::ChanIdle { .. } | Mode::Slow { .. } => Err(io::Error::other("memory is not a load")),
+        Mode::Idle { .. } | Mode::ChanIdle { .. } => Err(io::Error::other("memory is not a load")),
         Mode::Presence { .. } => Err(io::Error::other("it ends when all see all")),
     }
 }

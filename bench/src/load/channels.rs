@@ -19,12 +19,6 @@ use super::windows::{self, Pace};
 
 /// The topic that all members join.
 pub const SHARED_TOPIC: &str = "room:shared";
-/// The topic that all members join in measurements with a history.
-pub const SHARED_HISTORY_TOPIC: &str = "log:shared";
-/// The reference app answers this event with its payload.
-pub(super) const ECHO: &str = "echo";
-/// The reference app broadcasts this event.
-pub(super) const SHOUT: &str = "shout";
 
 /// The payload size, in bytes, of the one message that a connection pushes before it becomes idle.
 const PUSHED_BYTES: usize = 64;
@@ -49,27 +43,22 @@ impl ChannelEchoLoad {
     /// Runs the measurement. Each connection first joins and receives one reply, which is checked; some connections
     /// check another one afterwards.
     pub fn run(&self, target: &Target) -> io::Result<Report> {
-        self.run_event(ECHO, target)
-    }
-
-    /// As [`run`](Self::run), with another event that the server answers with its payload.
-    pub fn run_event(&self, event: &str, target: &Target) -> io::Result<Report> {
         let payload = payload(self.size);
         let mut streams = target.open(&self.path, self.connections)?;
         join(&mut streams, own_topic)?;
-        let answer_len = check_echo(&mut streams, event, &payload)?;
-        let row = |index| RepeatedFrame::new(&push_frame(&own_topic(index), event, &payload), self.pace.window);
+        let answer_len = check_echo(&mut streams, &payload)?;
+        let row = |index| RepeatedFrame::new(&push_frame(&own_topic(index), ECHO, &payload), self.pace.window);
         let rows = (0..self.connections).map(row).collect();
         let (report, mut streams) = windows::run(target, self.pace, streams, rows, answer_len)?;
-        check_echo(&mut streams, event, &payload)?;
+        check_echo(&mut streams, &payload)?;
         Ok(report)
     }
 }
 
 /// Sends one push on each connection and checks the reply. Returns the length of the replies, which must be equal.
-fn check_echo(streams: &mut [TcpStream], event: &str, payload: &Value) -> io::Result<usize> {
+fn check_echo(streams: &mut [TcpStream], payload: &Value) -> io::Result<usize> {
     let mut reply_len = 0;
-    let frame = |index| push_frame(&own_topic(index), event, payload);
+    let frame = |index| push_frame(&own_topic(index), ECHO, payload);
     ask(streams, frame, |index, answer| {
         answer.check_reply(&own_topic(index), Some(payload))?;
         same_len(&mut reply_len, &answer)

@@ -1,18 +1,14 @@
-//! Floods: many tiny frames, and messages that become large when they are decompressed. Measures CPU time per frame and
-//! the growth of memory. The server must have been started for this measurement, because the peak of its memory counts
-//! from its start.
+//! Floods: many tiny frames, and messages that become large when they are decompressed. A test checks the server's
+//! memory with them. The server must be newly started, because the peak of its memory counts from its start.
 
-use std::fmt;
 use std::io::{self, Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use flate2::{Compress, Compression, FlushCompress};
-use serde::Serialize;
 
 use super::flow::{RepeatedFrame, expect};
 use super::frame::{Opcode, client_frame, server_frame};
-use super::report::{Meter, Report, histogram};
 use super::target::Target;
 use super::windows::{self, Pace};
 use crate::process::{peak_bytes, resident_bytes};
@@ -61,33 +57,11 @@ pub struct FloodLoad {
     pub duration: Duration,
 }
 
-/// The result of a flood.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub struct FloodResult {
-    /// Frames per second.
-    pub rate: f64,
-    /// CPU time of the server per frame in nanoseconds. `None` for unread Pings, of which the kernel holds a part that
-    /// the server never read.
-    pub cpu_ns: Option<f64>,
-    /// Growth of the server's memory: its peak minus the value with all connections open.
-    pub grown_bytes: u64,
-}
-
-impl fmt::Display for FloodResult {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { rate, cpu_ns, grown_bytes } = self;
-        write!(f, "{rate:.0} frames a second, ")?;
-        if let Some(cpu_ns) = cpu_ns {
-            write!(f, "{cpu_ns:.0} ns CPU each, ")?;
-        }
-        write!(f, "memory grew by {:.2} MiB", *grown_bytes as f64 / 1_048_576.0)
-    }
-}
-
 impl FloodLoad {
-    /// Runs the measurement. Each connection first compares one echo byte by byte.
-    pub fn run(&self, target: &Target) -> io::Result<FloodResult> {
-        let pid = target.pid.ok_or_else(|| Error::other("memory needs the server's process: --pid"))?;
+    /// Returns by how many bytes the server's memory has grown at its peak, since all connections were open. Each
+    /// connection first compares one echo byte by byte.
+    pub fn run(&self, target: &Target) -> io::Result<u64> {
+        let pid = target.pid.ok_or_else(|| Error::other("memory needs the server's process id"))?;
         let mut streams = match self.flood {
             Flood::Bombs(_) => target.open_deflating(&self.path, self.connections)?,
             _ => target.open(&self.path, self.connections)?,
@@ -100,44 +74,24 @@ impl FloodLoad {
             expect(stream, &answer, &mut received)?;
         }
         let before = resident_bytes(pid)?;
-        let (report, frames) = match self.flood {
+        match self.flood {
             Flood::Pings => {
-                self.answered(target, streams, (Opcode::Ping, &SMALL_PAYLOAD), (Opcode::Pong, &SMALL_PAYLOAD))?
+                let ping = client_frame(Opcode::Ping, &SMALL_PAYLOAD);
+                self.echoed(target, streams, &ping, &server_frame(Opcode::Pong, &SMALL_PAYLOAD))?;
             }
-            Flood::EmptyMessages => self.answered(target, streams, (Opcode::Binary, &[]), (Opcode::Binary, &[]))?,
+            Flood::EmptyMessages => {
+                self.echoed(target, streams, &client_frame(Opcode::Binary, &[]), &server_frame(Opcode::Binary, &[]))?;
+            }
             Flood::TinyFragments => self.fragments(target, streams, &[b'x'; FRAGMENTS], 1)?,
             Flood::EmptyFragments => self.fragments(target, streams, b"x", 0)?,
-            Flood::UnreadPings => (self.unread(target, streams)?, 1),
-            Flood::Bombs(bytes) => (bombs(target, streams, bytes)?, 1),
-        };
-        Ok(FloodResult {
-            rate: report.rate * frames as f64,
-            cpu_ns: report.cpu_ns.filter(|_| self.flood != Flood::UnreadPings).map(|cpu_ns| cpu_ns / frames as f64),
-            grown_bytes: peak_bytes(pid)?.saturating_sub(before),
-        })
-    }
-
-    /// Floods with the frame `sent`, which the server answers with the frame `answer`. Returns the report, and the
-    /// number of frames per message, which is 1.
-    fn answered(
-        &self,
-        target: &Target,
-        streams: Vec<TcpStream>,
-        sent: (Opcode, &[u8]),
-        answer: (Opcode, &[u8]),
-    ) -> io::Result<(Report, usize)> {
-        let (frame, answer) = (client_frame(sent.0, sent.1), server_frame(answer.0, answer.1));
-        Ok((self.echoed(target, streams, &frame, &answer)?, 1))
+            Flood::UnreadPings => Self::unread(streams)?,
+            Flood::Bombs(bytes) => bombs(streams, bytes)?,
+        }
+        Ok(peak_bytes(pid)?.saturating_sub(before))
     }
 
     /// Sends `payload` in [`FRAGMENTS`] fragments. All except the last have `bytes_each` bytes.
-    fn fragments(
-        &self,
-        target: &Target,
-        streams: Vec<TcpStream>,
-        payload: &[u8],
-        bytes_each: usize,
-    ) -> io::Result<(Report, usize)> {
+    fn fragments(&self, target: &Target, streams: Vec<TcpStream>, payload: &[u8], bytes_each: usize) -> io::Result<()> {
         let mut frames = Vec::new();
         for index in 0..FRAGMENTS {
             let is_last = index + 1 == FRAGMENTS;
@@ -148,32 +102,24 @@ impl FloodLoad {
             frames.extend_from_slice(&frame);
         }
         let answer = server_frame(Opcode::Binary, payload);
-        Ok((self.echoed(target, streams, &frames, &answer)?, FRAGMENTS))
+        self.echoed(target, streams, &frames, &answer)
     }
 
-    fn echoed(
-        &self,
-        target: &Target,
-        mut streams: Vec<TcpStream>,
-        message: &[u8],
-        answer: &[u8],
-    ) -> io::Result<Report> {
+    fn echoed(&self, target: &Target, mut streams: Vec<TcpStream>, message: &[u8], answer: &[u8]) -> io::Result<()> {
         super::echo::check(&mut streams, message, answer)?;
         let pace = Pace { window: WINDOW, duration: self.duration, rate: None };
         let rows = vec![RepeatedFrame::new(message, WINDOW)];
-        let (report, mut streams) = windows::run(target, pace, streams, rows, answer.len())?;
-        super::echo::check(&mut streams, message, answer)?;
-        Ok(report)
+        let (_, mut streams) = windows::run(target, pace, streams, rows, answer.len())?;
+        super::echo::check(&mut streams, message, answer)
     }
 
     /// Sends Pings on all connections and reads no Pongs, until the server stops reading.
-    fn unread(&self, target: &Target, mut streams: Vec<TcpStream>) -> io::Result<Report> {
+    fn unread(mut streams: Vec<TcpStream>) -> io::Result<()> {
         let batch = client_frame(Opcode::Ping, &SMALL_PAYLOAD).repeat(UNREAD_BATCH);
         let frame_len = batch.len() / UNREAD_BATCH;
         for stream in &streams {
             stream.set_nonblocking(true)?;
         }
-        let meter = Meter::start(target.pid, 0)?;
         let (mut sent, mut last) = (vec![0usize; streams.len()], Instant::now());
         while last.elapsed() < STUCK_AFTER {
             for (stream, sent) in streams.iter_mut().zip(&mut sent) {
@@ -184,17 +130,14 @@ impl FloodLoad {
                 }
             }
         }
-        let frames: usize = sent.iter().map(|sent| sent / frame_len).sum();
-        meter.stop(frames as u64, &histogram())
+        Ok(())
     }
 }
 
 /// Sends one bomb on each connection. The server must answer with Close 1009.
-fn bombs(target: &Target, streams: Vec<TcpStream>, bytes: usize) -> io::Result<Report> {
+fn bombs(streams: Vec<TcpStream>, bytes: usize) -> io::Result<()> {
     let mut bomb = client_frame(Opcode::Binary, &deflated_zeros(bytes)?);
     bomb[0] |= RSV1;
-    let meter = Meter::start(target.pid, 0)?;
-    let count = streams.len() as u64;
     for mut stream in streams {
         stream.write_all(&bomb)?;
         let mut close = [0; 4];
@@ -203,7 +146,7 @@ fn bombs(target: &Target, streams: Vec<TcpStream>, bytes: usize) -> io::Result<R
             return Err(Error::new(ErrorKind::InvalidData, format!("a bomb is answered by {close:02x?}")));
         }
     }
-    meter.stop(count, &histogram())
+    Ok(())
 }
 
 /// A compressed message of zeros, as permessage-deflate defines it: without the last four bytes of the flush (RFC 7692

@@ -3,12 +3,10 @@
 //! each measurement.
 
 pub mod channels;
-pub mod crowd;
 pub mod echo;
 pub mod fanout;
 pub mod flood;
 pub mod frame;
-pub mod history;
 pub mod idle;
 pub mod notifications;
 pub mod overload;
@@ -17,10 +15,7 @@ pub mod payload;
 pub mod presence;
 pub mod receive;
 pub mod report;
-#[cfg(feature = "rooms")]
-pub mod rooms;
 pub mod slow;
-pub mod sse;
 pub mod storm;
 pub mod target;
 pub mod tls;
@@ -32,6 +27,4 @@ mod bursts;
 mod flow;
 mod http2;
 mod link;
-#[cfg(feature = "rooms")]
-pub(crate) mod members;
 pub(crate) mod phoenix;

@@ -1,21 +1,18 @@
-//! Subscribers that do not read, next to others that do. Measures the server's memory, the latency for the others, and
-//! how many messages the server delivered and dropped. It needs our echo server, which has the paths `/slow` and
-//! `/dropped`, newly started, because the peak of its memory counts from its start.
+//! Subscribers that do not read, next to others that do. A test checks the server's memory with them, and how many
+//! messages the server delivered and dropped. It needs our echo server, which has the paths `/slow` and `/dropped`,
+//! newly started, because the peak of its memory counts from its start.
 
-use std::fmt;
 use std::io::{self, Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
 use mio::{Events, Poll};
-use serde::Serialize;
 
 use super::bursts::{Bursts, RunLength};
 use super::fanout::check;
 use super::flow::{DiscardBuffer, Flow};
 use super::frame::{Opcode, client_frame, server_frame_len, server_header_len};
 use super::payload::Payload;
-use super::report::{Latency, Report};
 use super::target::Target;
 use crate::process::{narrow_listeners, peak_bytes, resident_bytes};
 
@@ -25,7 +22,9 @@ const STUCK_PATH: &str = "/slow";
 const PUBLISH_PATH: &str = "/pub";
 const COUNT_PATH: &str = "/dropped";
 
-/// After this time without input, no more is expected.
+/// The longest wait for a message that the server has not reported as dropped.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the subscribers then read on, to find any surplus messages.
 const SILENCE: Duration = Duration::from_secs(1);
 
 /// A measurement with slow readers.
@@ -44,7 +43,7 @@ pub struct SlowLoad {
 }
 
 /// The result of the measurement.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug)]
 pub struct SlowResult {
     /// Messages to stuck subscribers, counted once for each of them.
     pub sent: u64,
@@ -54,34 +53,12 @@ pub struct SlowResult {
     pub dropped: u64,
     /// Growth of the server's memory: its peak minus the value before.
     pub grown_bytes: u64,
-    /// Deliveries per second to healthy subscribers.
-    pub rate: f64,
-    /// The time from publishing to the last receipt by a healthy subscriber.
-    pub latency: Option<Latency>,
-}
-
-impl fmt::Display for SlowResult {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sent, delivered, dropped, grown_bytes, rate, latency } = self;
-        if *sent > 0 {
-            write!(f, "{sent} messages to clients that do not read: {delivered} delivered, {dropped} dropped; ")?;
-        }
-        write!(
-            f,
-            "memory grew by {:.1} MiB; {rate:.0} deliveries per second to reading clients",
-            *grown_bytes as f64 / 1_048_576.0
-        )?;
-        if let Some(Latency { p50, p99, .. }) = latency {
-            write!(f, "; last receipt in us: p50 {p50:.1}, p99 {p99:.1}")?;
-        }
-        Ok(())
-    }
 }
 
 impl SlowLoad {
     /// Runs the measurement. One message before and one after it are compared byte by byte.
     pub fn run(&self, target: &Target) -> io::Result<SlowResult> {
-        let pid = target.pid.ok_or_else(|| Error::other("memory needs the server's process: --pid"))?;
+        let pid = target.pid.ok_or_else(|| Error::other("memory needs the server's process id"))?;
         let frame = Payload::Binary.client_frame(self.size);
         let delivery = Payload::Binary.server_frame(self.size);
         let mut streams = target.open(HEALTHY_PATH, self.healthy)?;
@@ -99,13 +76,13 @@ impl SlowLoad {
             window: 1,
             delivery_len: delivery.len(),
         };
-        let (Report { rate, latency, .. }, mut streams) = bursts.run(target, RunLength::Bursts(self.messages))?;
+        let (_, mut streams) = bursts.run(target, RunLength::Bursts(self.messages))?;
         check(&mut streams, &frame, &delivery)?;
         let grown_bytes = peak_bytes(pid)?.saturating_sub(before);
         let dropped = ask(&mut counter[0])?;
-        let delivered = receive_all(stuck, delivery.len())?;
         let sent = (self.messages + 2) * self.stuck as u64;
-        Ok(SlowResult { sent, delivered, dropped, grown_bytes, rate, latency })
+        let delivered = receive_all(stuck, delivery.len(), sent.saturating_sub(dropped))?;
+        Ok(SlowResult { sent, delivered, dropped, grown_bytes })
     }
 }
 
@@ -126,13 +103,13 @@ fn ask(stream: &mut TcpStream) -> io::Result<u64> {
 }
 
 /// Reads `streams` to the end, and returns the number of frames of `frame_len` bytes. Fails if one is incomplete.
-fn receive_all(streams: Vec<TcpStream>, frame_len: usize) -> io::Result<u64> {
+fn receive_all(streams: Vec<TcpStream>, frame_len: usize, expected: u64) -> io::Result<u64> {
     let mut poll = Poll::new()?;
     let flow = |(index, stream)| Flow::new(stream, poll.registry(), index);
     let mut flows = streams.into_iter().enumerate().map(flow).collect::<io::Result<Vec<_>>>()?;
     let (mut discard_buffer, mut events, mut whole) = (DiscardBuffer::new(), Events::with_capacity(1024), 0);
     loop {
-        poll.poll(&mut events, Some(SILENCE))?;
+        poll.poll(&mut events, Some(if whole < expected { TIMEOUT } else { SILENCE }))?;
         if events.is_empty() {
             break;
         }

@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
-use serde_json::json;
 
 use super::frame::server_frame_len;
-use super::phoenix::{Answer, history_topic, join_frame_with, own_topic};
+use super::phoenix::{Answer, join_frame, own_topic};
 use super::report::{Meter, Report, histogram};
 use super::target::{Target, check_response};
 
@@ -28,20 +27,6 @@ pub struct StormLoad {
     pub in_flight: usize,
     /// Whether to check that the answer is an ok reply. Turn it off to measure an echo server as the lower bound.
     pub is_checked: bool,
-    /// Set if the clients rejoin topics with history. They then receive the messages that they missed.
-    pub missed: Option<Missed>,
-}
-
-/// Topics with history in which all clients have missed the same number of messages. Client `n` joins topic `n %
-/// topics`.
-#[derive(Clone, Debug)]
-pub struct Missed {
-    /// The number of topics.
-    pub topics: usize,
-    /// The number of missed messages per topic.
-    pub messages: usize,
-    /// The clients' last known position in the history.
-    pub position: String,
 }
 
 /// A connection that is joining.
@@ -50,8 +35,6 @@ struct JoiningClient {
     since: Instant,
     is_upgraded: bool,
     received: Vec<u8>,
-    /// Frames received since the join was sent.
-    frames: usize,
 }
 
 impl StormLoad {
@@ -62,7 +45,6 @@ impl StormLoad {
             clients: Vec::with_capacity(self.connections),
             request: target.request(&self.path),
             is_checked: self.is_checked,
-            missed: self.missed.clone(),
             latency: histogram(),
         };
         let meter = Meter::start(target.pid, 0)?;
@@ -89,7 +71,6 @@ struct StormRun {
     clients: Vec<JoiningClient>,
     request: String,
     is_checked: bool,
-    missed: Option<Missed>,
     latency: Histogram<u64>,
 }
 
@@ -102,7 +83,7 @@ impl StormRun {
         let mut stream = TcpStream::from_std(stream);
         stream.write_all(self.request.as_bytes())?;
         self.poll.registry().register(&mut stream, Token(index), Interest::READABLE)?;
-        self.clients.push(JoiningClient { stream, since, is_upgraded: false, received: Vec::new(), frames: 0 });
+        self.clients.push(JoiningClient { stream, since, is_upgraded: false, received: Vec::new() });
         Ok(())
     }
 
@@ -116,32 +97,21 @@ impl StormRun {
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
             Err(error) => return Err(error),
         }
-        let topic =
-            self.missed.as_ref().map_or_else(|| own_topic(index), |missed| history_topic(index % missed.topics));
+        let topic = own_topic(index);
         if !client.is_upgraded {
             if check_response(&client.received)? {
                 client.is_upgraded = true;
                 client.received.clear();
-                let payload = self
-                    .missed
-                    .as_ref()
-                    .map_or_else(|| json!({}), |missed| json!({ "phx_history": { "at": missed.position } }));
-                client.stream.write_all(&join_frame_with(&topic, &payload))?;
+                client.stream.write_all(&join_frame(&topic))?;
             }
             return Ok(false);
         }
-        // The reply to the join. In a topic with history, `phx_history` and the missed messages follow.
-        let expected = self.missed.as_ref().map_or(1, |missed| 2 + missed.messages);
-        while let Some(len) = server_frame_len(&client.received).filter(|len| *len <= client.received.len()) {
-            let rest = client.received.split_off(len);
-            let answer = Answer(std::mem::replace(&mut client.received, rest));
-            if self.is_checked && client.frames == 0 {
-                answer.check_reply(&topic, None)?;
-            }
-            client.frames += 1;
-        }
-        if client.frames < expected {
+        let Some(len) = server_frame_len(&client.received).filter(|len| *len <= client.received.len()) else {
             return Ok(false);
+        };
+        let answer = Answer(client.received.drain(..len).collect());
+        if self.is_checked {
+            answer.check_reply(&topic, None)?;
         }
         self.latency.saturating_record(client.since.elapsed().as_nanos() as u64);
         Ok(true)

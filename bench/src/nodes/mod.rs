@@ -1,44 +1,16 @@
 //! Benchmarks of several nodes that are connected by NATS, Redis or PostgreSQL.
 
 mod app;
-pub mod bystander;
-mod child;
-pub mod histories;
-pub mod members;
 pub mod postgres;
 pub mod rates;
-pub mod restart;
-pub mod topics;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use clap::ValueEnum;
 use wingbeat_channels::pubsub::Adapter;
-use wingbeat_engine::Routing;
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
 use wingbeat_redis::Redis;
-
-/// The routings that are compared, with their names for the reference app.
-const ROUTINGS: [(Routing, &str); 2] = [(Routing::AllNodes, "all-nodes"), (Routing::ByTopic, "by-topic")];
-
-/// How often and how long each figure is measured.
-#[derive(Clone, Copy, Debug, clap::Args)]
-pub struct Rounds {
-    /// The number of rounds. Each figure is their median.
-    #[arg(long, default_value_t = 3)]
-    rounds: usize,
-    /// The duration of each measurement in seconds; for `restart`, of each outage.
-    #[arg(long, default_value_t = 0.5)]
-    seconds: f64,
-}
-
-impl Rounds {
-    fn duration(&self) -> Duration {
-        Duration::from_secs_f64(self.seconds)
-    }
-}
 
 /// The program that carries messages between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -61,18 +33,10 @@ impl BrokerKind {
         }
     }
 
-    /// The command-line option with which the reference app connects to this broker.
-    fn option(self) -> &'static str {
+    fn adapter(self, server: &Server) -> Arc<dyn Adapter> {
         match self {
-            Self::Nats => "--nats",
-            Self::Redis => "--redis",
-        }
-    }
-
-    fn adapter(self, server: &Server, cluster: &str, routing: Routing) -> Arc<dyn Adapter> {
-        match self {
-            Self::Nats => Arc::new(Nats::connect(server.url()).with_cluster(cluster).with_routing(routing)),
-            Self::Redis => Arc::new(Redis::connect(server.url()).with_cluster(cluster).with_routing(routing)),
+            Self::Nats => Arc::new(Nats::connect(server.url())),
+            Self::Redis => Arc::new(Redis::connect(server.url())),
         }
     }
 }

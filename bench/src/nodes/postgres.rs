@@ -111,7 +111,7 @@ fn adapter(server: &Server) -> Arc<dyn Adapter> {
 
 /// Starts a node with histories, presence and rooms.
 fn start_app(app: &Path, server: &Server) -> Result<App, Failure> {
-    Ok(App::with_options(app, &["--postgres", &server.url(), "--rooms", &server.folder().to_string_lossy()])?)
+    Ok(App::start(app, &["--postgres", &server.url(), "--rooms", &server.folder().to_string_lossy()])?)
 }
 
 /// Returns the statements and the transaction ids a second while `load` runs, on a server with [`COUNTING`].

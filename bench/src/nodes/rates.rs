@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use tokio::time::{interval, sleep};
 use wingbeat_channels::pubsub::Adapter;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, History, Payload, Running, not_found};
-use wingbeat_engine::Routing;
 use wingbeat_engine::testing::Server;
 
 use super::BrokerKind;
@@ -44,7 +43,7 @@ pub async fn run(brokers: &[BrokerKind], duration: Duration, bytes: usize) -> Re
                 BrokerKind::Redis => redis(&server, run()).await?,
             };
             own.print(broker, "publish and subscribe", count, &own);
-            let adapter = || broker.adapter(&server, "default", Routing::AllNodes);
+            let adapter = || broker.adapter(&server);
             nodes(adapter, "room:1", run()).await?.print(broker, "broadcast", count, &own);
             nodes(adapter, "log:1", run()).await?.print(broker, "with history", count, &own);
         }

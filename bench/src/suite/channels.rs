@@ -15,7 +15,7 @@ use crate::load::storm::StormLoad;
 use crate::load::windows::Pace;
 
 /// The JSON payload of a push, in bytes.
-pub(super) const ECHO_BYTES: usize = 64;
+const ECHO_BYTES: usize = 64;
 /// The cells with replies: connections, pushes in flight on each, and the limit of CPU time per push and reply.
 const ECHO: [(usize, usize, Limit); 3] = [(100, 1, ECHO_ALONE), (1000, 1, ECHO_ALONE), (100, 16, ECHO_QUEUED)];
 const ECHO_ALONE: Limit = limit("CPU per push and reply, one in flight, in floors", Measure::CpuRatio, 1.5);
@@ -92,7 +92,7 @@ fn idle(is_shared: bool, is_pushed: bool, rest: Duration) -> Cell {
 /// A cell in which many clients connect and join at once. The floor only accepts the upgrade and echoes the join.
 fn storm() -> Cell {
     let (connections, in_flight) = STORM;
-    let load = |is_checked| StormLoad { path: SOCKET_PATH.into(), connections, in_flight, is_checked, missed: None };
+    let load = |is_checked| StormLoad { path: SOCKET_PATH.into(), connections, in_flight, is_checked };
     let (raw, load) = (load(false), load(true));
     let name = format!("{connections} joins, {in_flight} at a time");
     Cell::new(name, move |target| load.run(target).map(Outcome::Load))

@@ -1,4 +1,4 @@
-//! The cells without channels: echo, fan-out and idle memory.
+//! The cells without channels: echo and idle memory.
 //!
 //! Other crates are measured only in cells in which they differ. In 16 KiB x 100 x 16 the goal is the faster of the
 //! floor and yawc.
@@ -40,24 +40,8 @@ const ECHO_RIVAL: ((usize, usize, usize), &str) = ((16_384, 100, 16), "yawc");
 /// Cells with non-ASCII text.
 const ECHO_TEXT: [(usize, usize, usize); 4] = [(1024, 100, 1), (1024, 100, 16), (16_384, 100, 1), (16_384, 100, 16)];
 
-/// Message size, subscribers and window.
-const FANOUT: [(usize, usize, usize); 12] = [
-    (64, 100, 1),
-    (64, 100, 16),
-    (64, 1000, 1),
-    (64, 1000, 16),
-    (1024, 100, 1),
-    (1024, 100, 16),
-    (1024, 1000, 1),
-    (1024, 1000, 16),
-    (16_384, 100, 1),
-    (16_384, 100, 16),
-    (16_384, 1000, 1),
-    (16_384, 1000, 16),
-];
 /// The two numbers of connections at which memory is measured.
 const IDLE: (usize, usize) = (4000, 16_000);
-const FANOUT_NAMED: [(usize, usize, usize); 3] = [(64, 1000, 16), (1024, 1000, 1), (16_384, 100, 16)];
 
 pub(super) fn echo(duration: Duration) -> Vec<Cell> {
     let binary = ECHO.into_iter().map(|cell| {
@@ -80,16 +64,6 @@ pub(super) fn echo(duration: Duration) -> Vec<Cell> {
             .with_criteria(Criteria { is_text: true, ..Criteria::default() })
     });
     binary.chain(text).collect()
-}
-
-pub(super) fn fanout(duration: Duration) -> Vec<Cell> {
-    let cell = |cell| {
-        let (size, subscribers, window) = cell;
-        let load = raw_fanout(size, subscribers, window, duration);
-        Cell::with_same_floor(name(size, "", subscribers, window), move |target| load.run(target).map(Outcome::Load))
-            .with_criteria(Criteria { has_peers: FANOUT_NAMED.contains(&cell), ..Criteria::default() })
-    };
-    FANOUT.map(cell).into()
 }
 
 /// Variants of our server: name, arguments, and how clients connect.
@@ -154,7 +128,6 @@ mod tests {
     #[test]
     fn named_cells_are_cells() {
         assert!(ECHO_NAMED.iter().all(|cell| ECHO.contains(cell)));
-        assert!(FANOUT_NAMED.iter().all(|cell| FANOUT.contains(cell)));
         let cells = echo(Duration::ZERO);
         let count = |is: fn(&Criteria) -> bool| cells.iter().filter(|cell| is(&cell.criteria)).count();
         assert_eq!(count(|cell| !cell.is_text), 15);

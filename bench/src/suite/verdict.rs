@@ -13,8 +13,6 @@ const ECHO_WORST: f64 = 0.85;
 const TEXT: f64 = 0.85;
 /// The largest p99 relative to the floor, with one message in flight.
 const P99: f64 = 1.25;
-/// Fan-out: the smallest geometric mean of the rates relative to the floor.
-const FANOUT: f64 = 0.95;
 /// The largest memory per idle connection, in bytes.
 const IDLE_BYTES: f64 = 300.0;
 /// The smallest rate relative to another version of Wingbeat.
@@ -65,14 +63,6 @@ pub(super) fn echo(measured: &[CellResult]) -> Vec<Goal> {
     goals.extend(most(&p99, P99, "p99 with one in flight, below 1 MiB,"));
     goals.extend(least(&text, TEXT, "checked text beside the binary floor"));
     goals
-}
-
-pub(super) fn fanout(measured: &[CellResult]) -> Vec<Goal> {
-    let measured: Vec<_> = measured.iter().collect();
-    let rates = ratios(&measured, CellResult::rate_to_goal);
-    let what = format!("geometric mean of {} cells at least {FANOUT} of the floor", rates.len());
-    let goal = mean(&rates).map(|mean| Goal::new(what, format!("{mean:.3}"), mean >= FANOUT));
-    goal.into_iter().chain(ahead(&measured)).collect()
 }
 
 pub(super) fn idle(measured: &[CellResult]) -> Vec<Goal> {
@@ -254,13 +244,5 @@ mod tests {
         assert_eq!(goals.len(), 2, "{goals:?}");
         assert!(goals.iter().all(|goal| !goal.is_met), "{goals:?}");
         assert!(channels(&[]).is_empty());
-    }
-
-    #[test]
-    fn every_cell_of_the_fan_out_counts() {
-        let cells =
-            [cell("a", Criteria::default(), (99.0, 1.0), 1.0), cell("b", Criteria::default(), (90.0, 1.0), 1.0)];
-        assert!(fanout(&cells[..1])[0].is_met);
-        assert!(!fanout(&cells)[0].is_met);
     }
 }

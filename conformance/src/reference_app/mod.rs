@@ -5,7 +5,6 @@
 //! `/expiring_socket` are additions for other tests.
 
 mod admin;
-mod awaiting;
 mod board;
 mod board_file;
 mod echo;

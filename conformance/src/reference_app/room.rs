@@ -7,7 +7,6 @@ use std::time::Duration;
 use serde_json::json;
 use wingbeat_channels::{Channel, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Reply, Topic};
 
-use super::awaiting;
 use super::sockets::AppSocket;
 
 /// The channel of one client in a topic `room:*`.
@@ -43,10 +42,6 @@ impl<S: AppSocket> Channel for Room<S> {
         }
         match event.as_str() {
             "echo" => return Outcome::ok(payload),
-            "echo_yield" => return awaiting::after_yield(payload).await,
-            "echo_task" => return awaiting::after_task(payload).await,
-            "echo_timer" => return awaiting::after_timer(payload, Duration::from_millis(1)).await,
-            "echo_second" => return awaiting::after_timer(payload, Duration::from_secs(1)).await,
             "shout" => cx.broadcast("shout", payload),
             "shout_ok" => {
                 cx.broadcast("shout", payload);
