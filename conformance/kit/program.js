@@ -31,7 +31,7 @@ process.on("exit", () => {
 /** Returns the value of a variable that xtask sets, such as the path of a program. @param {string} name */
 export function variable(name) {
   const value = process.env[name];
-  if (!value) throw new Error(`expected the variable ${name}; run the suite with \`cargo xtask conformance\``);
+  if (!value) throw new Error(`expected the variable ${name}; run the suite with \`cargo xtask test\``);
   return value;
 }
 

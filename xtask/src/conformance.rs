@@ -1,6 +1,5 @@
-//! `cargo xtask conformance`: builds our programs and runs the suites in `conformance` with them: test suites and
-//! clients of other projects, and pages in Chromium. The suites find the programs in environment variables such as
-//! `WINGBEAT_REFERENCE_APP`.
+//! Builds our programs and runs the suites in `conformance` with them: test suites and clients of other projects, and
+//! pages in Chromium. The suites find the programs in environment variables such as `WINGBEAT_REFERENCE_APP`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -8,13 +7,14 @@ use std::process::Command;
 use clap::Subcommand;
 
 use crate::server::Server;
-use crate::steps::Step;
+use crate::steps::AUTOBAHN;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use crate::{autobahn, client_types, install, pack};
 
+/// The arguments of `cargo xtask conformance`.
 #[derive(Subcommand)]
-pub(crate) enum Suite {
+pub(crate) enum Cases {
     /// Replays recordings of a real Phoenix server, frame by frame.
     Transcripts {
         /// Test this server (ws://HOST:PORT) instead of our reference app.
@@ -23,86 +23,18 @@ pub(crate) enum Suite {
         /// Replay only recordings whose name begins with this text.
         names: Vec<String>,
     },
-    /// Tests our server with npm's phoenix, 1.7 and the latest, a Python client, and our own clients.
-    Phoenix,
-    /// Checks the guide's promises with each transport, client and broker, and tests several nodes.
-    Nodes,
-    /// Tests the standalone server: its options, tokens and webhook, on one node and on several.
-    Standalone,
-    /// Tests the Kubernetes manifest, the alert rules and the dashboard, with a real server and Prometheus.
-    Deploy,
-    /// Tests our Supabase server with npm's realtime-js, the latest and one from two years ago.
-    Supabase,
-    /// Fuzzes the HTTP API from its OpenAPI file, and runs the examples of its guide.
-    Api,
     /// Runs the Autobahn test suite against our server and client. Default: the short set.
     Autobahn(autobahn::CaseSelection),
-    /// Exchanges compressed messages with ws and Python's websockets, as server and client, and with Chromium.
-    Peers,
-    /// Reads feeds of ws and Python's websockets through a proxy that cuts, stalls and refuses connections.
-    Feed {
-        /// How long the faults last.
-        #[arg(long)]
-        seconds: Option<u32>,
-    },
-    /// Tests our server behind nginx and haproxy, and our clients through tinyproxy and microsocks.
-    Proxies,
-    /// Follows server-sent events through nginx, with cuts and a deploy: Chromium, curl and Python.
-    Sse,
-    /// Crosses each of our clients with each of our servers, all with default options.
-    Defaults,
-    /// Tests the browser client, and its npm package.
-    Client,
-    /// Tests the chat and the examples in a real browser.
-    Browser,
-    /// Tests the browser client, the chat and the inspector in Firefox and WebKitGTK.
-    Engines,
-    /// Tests the Rust client for channels in a real browser.
-    Wasm,
-    /// Tests the inspector's page in a real browser.
-    Inspector,
-    /// Tests our server through the inspector's proxy, with npm's phoenix, ws and Chromium.
-    Watched,
 }
 
-impl Suite {
-    /// Installs what the suite needs, and runs it.
+impl Cases {
     pub(crate) fn run(&self, workspace: &Workspace) -> Result<Tally, Failure> {
-        let steps: Vec<&Step> = self.steps().iter().map(|name| Step::named(name)).collect::<Result<_, _>>()?;
-        install::tools(workspace, &steps.iter().flat_map(|step| step.tools()).collect::<Vec<_>>())?;
         match self {
             Self::Transcripts { url, names } => transcripts(workspace, url.as_deref(), names),
-            Self::Autobahn(selection) => selection.run(workspace),
-            Self::Feed { seconds } => feed(workspace, *seconds),
-            _ => steps.into_iter().try_fold(Tally::default(), |mut tally, step| {
-                tally += (step.run)(workspace)?;
-                Ok(tally)
-            }),
-        }
-    }
-
-    /// The steps of `cargo xtask test` that run the suite.
-    fn steps(&self) -> &'static [&'static str] {
-        match self {
-            Self::Transcripts { .. } => &["transcripts"],
-            Self::Phoenix => &["npm-phoenix", "phoenix"],
-            Self::Nodes => &["nodes"],
-            Self::Standalone => &["standalone"],
-            Self::Deploy => &["deploy"],
-            Self::Supabase => &["supabase"],
-            Self::Api => &["api"],
-            Self::Autobahn(_) => &["autobahn"],
-            Self::Peers => &["peers"],
-            Self::Feed { .. } => &["feed"],
-            Self::Proxies => &["proxies"],
-            Self::Sse => &["sse"],
-            Self::Defaults => &["defaults"],
-            Self::Client => &["client"],
-            Self::Browser => &["chat", "browser"],
-            Self::Engines => &["engines"],
-            Self::Wasm => &["wasm"],
-            Self::Inspector => &["inspector"],
-            Self::Watched => &["watched"],
+            Self::Autobahn(selection) => {
+                install::tools(workspace, AUTOBAHN)?;
+                selection.run(workspace)
+            }
         }
     }
 }
@@ -379,11 +311,11 @@ pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
     together([node, python])
 }
 
-/// Runs the guide's reader of a feed behind a faulty proxy. Without `seconds`, `--all` runs it for ten minutes.
-pub(crate) fn feed(workspace: &Workspace, seconds: Option<u32>) -> Result<Tally, Failure> {
-    let seconds = seconds.unwrap_or(if workspace.is_thorough { 600 } else { 10 });
+/// Runs the guide's reader of a feed behind a faulty proxy. `--all` runs it for ten minutes.
+pub(crate) fn feed(workspace: &Workspace) -> Result<Tally, Failure> {
+    let seconds = if workspace.is_thorough { "600" } else { "10" };
     let mut node = node_test(workspace, "peers");
     node.args(FEED_TESTS);
-    node.env("WINGBEAT_FEED_READER", workspace.build("feed-reader")?).env("FEED_SECONDS", seconds.to_string());
+    node.env("WINGBEAT_FEED_READER", workspace.build("feed-reader")?).env("FEED_SECONDS", seconds);
     Ok(Tally::of(&workspace.run(&mut node)?))
 }

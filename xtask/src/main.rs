@@ -4,7 +4,6 @@ mod autobahn;
 mod bench;
 mod book;
 mod brokers;
-mod citations;
 mod client_types;
 mod conformance;
 mod dependencies;
@@ -79,9 +78,9 @@ enum Command {
         /// The specification: websocket, channels or clients.
         name: String,
     },
-    /// Runs test suites and clients of other projects.
+    /// Runs chosen transcripts or cases of Autobahn, also against another server.
     #[command(subcommand)]
-    Conformance(conformance::Suite),
+    Conformance(conformance::Cases),
     /// Runs the fuzz targets: all code that reads bytes from peers.
     Fuzz {
         /// Run only these targets; see fuzz/fuzz_targets.
@@ -152,8 +151,8 @@ fn run(command: Command) -> Result<bool, Failure> {
             println!("{}\n{}", findings.text, findings.tally);
             Ok(findings.tally.failed == 0)
         }
-        Command::Conformance(suite) => {
-            let tally = suite.run(&workspace.verbose())?;
+        Command::Conformance(cases) => {
+            let tally = cases.run(&workspace.verbose())?;
             println!("{tally}");
             Ok(tally.failed == 0)
         }

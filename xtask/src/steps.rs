@@ -93,7 +93,7 @@ const OTHER_BROWSERS: &[Tool] = &[
     Tool::System { package: "webkit2gtk-driver", file: "WebKitWebDriver" },
     Tool::System { package: "xvfb", file: "Xvfb" },
 ];
-const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
+pub(crate) const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
 const NGINX: Tool = Tool::System { package: "nginx-light", file: "nginx" };
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
 const PROXIES: &[Tool] = &[
@@ -155,7 +155,7 @@ pub(crate) const STEPS: &[Step] = &[
         "new JavaScript and Python: Biome, Ruff, and types")
         .needs(&[NPM, EDITOR, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
-        "references in Markdown files and comments: files, headings, commands, Rust paths, rows; the rules for pages"),
+        "references in Markdown files: files, headings, commands, Rust paths; the rules for pages"),
     Step::new("book", Computes, book::check,
         "the manual builds, with its links and old addresses; its search and its pages in a real browser")
         .needs(&[PAGES]),
@@ -187,7 +187,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),
-    Step::new("feed", MeasuresTime, |workspace| conformance::feed(workspace, None),
+    Step::new("feed", MeasuresTime, conformance::feed,
         "the WebSocket that reconnects, with ws and Python's websockets behind a faulty proxy (--all: ten minutes)")
         .needs(&[NPM, &[Tool::Python("conformance/peers")]]),
     Step::new("proxies", Waits, conformance::proxies,

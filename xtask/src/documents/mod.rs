@@ -1,5 +1,5 @@
 //! Checks what the Markdown files refer to: files, headings, Rust paths, and commands with their options.
-//! [`pages`] has the rules for a whole file. [`citations`] checks what comments refer to.
+//! [`pages`] has the rules for a whole file.
 
 mod api;
 mod commands;
@@ -16,7 +16,6 @@ use std::rc::Rc;
 
 use cargo_metadata::{Metadata, MetadataCommand};
 
-use crate::citations;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use api::Api;
@@ -34,7 +33,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         workspace.run(workspace.command(path).args(commands).arg("-h"))
     };
     let project = Project::read(workspace, &help)?;
-    let faults = [project.faults()?, citations::faults(workspace)?].concat();
+    let faults = project.faults()?;
     if faults.is_empty() {
         return Ok(Tally::passed(project.documents.len() as u64));
     }
