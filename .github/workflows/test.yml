@@ -62,9 +62,6 @@ jobs:
         with:
           key: ${{ matrix.steps }}
           save-if: ${{ github.ref == 'refs/heads/main' }}
-          workspaces: |
-            .
-            fuzz
       # The files belong to another user than the one in the container.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: cargo xtask test ${{ matrix.steps }}

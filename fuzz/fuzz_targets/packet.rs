@@ -1,10 +1,5 @@
-//! The program in which libFuzzer runs the target `packet`. cargo-fuzz sets `cfg(fuzzing)`; without it, as on a stable
-//! toolchain, the program is empty.
+//! The program in which libFuzzer runs the target `packet`.
 
-#![cfg_attr(fuzzing, no_main)]
+#![no_main]
 
-#[cfg(fuzzing)]
 libfuzzer_sys::fuzz_target!(|data: &[u8]| wingbeat_fuzz::packet(data));
-
-#[cfg(not(fuzzing))]
-fn main() {}

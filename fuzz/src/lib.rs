@@ -4,6 +4,10 @@
 //! `seeds`. If you change how a function reads its input, convert its seeds. Otherwise they still run, but no longer
 //! test what their names say.
 
+// This library includes files of other crates, whose tests and documentation compile only there. The options `--lib`
+// and `--doc` of cargo override the manifest, so the library is empty in those builds.
+#![cfg(not(any(test, doc, doctest)))]
+
 mod api;
 mod decoder;
 mod differential;

@@ -1,5 +1,5 @@
 //! `cargo xtask fuzz`: runs each target of `fuzz/` for some time, several in parallel. The fuzzer needs a nightly
-//! toolchain. Without one, the targets run only with their seeds.
+//! toolchain. The step `tools` runs the targets with their seeds, and needs none.
 
 use std::fs;
 use std::path::PathBuf;
@@ -15,31 +15,13 @@ const MAX_LEN: usize = 4096;
 const TIMEOUT_SECONDS: u32 = 10;
 const MAX_MIB: u32 = 2048;
 
-/// Checks the format, and runs the seeds. With `--all`, each target is then fuzzed for a minute.
-pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    workspace.run(workspace.cargo(["fmt", "--check"]).current_dir(workspace.root.join("fuzz")))?;
-    let mut tally = seeds(workspace)?;
-    if workspace.is_thorough {
-        tally += run(workspace, 60, &[])?;
-    }
-    Ok(tally)
-}
-
-/// Runs each target with its seeds, and with damaged copies of them.
-fn seeds(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut test = workspace.cargo(["test", "--locked"]);
-    Ok(Tally::of(&workspace.run(test.current_dir(workspace.root.join("fuzz")))?))
-}
-
 /// Runs the given targets, or all, for `seconds` each. A target without a finding counts as a passed test.
 pub(crate) fn run(workspace: &Workspace, seconds: u64, only: &[String]) -> Result<Tally, Failure> {
     let folder = workspace.root.join("fuzz");
     let is_verbose = workspace.is_verbose;
     let workspace = &workspace.quiet();
     if !workspace.has_nightly() {
-        let mut tally = Tally::skip("fuzzing", "it needs a nightly toolchain of rustup, so only the seeds run");
-        tally += seeds(workspace)?;
-        return Ok(tally);
+        return Ok(Tally::skip("fuzzing", "it needs a nightly toolchain of rustup"));
     }
     if !workspace.try_run(&mut workspace.nightly_cargo(&["fuzz", "--version"]))?.0 {
         workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-fuzz"]))?;
