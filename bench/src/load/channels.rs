@@ -19,6 +19,10 @@ use super::windows::{self, Pace};
 
 /// The topic that all members join.
 pub const SHARED_TOPIC: &str = "room:shared";
+/// The reference app answers this event with its payload.
+pub(super) const ECHO: &str = "echo";
+/// The reference app broadcasts this event.
+pub(super) const SHOUT: &str = "shout";
 
 /// The payload size, in bytes, of the one message that a connection pushes before it becomes idle.
 const PUSHED_BYTES: usize = 64;
