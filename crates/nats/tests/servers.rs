@@ -18,6 +18,10 @@ use crate::stream::operator;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
+/// Makes NATS list its servers to each new connection inside TLS, as it always does from 2.12 on. Earlier versions list
+/// them only when they change, or if the client's account has a `max_payload` of its own.
+const LISTS_SERVERS_AT_LOGIN: &str = "accounts { shop { jetstream: enabled, users: [{ user: node }], limits { max_payload: 512KB } } }\nno_auth_user: node";
+
 /// Starts three servers. `config` returns more lines for the server with this index.
 pub(crate) fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
     let ports = [(); 3].map(|()| HeldPort::take());
@@ -36,18 +40,16 @@ pub(crate) fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
 async fn a_node_moves_to_a_server_that_it_has_learnt_of() {
     let folder = Folder::new("learnt");
     let (certificate, tls) = certify(&folder, "localhost");
-    let Some([mut seed, mut second, _third]) = cluster(|_| format!("tls {{ {tls} }}")) else { return };
+    let Some([mut seed, second, _third]) = cluster(|_| format!("tls {{ {tls} }}\n{LISTS_SERVERS_AT_LOGIN}")) else {
+        return;
+    };
     let connect = |server: &Server| {
         let url = server.url().replace("nats://127.0.0.1", "tls://localhost");
         Node::start(Nats::connect(url).with_root_certificates(&certificate))
     };
-    // With TLS, NATS before 2.12 lists its servers only when they change. So the second server restarts after the node
-    // has connected.
-    second.kill();
     let node = connect(&seed);
-    second.start();
     let other = connect(&second);
-    // Once a broadcast from the second server has arrived, the seed server knows the second server.
+    // Once a broadcast from the second server has arrived, the seed server has listed the second server.
     other.reaches(&node).await;
     seed.kill();
     node.reaches(&other).await;
