@@ -11,10 +11,12 @@
 //! | wait for a state that no event announces | [`eventually`] |
 //! | put a faulty network before a server | [`FaultyProxy`] |
 //! | write temporary files | [`Folder`] |
+//! | run another server until the test ends | [`Background`] |
 //! | collect a log | [`LogBuffer`], [`is_slow_turn`] |
 //!
 //! Unit tests in a crate's `src` cannot use the kit: they are published with the crate, and the kit is not.
 
+mod background;
 mod folder;
 pub mod frame;
 mod http;
@@ -25,6 +27,7 @@ mod program;
 mod proxy;
 mod wait;
 
+pub use background::Background;
 pub use folder::Folder;
 pub use http::{Response, ask, ask_to_end, dial, read_some, upgrade};
 pub use identity::Identity;

@@ -25,8 +25,8 @@ impl LogBuffer {
     }
 }
 
-/// Whether `line` is a worker's warning about a slow turn or task. A busy machine can cause one at any time, even while
-/// the worker's clock is paused, so a test that counts warnings must ignore it.
+/// Whether `line` is a worker's warning about a slow turn or task. On the real clock, a busy machine can cause one at
+/// any time, so a test that counts warnings must ignore it.
 pub fn is_slow_turn(line: &str) -> bool {
     line.contains(" worker=") && line.contains(" spent=")
 }

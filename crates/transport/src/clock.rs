@@ -44,7 +44,7 @@ pub(crate) fn respite(late: Duration) -> Option<Duration> {
 }
 
 /// Whether tokio's clock shows the real time. It does unless a test has paused it.
-fn is_real() -> bool {
+pub(crate) fn is_real() -> bool {
     let before = Instant::now();
     let shown = now();
     (before..=Instant::now()).contains(&shown)

@@ -32,7 +32,7 @@ fn every_worker_gets_connections() {
 fn a_blocked_worker_does_not_keep_the_others_from_new_connections() {
     let (open, events) = probe(echo);
     let server = TestServer::start(Server::new(config().with_threads(2)).handler("/", options(), open));
-    let workers = server.running().workers();
+    let workers = server.workers();
     let ((blocks, is_blocked), (release, released)) = (channel(), channel::<()>());
     let block = move |_: &mut _| {
         blocks.send(()).expect("the test waits");
@@ -98,11 +98,11 @@ fn an_open_connection_does_not_wait_for_a_crowd_of_handshakes() {
     };
     let server = Server::new(config().with_threads(1)).handler("/", options(), open);
     let server = TestServer::start(server.handler("/costly", options(), costly));
-    let (clock, mut bystander) = (server.pause_clock(), server.open("/"));
+    let (clock, mut bystander) = (server.clock(), server.open("/"));
     let mut crowd: Vec<_> = (0..CROWD).map(|_| server.connect()).collect();
-    clock.advance_until("all are accepted", || server.running().stats().accepted == CROWD as u64 + 1);
+    clock.advance_until("all are accepted", || server.stats().accepted == CROWD as u64 + 1);
 
-    let held = hold(server.running().workers());
+    let held = hold(server.workers());
     crowd.iter_mut().for_each(|peer| peer.write(upgrade("/costly", "h", "").as_bytes()));
     drop(held);
     is_reached.recv_timeout(PATIENCE).expect("the handshakes begin");

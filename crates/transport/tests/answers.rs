@@ -171,7 +171,7 @@ fn assert_bounded<const IS_IN_PLACE: bool>() {
             }
             assert_eq!(send(), Err(SendError::Closed));
         });
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.open("/").rude();
     peer.write(&frames(&[payload(0, 16_384)]));
     events.opened();

@@ -25,7 +25,7 @@ struct Peer {
 
 fn start(config: Config) -> (TestServer, Clock) {
     let server = TestServer::start(Server::new(config));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     (server, clock)
 }
 
@@ -34,7 +34,7 @@ fn open(server: &TestServer, options: SocketOptions) -> Peer {
 }
 
 fn open_with(server: &TestServer, options: SocketOptions, limits: MemoryLimits) -> Peer {
-    let (workers, (handler, events)) = (server.running().workers(), one_probe(echo));
+    let (workers, (handler, events)) = (server.workers(), one_probe(echo));
     let (stream, client) = memory(limits.with_max_unread_bytes(usize::MAX));
     let upgrade = Upgrade::without_handshake(Box::new(handler), Arc::new(options));
     workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("space");
@@ -214,7 +214,7 @@ fn start_with_sockets(listener: Listener) -> (TestServer, Clock, Events) {
     let (open, events) = probe(silent);
     let config = config().with_listener(listener).with_output_budget_bytes(10 * MIB);
     let server = TestServer::start(Server::new(config).handler("/", options(), open));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     (server, clock, events)
 }
 
@@ -236,7 +236,7 @@ fn peers_with_tls_count_towards_the_budget() {
     for (_, id) in &peers {
         send_apart(&server, *id, 1500);
     }
-    eventually("two are dropped", || server.running().connections() == 1);
+    eventually("two are dropped", || server.connections() == 1);
 }
 
 /// Linux reports a socket as writable only when a third of its buffer is free.
@@ -302,7 +302,7 @@ fn peers_that_send_and_never_read_count_towards_the_budget() {
         assert!(matches!(sent, Ok(()) | Err(wingbeat_transport::SendError::Closed)));
     }
     clock.advance(SECOND);
-    eventually("most are dropped", || server.running().connections() < 16);
+    eventually("most are dropped", || server.connections() < 16);
     let has_ended = |peer: &&Peer| peer.events.rest().iter().any(|event| matches!(event, Event::Closed(_)));
     assert!(peers.iter().filter(has_ended).count() < 40);
 }

@@ -136,7 +136,7 @@ fn a_handle_outlives_its_connection_and_never_means_another() {
     let stale = events.opened();
     drop(first);
     events.closed();
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
     // The second connection gets the slab index of the first.
     let mut second = server.open("/");
     let fresh = events.opened();
@@ -154,7 +154,7 @@ fn after_the_end_of_the_server_handles_say_so() {
     let (server, events) = echo_server();
     let _peer = server.open("/");
     let handle = events.opened();
-    let workers = server.running().workers().clone();
+    let workers = server.workers().clone();
     drop(server);
     assert_eq!(handle.send(EncodedMessage::text("x")), Err(SendError::Closed));
     assert_eq!(handle.close(CloseCode::NORMAL, ""), Err(SendError::Closed));
@@ -221,7 +221,7 @@ fn turn_send_many_reaches_everyone_of_the_worker() {
     }
     // `send_many` does not count closed connections.
     drop(peers.pop());
-    eventually("one is gone", || server.running().connections() == 19);
+    eventually("one is gone", || server.connections() == 19);
     peers[0].send_text("bye");
     assert_eq!((peers[0].recv_text(), peers[0].recv_text()), ("before".into(), "bye".into()));
     assert_eq!(peers[0].recv_text(), "to 19");
@@ -239,7 +239,7 @@ fn turn_info_and_close_reach_other_connections() {
         assert!(!turn.send_to(members[1], &EncodedMessage::text("too late")));
         assert!(turn.send_to(members[2], &EncodedMessage::text("direct")));
     };
-    server.running().workers().run_everywhere(job).expect("a worker");
+    server.workers().run_everywhere(job).expect("a worker");
     assert_eq!((peers[0].recv_text(), peers[0].recv_text()), ("one".into(), "two".into()));
     peers[1].expect_close(1008);
     assert_eq!(peers[2].recv_text(), "direct");
@@ -292,7 +292,7 @@ fn several_workers_reach_each_other() {
     let (sender, opened) = channel();
     let server = Server::new(config().with_threads(3)).handler("/", options(), move |_| Ok(Telling(sender.clone())));
     let server = TestServer::start(server);
-    let workers = server.running().workers().clone();
+    let workers = server.workers().clone();
     assert_eq!(workers.len(), 3);
     assert_eq!(workers.ids().map(WorkerId::index).collect::<Vec<_>>(), [0, 1, 2]);
     let mut peers = one_peer_each(&server, &opened, 3);
@@ -334,7 +334,7 @@ fn run_everywhere_runs_once_on_each_worker_s_own_thread() {
     let job = move |turn: &mut Turn| {
         let _ = told.send((turn.worker(), std::thread::current().id(), turn.workers().len()));
     };
-    server.running().workers().run_everywhere(job).expect("workers");
+    server.workers().run_everywhere(job).expect("workers");
     let seen: Vec<_> = (0..4).map(|_| next(&threads)).collect();
     assert!(threads.recv().is_err(), "no fifth");
     assert_eq!(seen.iter().map(|(worker, ..)| worker).collect::<HashSet<_>>().len(), 4);
@@ -354,7 +354,7 @@ fn local_state_is_one_per_worker_and_type() {
             assert_eq!(turn.local::<Cell<u64>>().get(), 0, "another type is another state");
             let _ = told.send((turn.worker().index(), counter.get()));
         };
-        server.running().workers().run_everywhere(job).expect("workers");
+        server.workers().run_everywhere(job).expect("workers");
     }
     let mut counts: Vec<_> = (0..6).map(|_| next(&counts)).collect();
     counts.sort_unstable();
@@ -371,7 +371,7 @@ fn a_full_inbox_says_busy_and_recovers() {
     let handle = events.opened();
     let (hold, held) = channel::<()>();
     let (standing, stands) = channel();
-    let workers = server.running().workers().clone();
+    let workers = server.workers().clone();
     let job = move |_: &mut Turn| {
         let _ = standing.send(());
         let _ = held.recv();
@@ -410,7 +410,7 @@ fn a_job_s_sends_keep_their_order_whichever_way_they_go() {
     let (server, events) = probe_server(options(), silent);
     let mut peer = server.open("/");
     let handle = events.opened();
-    let (id, workers) = (handle.id(), server.running().workers().clone());
+    let (id, workers) = (handle.id(), server.workers().clone());
     let inner = handle.clone();
     let job = move |turn: &mut Turn| {
         inner.send(EncodedMessage::text("1")).expect("a worker");

@@ -324,13 +324,12 @@ fn ws_cb5_the_end_is_told_once_and_last() {
         ..Callbacks::default()
     };
     let (server, log) = log_server(options().with_close_timeout(Duration::from_secs(1)), acts);
-    server.pause_clock();
     let mut peer = server.open("/");
     peer.send_text("go");
     peer.expect_close(1000);
     peer.expect_fin();
     drop(peer);
     ["open", "text go", "info", "close Local 1000 \"\""].iter().for_each(|line| log.expect(line));
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
     assert!(log.rest().is_empty());
 }

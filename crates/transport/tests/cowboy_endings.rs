@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
-use wingbeat_testkit::{PATIENCE, Peer, upgrade};
+use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
 use wingbeat_transport::{CloseCode, Limits, Server, SocketOptions, refuse};
 
 use crate::support::log::{Callbacks, Log, log_server, logged};
@@ -28,8 +28,7 @@ fn ws_cb25_a_request_answered_with_http_has_no_end_to_tell() {
     });
     let server = TestServer::start(server);
     assert_eq!(server.connect().ask(&upgrade("/", server.addr(), "")).status, 410);
-    let late = server.shutdown(CloseCode::GOING_AWAY, PATIENCE);
-    assert!(late < PATIENCE);
+    block_on(server.shutdown(CloseCode::GOING_AWAY, PATIENCE));
     assert!(log.rest().is_empty());
 }
 
@@ -69,7 +68,8 @@ fn ws_cb29_silence() {
     let options = options()
         .with_idle_timeout(Some(Duration::from_millis(60)))
         .with_idle_close(CloseCode::new(4008).expect("4008"));
-    let (_server, mut peer, log) = open(options, Callbacks::default());
+    let (server, mut peer, log) = open(options, Callbacks::default());
+    server.clock().advance_until_input(&peer);
     peer.expect_close(4008);
     log.expect("close Idle 4008 \"\"");
 }
@@ -119,12 +119,12 @@ fn ws_cb35_a_socket_that_fails() {
 #[test]
 fn ws_cb36_the_server_goes() {
     let (server, mut peer, log) = open(options(), Callbacks::default());
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     peer.expect_close(1012);
     peer.expect_fin();
     log.expect("close Shutdown 1012 \"\"");
     drop(peer);
-    stopping.join().expect("no panic");
+    block_on(stopping);
 }
 
 #[test]
@@ -136,12 +136,12 @@ fn ws_cb36_cb39_the_first_cause_counts() {
     peer.send_text("end");
     peer.expect_close(1000);
     log.expect("text end");
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     peer.write(&masked(FIN | CLOSE, &close_payload(1000, "")));
     peer.expect_fin();
     log.expect("close Local 1000 \"\"");
     drop(peer);
-    stopping.join().expect("no panic");
+    block_on(stopping);
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn ws_cb9_limits_and_idle_timeout_change_while_it_is_open() {
     peer.expect_close(1009);
     assert_eq!(events.until_closed().cause, Cause::TooBig);
     let mut peer = server.open("/");
-    let clock = server.pause_clock();
+    let clock = server.clock();
     peer.send_text("quick");
     let took = clock.advance_until_input(&peer);
     peer.expect_close(1001);
@@ -95,7 +95,7 @@ fn ws_cb9_limits_and_idle_timeout_change_while_it_is_open() {
 fn ws_cb13_what_we_send_is_no_sign_of_the_peer() {
     let (timeout, interval) = (Duration::from_millis(300), Duration::from_millis(10));
     let (server, events) = probe_server(SocketOptions::default().with_idle_timeout(Some(timeout)), support::silent);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.open("/").rude();
     let handle = events.opened();
     let mut sent = 0;
@@ -161,11 +161,11 @@ fn ws_cb19_how_much_is_read_at_once_is_an_option() {
         events.opened();
         events.opened();
         // Send a first burst, so that the size of the connection's reads grows to `read_buffer_bytes`.
-        let held = support::hold(server.running().workers());
+        let held = support::hold(server.workers());
         talker.write(&masked(FIN | TEXT, b"more").repeat(6000));
         drop(held);
         (0..6000).for_each(|_| drop(events.text()));
-        let held = support::hold(server.running().workers());
+        let held = support::hold(server.workers());
         talker.write(&masked(FIN | TEXT, b"more").repeat(6000));
         other.write(&masked(FIN | TEXT, b"me, too"));
         drop(held);

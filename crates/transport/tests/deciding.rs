@@ -141,7 +141,7 @@ fn an_answer_later_may_refuse() {
 fn a_request_whose_decision_times_out_gets_503() {
     let timeout = Duration::from_millis(200);
     let (server, requests) = undecided(config().with_handshake_timeout(timeout));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.connect();
     peer.write(upgrade("/", server.addr(), "").as_bytes());
     let (request, decide) = next(&requests);
@@ -153,7 +153,7 @@ fn a_request_whose_decision_times_out_gets_503() {
     let _ = decide.send(accept(&request, Echo(closed)));
     peer.hang_up();
     peer.expect_fin();
-    eventually("the connection is gone", || server.running().connections() == 0);
+    eventually("the connection is gone", || server.connections() == 0);
     assert_eq!(closings.try_recv().ok(), None, "no handler was opened, so none is closed");
 }
 
@@ -171,7 +171,7 @@ fn a_peer_that_leaves_undecided_is_opened_and_closed_or_neither() {
         }
         let (closed, closings) = channel();
         let _ = decide.send(accept(&request, Echo(closed)));
-        eventually("the connection is gone", || server.running().connections() == 0);
+        eventually("the connection is gone", || server.connections() == 0);
         let codes: Vec<_> = closings.try_iter().map(|closed| closed.code).collect();
         assert!(codes.is_empty() || codes == [CloseCode::ABNORMAL], "{codes:?}");
     }

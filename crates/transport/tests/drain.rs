@@ -3,47 +3,34 @@
 //! finds the tests for `conformance/rows` by names such as `ws_c11_…`.
 
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures_util::FutureExt;
 use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
-use wingbeat_transport::{
-    Answer, Cause, Config, Drain, DrainRound, Drainer, Mount, Request, Running, Server, not_found,
-};
+use wingbeat_transport::{Answer, Cause, Config, Drain, DrainRound, Drainer, Mount, Request, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::clock::{Clock, PRECISION};
-use crate::support::{Events, PROMPTLY, begin, config, config_with_kept_port, echo, hold, options, probe, silent};
+use crate::support::clock::{Clock, PRECISION, begin, poll_once};
+use crate::support::{Events, PROMPTLY, TestServer, config, config_with_kept_port, echo, hold, options, probe, silent};
 
-fn server(config: Config) -> (Running, SocketAddr, Events) {
+fn server(config: Config) -> (TestServer, SocketAddr, Events) {
     let (open, events) = probe(echo);
-    let running = Server::new(config).handler("/", options(), open).start(not_found()).expect("a loopback port");
+    let running = TestServer::start(Server::new(config).handler("/", options(), open));
     let addr = running.local_addr();
     (running, addr, events)
-}
-
-/// Drains the server on a new thread, which returns how long that took.
-fn drain(mut running: Running, drain: Drain) -> std::thread::JoinHandle<Duration> {
-    std::thread::spawn(move || {
-        let begun = Instant::now();
-        block_on(running.drain(drain));
-        begun.elapsed()
-    })
 }
 
 #[test]
 fn ws_c11_a_drain_closes_in_batches_with_its_code() {
     let (config, _port) = config_with_kept_port();
     let (mut running, addr, events) = server(config.with_threads(2));
-    let clock = Clock::pause(running.workers());
+    let clock = running.clock();
     let peers: Vec<_> = (0..12).map(|_| Peer::open(addr, "/")).collect();
     (0..12).for_each(|_| drop(events.opened()));
     let plan = Drain::default().with_code(CloseCode::SERVICE_RESTART, "back soon");
     // Each of the two workers closes one connection at a time, and one worker has at least six.
-    let leaving = clock.begin(running.drain(plan.with_batches(2, Duration::from_millis(100)).with_within(PATIENCE)));
+    let leaving = running.drain(plan.with_batches(2, Duration::from_millis(100)).with_within(PATIENCE));
     clock.advance_until("the first batch", || peers.iter().any(Peer::has_input));
     let took = clock.advance_until("the last batch", || peers.iter().all(Peer::has_input));
     // The lower bound is 20 ms shorter, because the test may have noticed the first batch that much too late.
@@ -53,9 +40,9 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
         assert_eq!((frame.code(), frame.reason()), (CloseCode::SERVICE_RESTART, "back soon"));
         peer.expect_fin();
     }
-    let mut leaving = pin!(leaving);
-    let took = clock.advance_until("the end", || leaving.as_mut().now_or_never().is_some());
-    assert!(took < PROMPTLY, "it ends when the last is gone: {took:?}");
+    // The drain ends when the last connection has, long before its deadline.
+    clock.advance(PRECISION);
+    block_on(leaving);
     for _ in 0..12 {
         assert_eq!(events.until_closed().cause, Cause::Shutdown);
     }
@@ -65,10 +52,10 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
 #[test]
 fn a_drain_that_is_too_slow_hurries_at_half_of_its_time() {
     let (mut running, addr, _events) = server(config());
-    let clock = Clock::pause(running.workers());
+    let clock = running.clock();
     let peers: Vec<_> = (0..5).map(|_| Peer::open(addr, "/")).collect();
     let plan = Drain::default().with_batches(1, Duration::from_secs(3600)).with_within(Duration::from_secs(6));
-    let leaving = clock.begin(running.drain(plan));
+    let leaving = running.drain(plan);
     clock.advance(Duration::from_secs(3) - PRECISION);
     assert_eq!(peers.iter().filter(|peer| peer.has_input()).count(), 1, "only the first batch");
     clock.advance(2 * PRECISION);
@@ -117,12 +104,14 @@ fn each_mount_may_leave_in_its_own_way() {
             std::mem::forget(events);
             server.handler(path, options, open)
         });
-    let running = server.start(not_found()).expect("a loopback port");
+    let mut running = TestServer::start(server);
     let addr = running.local_addr();
     let mut peers: Vec<_> =
         ["/", "/own", "/off", "/own", "/"].into_iter().map(|path| (Peer::open(addr, path), path)).collect();
-    let leaving = drain(running, Drain::default().with_within(PATIENCE));
+    let clock = running.clock();
+    let leaving = running.drain(Drain::default().with_within(PATIENCE));
     for (peer, path) in &mut peers {
+        clock.advance_until_input(peer);
         peer.expect_close(match *path {
             "/own" => 4001,
             "/off" => 1001,
@@ -131,25 +120,27 @@ fn each_mount_may_leave_in_its_own_way() {
         peer.expect_fin();
     }
     drop(peers);
-    assert!(leaving.join().expect("no panic") < PROMPTLY);
+    block_on(leaving);
     let rounds: Vec<_> = rounds.try_iter().map(|round| (round.count, round.total, round.index, round.rounds)).collect();
     assert_eq!(rounds, [(1, 2, 1, 2), (1, 2, 2, 2)]);
 }
 
 #[test]
 fn a_drain_can_be_cut_short() {
-    let (mut running, addr, events) = server(config());
-    let mut peer = Peer::open(addr, "/").rude();
+    let (open, events) = probe(echo);
+    let mut running = Server::new(config()).handler("/", options(), open).start(not_found()).expect("a loopback port");
+    let clock = Clock::pause(running.workers());
+    let mut peer = Peer::open(running.local_addr(), "/").rude();
     events.opened();
-    let begun = Instant::now();
-    block_on(async {
-        let patient = Drain::default().with_within(Duration::from_secs(3600));
-        // The peer does not answer the Close, so the drain would take an hour.
-        tokio::time::timeout(Duration::from_millis(200), running.drain(patient)).await.expect_err("it waits");
-        peer.expect_close(1012);
-        running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO).await;
-    });
-    assert!(begun.elapsed() < PROMPTLY);
+    let runtime = clock.enter();
+    let mut leaving = Box::pin(begin(running.drain(Drain::default().with_within(Duration::from_secs(3600)))));
+    peer.expect_close(1012);
+    clock.advance(Duration::from_millis(200));
+    assert!(poll_once(leaving.as_mut()).is_none(), "the drain waits for the answer to its Close");
+    drop(leaving);
+    let stopping = begin(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+    drop(runtime);
+    block_on(stopping);
     assert_eq!(events.closed().cause, Cause::Shutdown);
 }
 
@@ -166,8 +157,8 @@ impl Mount for Undecided {
 fn who_is_not_open_yet_gets_an_answer() {
     let (open, events) = probe(silent);
     let server = Server::new(config()).handler("/", options(), open).mount("/undecided", Undecided);
-    let mut running = server.start(not_found()).expect("a loopback port");
-    let (addr, clock) = (running.local_addr(), Clock::pause(running.workers()));
+    let mut running = TestServer::start(server);
+    let (addr, clock) = (running.local_addr(), running.clock());
     let mut undecided = Peer::connect(addr);
     undecided.write(upgrade("/undecided", addr, "").as_bytes());
     let (mut half, mut mute) = (Peer::connect(addr), Peer::connect(addr));
@@ -177,7 +168,7 @@ fn who_is_not_open_yet_gets_an_answer() {
     // Once this last connection is open, the worker has also read from the earlier connections.
     let mut last = Peer::open(addr, "/");
     events.opened();
-    let leaving = clock.begin(running.drain(Drain::default()));
+    let leaving = running.drain(Drain::default());
     assert_eq!(undecided.response().status, 503);
     last.expect_close(1012);
     // The server had accepted the connection, so it still serves the request, and then closes the WebSocket with the
@@ -206,10 +197,12 @@ fn who_waited_to_be_accepted_is_served_and_closed() {
             peer
         })
         .collect();
-    let leaving = begin(running.drain(Drain::default().with_batches(1000, Duration::from_millis(10))));
+    let clock = running.clock();
+    let leaving = running.drain(Drain::default().with_batches(1000, Duration::from_millis(10)));
     drop(held);
     for peer in &mut waiting {
         assert_eq!(peer.response().status, 101);
+        clock.advance_until_input(peer);
         peer.expect_close(1012);
         peer.expect_fin();
     }
@@ -222,14 +215,14 @@ fn who_waited_to_be_accepted_is_served_and_closed() {
 #[cfg(unix)]
 fn a_new_server_takes_the_port_while_the_old_one_leaves() {
     let shared = config().with_shared_port(true);
-    let (old, addr, _old) = server(shared.clone());
+    let (mut old, addr, _old) = server(shared.clone());
     let mut before = Peer::open(addr, "/");
-    let (new, same, new_events) = server(shared.with_listen(addr));
+    let (_new, same, new_events) = server(shared.with_listen(addr));
     assert_eq!(addr, same);
-    let leaving = drain(old, Drain::default());
+    let leaving = old.drain(Drain::default());
     before.expect_close(1012);
     drop(before);
-    leaving.join().expect("no panic");
+    block_on(leaving);
     for _ in 0..20 {
         let mut peer = Peer::open(addr, "/");
         peer.send_text("hello");
@@ -238,5 +231,4 @@ fn a_new_server_takes_the_port_while_the_old_one_leaves() {
     let opened =
         new_events.rest().into_iter().filter(|event| matches!(event, crate::support::Event::Opened(_))).count();
     assert_eq!(opened, 20, "the new one has all of them");
-    block_on(new.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
 }

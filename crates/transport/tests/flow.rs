@@ -38,7 +38,7 @@ fn ws_l9_sec6_sec10_a_slow_consumer_by_bytes_is_closed_with_1013_and_others_are_
     let mut bystander = server.open("/");
     let mut peer = server.open("/slow").rude();
     peer.send_text("go");
-    let closed = slow_events.until_closed();
+    let closed = slow_events.advance_until_closed(&server.clock());
     assert_eq!((closed.code, closed.cause), (CloseCode::TRY_AGAIN_LATER, Cause::SlowConsumer));
     bystander.send_text("unharmed");
     assert_eq!(bystander.recv_text(), "unharmed");
@@ -253,7 +253,7 @@ fn the_end_of_a_peer_that_does_not_read_frees_everything() {
         // stream.
         let closed = events.until_closed();
         assert!(matches!(closed.cause, Cause::Lost | Cause::Io(_)), "{closed:?}");
-        eventually("it is gone", || server.running().connections() == 0);
+        eventually("it is gone", || server.connections() == 0);
     }
 }
 
@@ -284,7 +284,7 @@ fn ws_l7_what_waits_unread_is_no_silence() {
         .handler("/pausing", options.clone(), move |_| Ok(Pausing(paused.clone())))
         .handler("/silent", options, silent);
     let server = TestServer::start(server);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.open("/pausing");
     peer.send_text("pause");
     peer.send_text("unread");

@@ -4,7 +4,7 @@
 use std::sync::mpsc::{Receiver, channel};
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, masked};
-use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
+use wingbeat_testkit::{PATIENCE, Peer, block_on};
 use wingbeat_transport::{
     Context, DeflateConfig, Fragment, Handler, Incoming, Limits, Message, MessageKind, Server, SocketOptions,
 };
@@ -118,8 +118,8 @@ fn ws_cb43_a_message_in_parts_is_counted_once() {
         &[masked(BINARY, b"one"), masked(CONTINUATION, b"two"), masked(FIN, b""), masked(FIN | BINARY, b"")].concat(),
     );
     assert_eq!((peer.recv_text(), peer.recv_text()), ("Binary 6".to_owned(), "Binary 0".to_owned()));
-    eventually("it is counted", || server.running().stats().messages_sent == 2);
-    assert_eq!(server.running().stats().messages_received, 2);
+    server.clock().advance_until("it is counted", || server.stats().messages_sent == 2);
+    assert_eq!(server.stats().messages_received, 2);
 }
 
 #[test]

@@ -5,18 +5,19 @@
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context as TaskContext, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use tower_service::Service;
 use wingbeat_testkit::frame::{FIN, PING, TEXT, masked};
-use wingbeat_testkit::{PATIENCE, eventually, upgrade};
+use wingbeat_testkit::{PATIENCE, block_on, eventually, upgrade};
 use wingbeat_transport::{Answer, Mount, Request, Server};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{self, PROMPTLY, TestServer, config, echo, options, probe};
+use crate::support::clock::PRECISION;
+use crate::support::{self, TestServer, config, echo, options, probe};
 
 /// Responds with the method, path and body of the request. `/slow` takes longer, and reports when it begins.
 #[derive(Clone)]
@@ -77,9 +78,9 @@ fn ordinary_requests_with_and_without_bodies_on_one_connection() {
         peer.write(piece);
     }
     assert!(peer.response().body == format!("POST /big {body}"));
-    assert_eq!(server.running().connections(), 1);
+    assert_eq!(server.connections(), 1);
     drop(peer);
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -113,7 +114,7 @@ fn an_upgrade_on_a_kept_connection_comes_back_to_the_worker() {
     assert_eq!(peer.recv_text(), "hello");
     peer.ping(b"p");
     assert_eq!(peer.recv(), Received::Pong(b"p"[..].into()));
-    assert_eq!(server.running().connections(), 1);
+    assert_eq!(server.connections(), 1);
     let handle = events.opened();
     assert_eq!(events.text(), "hello");
     handle.close(CloseCode::POLICY, "").expect("a worker");
@@ -121,7 +122,7 @@ fn an_upgrade_on_a_kept_connection_comes_back_to_the_worker() {
     peer.expect_fin();
     assert_eq!(events.closed().code, CloseCode::POLICY);
     drop(peer);
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -172,7 +173,7 @@ fn a_request_whose_decision_times_out_gets_503_through_hyper_too() {
     let server = Server::new(config().with_handshake_timeout(Duration::from_millis(200)));
     let server = server.mount("/later", Undecided(began.clone()));
     let server = TestServer::of(server.start(Mirror { began }).expect("a loopback port"));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.connect();
     assert_eq!(peer.ask(&get("/page")).status, 200);
     peer.write(get("/later").as_bytes());
@@ -188,7 +189,7 @@ fn ws_s15_http_connections_count_against_the_limit() {
     assert_eq!(peer.ask(&get("/page")).status, 200);
     assert_eq!(server.connect().response().status, 503);
     drop(peer);
-    eventually("the seat is free", || server.running().connections() == 0);
+    eventually("the seat is free", || server.connections() == 0);
     assert_eq!(server.connect().ask(&get("/page")).status, 200);
 }
 
@@ -197,7 +198,7 @@ fn ws_s15_http_connections_count_against_the_limit() {
 fn a_half_closed_connection_gets_an_answer_that_takes_time_if_the_config_says_so() {
     for half_close in [false, true] {
         let (server, _events, begins) = server(config().with_half_close(half_close));
-        let clock = server.pause_clock();
+        let clock = server.clock();
         let mut peer = server.connect();
         peer.write(get("/slow").as_bytes());
         begins.recv_timeout(PATIENCE).expect("it begins");
@@ -221,12 +222,12 @@ fn shutdown_lets_a_request_end_that_is_being_answered() {
     let mut peer = server.connect();
     peer.write(get("/slow").as_bytes());
     begins.recv_timeout(PATIENCE).expect("it begins");
-    let begun = Instant::now();
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let clock = server.clock();
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
+    clock.advance_until_input(&peer);
     assert_eq!(peer.response().body, "GET /slow ");
     peer.expect_fin();
-    assert!(stopping.join().expect("no panic") < PROMPTLY);
-    assert!(begun.elapsed() < PROMPTLY);
+    block_on(stopping);
 }
 
 #[test]
@@ -234,9 +235,9 @@ fn shutdown_does_not_wait_for_kept_connections_that_ask_nothing() {
     let (server, _events, _begins) = server(config());
     let mut peer = server.connect();
     assert_eq!(peer.ask(&get("/page")).status, 200);
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     peer.expect_fin();
-    assert!(stopping.join().expect("no panic") < PROMPTLY);
+    block_on(stopping);
 }
 
 #[test]
@@ -248,14 +249,17 @@ fn shutdown_ends_although_a_request_does_not() {
     assert_eq!(peer.ask(&get("/page")).status, 200);
     peer.write(get("/later").as_bytes());
     begins.recv_timeout(PATIENCE).expect("the mount is asked");
-    assert!(server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_millis(300)) < PROMPTLY);
+    let (clock, deadline) = (server.clock(), Duration::from_millis(300));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, deadline);
+    clock.advance(deadline + PRECISION);
+    block_on(stopping);
 }
 
 #[test]
 fn an_idle_connection_outlasts_that_of_a_load_balancer() {
     assert_eq!(config().http2.idle_timeout, config().http_idle_timeout);
     let (server, _events, _begins) = server(config());
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.connect();
     assert_eq!(peer.ask(&get("/first")).status, 200);
     clock.advance(Duration::from_secs(601));
@@ -265,7 +269,7 @@ fn an_idle_connection_outlasts_that_of_a_load_balancer() {
 #[test]
 fn an_idle_connection_is_closed_at_its_timeout() {
     let (server, _events, _begins) = server(config().with_http_idle_timeout(Duration::from_secs(2)));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.connect();
     assert_eq!(peer.ask(&get("/first")).status, 200);
     clock.advance(Duration::from_secs(3));
@@ -275,7 +279,7 @@ fn an_idle_connection_is_closed_at_its_timeout() {
 #[test]
 fn idle_connections_do_not_keep_the_last_places() {
     let (server, _events, _begins) = server(config().with_max_connections(2));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let [mut first, mut last] = [(); 2].map(|()| {
         let mut peer = server.connect();
         assert_eq!(peer.ask(&get("/first")).status, 200);

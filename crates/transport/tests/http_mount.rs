@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use axum::Router;
 use bytes::Bytes;
-use wingbeat_testkit::{PATIENCE, block_on, upgrade};
+use wingbeat_testkit::{Background, PATIENCE, block_on, upgrade};
 use wingbeat_transport::{
     BodyError, Config, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, Server, not_found,
 };
-use wingbeat_websocket::CloseCode;
 
 use crate::support::{TestServer, config, echo, options, probe};
 
@@ -103,7 +102,10 @@ fn a_body_has_a_limit_and_a_time() {
     let chunked = "POST /form/a HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\nb\r\n0123456789a\r\n";
     assert!(server.connect().ask(chunked).body.ends_with(too_large), "nor all of it");
     let slow = "POST /form/a?hurry HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\nhel";
-    assert!(server.connect().ask(slow).body.ends_with("the body did not arrive in time"));
+    let mut peer = server.connect();
+    peer.write(slow.as_bytes());
+    server.clock().advance_until_input(&peer);
+    assert!(peer.response().body.ends_with("the body did not arrive in time"));
 }
 
 #[test]
@@ -151,19 +153,12 @@ fn over_http2_and_in_a_server_of_others() {
 
     let (server, fates) = mirror_with(Config::default().with_threads(1));
     let (mounted, running) = server.into_service().expect("workers");
-    let (told, addr) = channel();
-    std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(async {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
-            told.send(listener.local_addr().expect("an address")).expect("the test waits");
-            axum::serve(listener, Router::new().merge(mounted.router())).await.expect("it serves");
-        });
-    });
-    let addr = addr.recv_timeout(PATIENCE).expect("it listens");
+    let _server = TestServer::of(running);
+    let app = Router::new().merge(mounted.router());
+    let (addr, _foreign) =
+        Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") });
     assert_eq!(block_on(over_http2(addr)), r#"POST /form/two [("name", "two")] false hello"#);
     assert_eq!(fates.recv_timeout(PATIENCE), Ok("taken"));
-    block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
 }
 
 #[test]

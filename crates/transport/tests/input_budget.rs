@@ -24,9 +24,9 @@ fn server() -> Server {
 /// Sends a message of `bytes` except for its last byte, and waits until the server has read that. Returns the last byte.
 fn begin_upload(server: &TestServer, peer: &mut Peer, bytes: usize) -> u8 {
     let mut frame = masked(FIN | BINARY, &vec![0; bytes]);
-    let (last, before) = (frame.pop().expect("a frame"), server.running().stats().bytes_received);
+    let (last, before) = (frame.pop().expect("a frame"), server.stats().bytes_received);
     peer.write(&frame);
-    eventually("the upload is read", || server.running().stats().bytes_received >= before + frame.len() as u64);
+    server.clock().advance_until("the upload is read", || server.stats().bytes_received >= before + frame.len() as u64);
     last
 }
 
@@ -35,7 +35,7 @@ fn begin_waiting(server: &TestServer, peer: &mut Peer, bytes: usize) -> Vec<u8> 
     let mut frame = masked(FIN | BINARY, &vec![0; bytes]);
     let rest = frame.split_off(40 * KB);
     peer.write(&frame);
-    server.pause_clock().advance(Duration::ZERO);
+    server.clock().advance(Duration::ZERO);
     rest
 }
 
@@ -63,7 +63,7 @@ fn a_silent_sender_makes_way_for_one_that_waits() {
     let [mut silent, mut waiting] = [(); 2].map(|()| server.open("/"));
     begin_upload(&server, &mut silent, 600 * KB);
     let rest = begin_waiting(&server, &mut waiting, 700 * KB);
-    assert!(server.pause_clock().advance_until_input(&silent) < Duration::from_secs(7));
+    assert!(server.clock().advance_until_input(&silent) < Duration::from_secs(7));
     assert_eq!(silent.recv_close(), 1013);
     assert_eq!(events.until_closed().cause, Cause::TooBig);
     waiting.write(&rest);
@@ -77,7 +77,7 @@ fn a_message_counts_with_its_inflated_size_and_nothing_behind_it_is_delivered() 
     let mut upload = server.open("/");
     begin_upload(&server, &mut upload, 1000 * KB);
     let (mut peer, _) = Peer::open_deflating(server.addr(), "/", DeflateConfig::DEFAULT);
-    let release = crate::support::hold(server.running().workers());
+    let release = crate::support::hold(server.workers());
     peer.send_binary(&vec![0; 700 * KB]);
     peer.send_text("behind");
     drop(release);
@@ -92,17 +92,17 @@ fn fragments_of_unchecked_text_count() {
     let server = TestServer::start(server().handler("/", options().with_checked_text(false), open));
     let [mut silent, mut waiting] = [(); 2].map(|()| server.open("/"));
     silent.send_fragment(MessageKind::Text, &vec![b'x'; 600 * KB], false);
-    eventually("the fragment is read", || server.running().stats().bytes_received > 600_000);
+    server.clock().advance_until("the fragment is read", || server.stats().bytes_received > 600_000);
     waiting.send_fragment(MessageKind::Text, &vec![b'x'; 70 * KB], false);
-    server.pause_clock().advance_until_input(&silent);
+    server.clock().advance_until_input(&silent);
     assert_eq!(silent.recv_close(), 1013);
 }
 
 #[test]
 fn messages_that_wait_for_a_loop_count() {
     let server = TestServer::start(server());
-    let workers = server.running().workers();
-    let clock = server.pause_clock();
+    let workers = server.workers();
+    let clock = server.clock();
     let clients = [3000, 600].map(|kb| {
         let handler = WebSocket::handler(async |socket| {
             let _socket = socket;
@@ -138,7 +138,7 @@ impl HttpMount for Uploads {
 fn bodies_count_until_they_are_dropped() {
     let (sender, results) = channel();
     let server = TestServer::start(server().http("/", Uploads(sender)));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let post = |bytes| {
         let mut peer = server.connect();
         peer.write(

@@ -17,7 +17,7 @@ const MS_100: Duration = Duration::from_millis(100);
 /// A server with a probe at `/`, and its paused clock.
 fn paused_server(options: SocketOptions, act: impl Act) -> (TestServer, Events, Clock) {
     let (server, events) = probe_server(options, act);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     (server, events, clock)
 }
 
@@ -147,7 +147,7 @@ fn ws_p6_a_worker_that_was_away_asks_before_it_gives_up() {
         open,
     );
     let server = TestServer::start(server);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut blocker = server.open("/block");
     let mut peers: Vec<_> = (0..3).map(|_| server.open("/")).collect();
     (0..3).for_each(|_| drop(events.opened()));

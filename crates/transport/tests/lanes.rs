@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, CONTINUATION, FIN, PING, TEXT, masked};
-use wingbeat_testkit::{Folder, Identity, PATIENCE, dial};
+use wingbeat_testkit::{Folder, Identity, PATIENCE, block_on, dial};
 use wingbeat_transport::{Cause, Config, Listener, Message, Network, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
+use crate::support::clock::PRECISION;
 use crate::support::wire::{AnyPeer, open, tls_config, unix};
 use crate::support::{PROMPTLY, TestServer, config, echo, options, probe};
 
@@ -48,7 +49,7 @@ impl Lanes {
     }
 
     fn open(&self, server: &TestServer, lane: &str, path: &str) -> AnyPeer {
-        let addrs = server.running().local_addrs();
+        let addrs = server.local_addrs();
         let proxied = |at: usize| {
             let mut stream = dial(addrs[at]);
             stream.write_all(PROXY_LINE).expect("space");
@@ -84,8 +85,8 @@ fn windows_says_that_it_has_no_unix_sockets() {
 fn a_server_tells_every_place_where_it_listens() {
     let lanes = Lanes::new("addresses");
     let server = TestServer::start(Server::new(lanes.config()));
-    let told: Vec<_> = server.running().addresses().iter().map(ToString::to_string).collect();
-    let [first, second, third, fourth] = server.running().local_addrs() else { panic!("four ports") };
+    let told: Vec<_> = server.addresses().iter().map(ToString::to_string).collect();
+    let [first, second, third, fourth] = server.local_addrs() else { panic!("four ports") };
     let socket = |name| format!("unix:{}", lanes.folder.join(name).display());
     let expected = [
         first.to_string(),
@@ -176,7 +177,7 @@ fn who_does_not_read_is_bounded_and_delays_nobody() {
     let closing = options().with_close_timeout(Duration::from_millis(200));
     let server = Server::new(lanes.config()).handler("/", closing, handler).handler("/echo", options(), other);
     let server = TestServer::start(server);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     for lane in all_lanes() {
         let mut peer = lanes.open(&server, lane, "/").rude();
         events.opened();
@@ -230,13 +231,15 @@ fn a_shutdown_reaches_everyone() {
     let (handler, _events) = probe(echo);
     let server = TestServer::start(Server::new(lanes.config().with_threads(2)).handler("/", options(), handler));
     let mut peers: Vec<_> = all_lanes().map(|lane| lanes.open(&server, lane, "/")).collect();
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let clock = server.clock();
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     for peer in &mut peers {
         peer.expect_close(1012);
         peer.expect_fin();
     }
     drop(peers);
-    assert!(stopping.join().expect("no panic") < PROMPTLY);
+    clock.advance(PRECISION);
+    block_on(stopping);
     assert!(!lanes.folder.join("plain.sock").exists(), "the file is gone");
 }
 
@@ -246,7 +249,7 @@ fn what_hyper_has_answered_may_still_become_a_websocket() {
     let (handler, _events) = probe(echo);
     let server = Server::new(lanes.config()).handler("/", options(), handler);
     let server = TestServer::of(server.start(not_found()).expect("ports"));
-    let addr = server.running().local_addrs()[1];
+    let addr = server.local_addrs()[1];
     let mut stream = lanes.identity.encrypt(dial(addr));
     // Read the response of hyper byte by byte.
     stream.write_all(b"GET /nothing HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("space");

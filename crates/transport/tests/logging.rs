@@ -13,7 +13,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
-use wingbeat_testkit::{eventually, is_slow_turn, upgrade};
+use wingbeat_testkit::{eventually, upgrade};
 use wingbeat_transport::{
     Context, Handler, HttpAnswer, HttpMount, Message, Redaction, Request, RequestBody, ResponseBody, Server,
     SocketOptions, refuse,
@@ -76,15 +76,8 @@ static SERVER: LazyLock<TestServer> = LazyLock::new(|| {
     });
     let (open, events) = probe(support::echo);
     std::mem::forget(events);
-    start(server.handler("/own", SocketOptions::default(), open))
+    TestServer::start(server.handler("/own", SocketOptions::default(), open))
 });
-
-/// Starts a server whose clock is paused, so that a delayed worker reaches no timeout.
-fn start(server: Server) -> TestServer {
-    let server = TestServer::start(server);
-    server.pause_clock();
-    server
-}
 
 fn lines() -> Vec<(Level, String)> {
     LOG.lock().expect("no panic").clone()
@@ -169,7 +162,7 @@ fn a_handler_that_drops_messages_for_want_of_a_callback_is_named() {
         .handler("/parts/2", parts, |_| Ok(Whole::<2>))
         .handler("/unchecked/1", unchecked.clone(), |_| Ok(Whole::<1>))
         .handler("/unchecked/2", unchecked, |_| Ok(Whole::<2>));
-    let server = start(server);
+    let server = TestServer::start(server);
     for (path, handler, callback) in [
         ("/parts/1", "Whole<1>", "`handle_fragment`"),
         ("/parts/2", "Whole<2>", "`handle_fragment`"),
@@ -213,7 +206,6 @@ fn moments_are_logged_with_what_one_looks_for() {
         *level < Level::DEBUG
             && line.starts_with("wingbeat")
             && !line.contains(start)
-            && !is_slow_turn(line)
             && !IN_OTHER_TESTS.iter().any(|words| line.contains(words))
     };
     assert_eq!(lines().into_iter().filter(loud).collect::<Vec<_>>(), []);
@@ -224,7 +216,7 @@ fn a_limit_is_logged_at_most_once_a_second() {
     LazyLock::force(&SERVER);
     let limits = wingbeat_transport::Limits::DEFAULT.with_max_message_bytes(4);
     let (server, _events) = support::probe_server(options().with_limits(limits), support::silent);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let exceed = || {
         let mut peer = server.open("/");
         peer.send_text("too long");
@@ -253,15 +245,12 @@ fn a_stream_that_is_not_read_causes_no_warning_at_the_end_of_a_shutdown() {
     use std::time::Duration;
 
     LazyLock::force(&SERVER);
-    let server = start(Server::new(config()).http("/", Flood));
-    let (clock, mut stalled) = (server.pause_clock(), wingbeat_testkit::dial(server.addr()));
+    let server = TestServer::start(Server::new(config()).http("/", Flood));
+    let (clock, mut stalled) = (server.clock(), wingbeat_testkit::dial(server.addr()));
     stalled.write_all(b"GET / HTTP/1.1\r\nHost: h\r\n\r\n").expect("the server reads");
     stalled.read_exact(&mut [0]).expect("a response");
     let code = wingbeat_websocket::CloseCode::GOING_AWAY;
-    let stopping = std::thread::spawn(move || server.shutdown(code, Duration::from_secs(3)));
-    eventually("the shutdown ends", || {
-        clock.advance(Duration::from_millis(100));
-        stopping.is_finished()
-    });
+    let stopping = server.shutdown(code, Duration::from_secs(3));
+    clock.finish(stopping);
     assert_eq!(count(&["the time for the shutdown is over"]), 0);
 }

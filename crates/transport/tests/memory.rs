@@ -11,7 +11,7 @@ use wingbeat_transport::{
     Running, Server, SocketOptions, Upgrade, memory,
 };
 
-use crate::support::{config, options};
+use crate::support::{TestServer, config, options};
 
 /// Echoes messages, except for the commands `close` and `flood`. Reports how the connection ended.
 struct Echo(std::sync::mpsc::Sender<Closed>);
@@ -30,8 +30,8 @@ impl Handler for Echo {
     }
 }
 
-fn start(config: Config) -> Running {
-    Server::new(config).into_service().expect("workers").1
+fn start(config: Config) -> TestServer {
+    TestServer::of(Server::new(config).into_service().expect("workers").1)
 }
 
 fn open(
@@ -84,7 +84,7 @@ fn who_does_not_take_messages_is_a_slow_consumer() {
     let options = options().with_close_timeout(Duration::from_millis(10)).with_max_output(1 << 20, 1024);
     let (client, end) = open(&running, options).expect("space");
     client.send(Message::Text("flood")).expect("space");
-    assert_eq!(end.recv_timeout(PATIENCE).expect("it ends").cause, Cause::SlowConsumer);
+    assert_eq!(running.clock().advance_to("it ends", || end.try_recv().ok()).cause, Cause::SlowConsumer);
     let mut count = 0;
     block_on(async {
         while client.recv().await.is_some() {
@@ -101,7 +101,7 @@ fn silence_and_pings_are_seen_as_on_a_socket() {
     let running = start(config());
     let idle = options().with_idle_timeout(Some(Duration::from_millis(300)));
     let (client, end) = open(&running, idle).expect("space");
-    assert_eq!(end.recv_timeout(PATIENCE).expect("it was silent").cause, Cause::Idle);
+    assert_eq!(running.clock().advance_to("it was silent", || end.try_recv().ok()).cause, Cause::Idle);
     assert!(client.closed().is_some());
 }
 
@@ -125,7 +125,6 @@ fn it_takes_a_seat() {
         std::thread::yield_now();
     }
     assert!(open(&running, options()).is_ok());
-    block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
 }
 
 #[test]
@@ -133,7 +132,7 @@ fn after_the_end_nothing_opens() {
     let running = start(config());
     let workers = running.workers().clone();
     let (_client, end) = open(&running, options()).expect("space");
-    block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE));
+    block_on(running.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
     assert_eq!(end.recv_timeout(PATIENCE).expect("it ends").code, CloseCode::SERVICE_RESTART);
     let (stream, _client) = memory(MemoryLimits::default());
     let upgrade = Upgrade::without_handshake(Box::new(Echo(channel().0)), Arc::new(options()));

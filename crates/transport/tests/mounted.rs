@@ -19,34 +19,16 @@ use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use wingbeat_testkit::frame::{BINARY, FIN, TEXT, masked};
-use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually, upgrade};
+use wingbeat_testkit::{Background, PATIENCE, Peer, block_on, eventually, upgrade};
 use wingbeat_transport::{
-    Cause, CheckOrigin, Config, Context, Handler, Message, Mounted, Request, Running, Server, SocketOptions,
+    Cause, CheckOrigin, Config, Context, Handler, Message, Mounted, Request, Server, SocketOptions,
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{self, Event, echo, options, probe};
+use crate::support::{self, Event, TestServer, echo, options, probe};
 
-/// Runs another server on its own thread.
-fn foreign<F, Fut>(serve: F) -> SocketAddr
-where
-    F: FnOnce(TcpListener) -> Fut + Send + 'static,
-    Fut: Future<Output = ()>,
-{
-    let (told, addr) = std::sync::mpsc::channel();
-    std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(async {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
-            told.send(listener.local_addr().expect("an address")).expect("the test waits");
-            serve(listener).await;
-        });
-    });
-    addr.recv_timeout(PATIENCE).expect("it listens")
-}
-
-fn axum_server(app: Router) -> SocketAddr {
-    foreign(|listener| async { axum::serve(listener, app).await.expect("it serves") })
+fn axum_server(app: Router) -> (SocketAddr, Background) {
+    Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") })
 }
 
 /// Accepts connections, and serves each in its own task.
@@ -67,14 +49,15 @@ fn workers(count: usize) -> Config {
 }
 
 /// An echo at `/ws`, without a listener.
-fn echoing(options: SocketOptions) -> (Mounted, Running, support::Events) {
+fn echoing(options: SocketOptions) -> (Mounted, TestServer, support::Events) {
     let (open, events) = probe(echo);
-    let (mounted, running) = Server::new(workers(1)).handler("/ws", options, open).into_service().expect("workers");
+    let (mounted, running) = mount(Server::new(workers(1)).handler("/ws", options, open));
     (mounted, running, events)
 }
 
-fn stop(running: Running) {
-    block_on(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+fn mount(server: Server) -> (Mounted, TestServer) {
+    let (mounted, running) = server.into_service().expect("workers");
+    (mounted, TestServer::of(running))
 }
 
 /// Sends the peer's address, from the connection and from the request, and the paths of the request.
@@ -107,7 +90,7 @@ fn an_axum_server_with_layers_and_routes_of_its_own() {
         next.run(request)
     });
     let app = Router::new().route("/", get(|| async { "a page" })).merge(mounted.router::<()>()).layer(layer);
-    let addr = axum_server(app);
+    let (addr, _foreign) = axum_server(app);
     let mut peer = Peer::open(addr, "/ws");
     peer.send_text("hello");
     assert_eq!(peer.recv_text(), "hello");
@@ -129,27 +112,21 @@ fn an_axum_server_with_layers_and_routes_of_its_own() {
     drop(peer);
     assert!(matches!(events.next(), Event::Opened(_)));
     eventually("its seat is free", || running.connections() == 1);
-    stop(running);
 }
 
 #[test]
 #[cfg(unix)]
 fn an_axum_server_on_a_unix_socket() {
-    let (mounted, running, events) = echoing(options());
+    let (mounted, _running, events) = echoing(options());
     let folder = wingbeat_testkit::Folder::new("mounted");
     let path = folder.join("axum.sock");
     let (told, listens) = std::sync::mpsc::channel();
     let app: Router = mounted.router();
-    std::thread::spawn({
-        let path = path.clone();
-        move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-            runtime.block_on(async {
-                let listener = tokio::net::UnixListener::bind(path).expect("a socket");
-                told.send(()).expect("the test waits");
-                axum::serve(listener, app).await.expect("it serves");
-            });
-        }
+    let bound = path.clone();
+    let _foreign = Background::run(|| async move {
+        let listener = tokio::net::UnixListener::bind(bound).expect("a socket");
+        told.send(()).expect("the test waits");
+        axum::serve(listener, app).await.expect("it serves");
     });
     listens.recv_timeout(PATIENCE).expect("it listens");
     let mut stream = std::os::unix::net::UnixStream::connect(&path).expect("someone listens");
@@ -166,45 +143,42 @@ fn an_axum_server_on_a_unix_socket() {
     assert!(answer.starts_with(b"HTTP/1.1 101 "));
     drop(stream);
     assert_eq!(events.until_closed().code.value(), 1006);
-    stop(running);
 }
 
 #[test]
 fn nested_the_paths_are_relative() {
     let server = Server::new(workers(1)).handler("/rooms/:room", options(), whereabouts);
-    let (mounted, running) = server.into_service().expect("workers");
+    let (mounted, _running) = mount(server);
     let app: Router = Router::new().nest("/api/v1", mounted.router());
-    let addr = axum_server(app);
+    let (addr, _foreign) = axum_server(app);
     let mut peer = Peer::open(addr, "/api/v1/rooms/7");
     let own = peer.stream.local_addr().expect("an address");
     let expected = format!("Some({own}) None /rooms/7 Some(\"/api/v1/rooms/7\") [(\"room\", \"7\")]");
     assert_eq!(peer.recv_text(), expected, "the socket itself was taken out: it knows its peer");
     assert_eq!(Peer::connect(addr).ask(&upgrade("/rooms/7", addr, "")).status, 404);
-    stop(running);
 }
 
 #[test]
 fn a_router_with_state_that_knows_its_peers() {
     let server = Server::new(workers(1)).handler("/ws", options(), whereabouts);
-    let (mounted, running) = server.into_service().expect("workers");
+    let (mounted, _running) = mount(server);
     let page = |state: axum::extract::State<&'static str>, peer: ConnectInfo<SocketAddr>| async move {
         format!("{} {}", state.0, peer.0.ip())
     };
     let app = Router::new().route("/", get(page)).merge(mounted.router()).with_state("state");
-    let addr = foreign(|listener| async {
+    let (addr, _foreign) = Background::listen(|listener| async {
         axum::serve(listener, app.into_make_service_with_connect_info::<SocketAddr>()).await.expect("it serves");
     });
     let mut peer = Peer::open(addr, "/ws");
     let own = peer.stream.local_addr().expect("an address");
     assert_eq!(peer.recv_text(), format!("Some({own}) Some({own}) /ws Some(\"/ws\") []"));
     assert_eq!(Peer::connect(addr).ask("GET / HTTP/1.1\r\nHost: h\r\n\r\n").body, "state 127.0.0.1");
-    stop(running);
 }
 
 #[test]
 fn plain_hyper_and_what_came_with_the_request() {
-    let (mounted, running, _events) = echoing(options());
-    let addr = foreign(|listener| {
+    let (mounted, _running, _events) = echoing(options());
+    let (addr, _foreign) = Background::listen(|listener| {
         each(listener, move |stream| {
             let service = TowerToHyperService::new(mounted.clone());
             let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service).with_upgrades();
@@ -218,14 +192,13 @@ fn plain_hyper_and_what_came_with_the_request() {
     assert_eq!(peer.recv_text(), "early");
     peer.write(&early[early.len() - 3..]);
     assert_eq!(peer.recv_text(), "bird");
-    stop(running);
 }
 
 #[test]
 fn hyper_util_in_both_versions_of_http() {
     let server = Server::new(workers(2)).handler("/ws", options(), whereabouts);
-    let (mounted, running) = server.into_service().expect("workers");
-    let addr = foreign(|listener| {
+    let (mounted, _running) = mount(server);
+    let (addr, _foreign) = Background::listen(|listener| {
         each(listener, move |stream| {
             let service = TowerToHyperService::new(mounted.clone());
             let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -238,13 +211,12 @@ fn hyper_util_in_both_versions_of_http() {
     assert_eq!(peer.recv_text(), format!("Some({own}) None /ws None []"), "taken out of hyper-util's wrapper");
     let text = block_on(over_http2(addr, "first"));
     assert_eq!(text, "None None /ws None []", "a stream of HTTP/2 has no address of its own");
-    stop(running);
 }
 
 #[test]
 fn plain_hyper_over_http2() {
-    let (mounted, running, events) = echoing(options());
-    let addr = foreign(|listener| {
+    let (mounted, _running, events) = echoing(options());
+    let (addr, _foreign) = Background::listen(|listener| {
         each(listener, move |stream| {
             let service = TowerToHyperService::new(mounted.clone());
             let mut builder = http2::Builder::new(TokioExecutor::new());
@@ -257,15 +229,14 @@ fn plain_hyper_over_http2() {
     assert_eq!(events.text(), "hello over there");
     let closed = events.closed();
     assert!(matches!(closed.cause, Cause::Lost | Cause::Io(_)), "{closed:?}");
-    stop(running);
 }
 
 #[test]
 fn axum_over_http2() {
-    let (mounted, running, _events) = echoing(options());
+    let (mounted, _running, _events) = echoing(options());
     let app: Router = Router::new().nest("/nested", mounted.router()).merge(mounted.router());
-    assert_eq!(block_on(over_http2(axum_server(app), "hello through axum")), "hello through axum");
-    stop(running);
+    let (addr, _foreign) = axum_server(app);
+    assert_eq!(block_on(over_http2(addr, "hello through axum")), "hello through axum");
 }
 
 /// Opens a WebSocket at `/ws` over HTTP/2, sends `text`, and returns the first text that it receives.
@@ -328,8 +299,8 @@ impl AsyncWrite for Opaque {
 }
 
 /// A server with streams that cannot be taken out of hyper.
-fn opaque_server(mounted: Mounted, most: usize) -> SocketAddr {
-    foreign(move |listener| {
+fn opaque_server(mounted: Mounted, most: usize) -> (SocketAddr, Background) {
+    Background::listen(move |listener| {
         each(listener, move |stream| {
             let service = TowerToHyperService::new(mounted.clone());
             let io = TokioIo::new(Opaque { stream, most });
@@ -342,7 +313,7 @@ fn opaque_server(mounted: Mounted, most: usize) -> SocketAddr {
 #[test]
 fn streams_that_cannot_be_taken_out_are_polled() {
     let (mounted, running, events) = echoing(options());
-    let addr = opaque_server(mounted, 7);
+    let (addr, _foreign) = opaque_server(mounted, 7);
     let mut peer = Peer::open(addr, "/ws");
     peer.send_text("a few bytes at a time");
     assert_eq!(peer.recv_text(), "a few bytes at a time");
@@ -362,7 +333,6 @@ fn streams_that_cannot_be_taken_out_are_polled() {
         assert!(matches!(closed.cause, Cause::Lost | Cause::Io(_)), "{closed:?}");
     }
     eventually("no seat is left", || running.connections() == 0);
-    stop(running);
 }
 
 #[test]
@@ -370,13 +340,12 @@ fn a_polled_peer_that_does_not_read_is_closed_and_frees_what_it_held() {
     let (open, events) = probe(|message, cx: &mut Context<'_>| while cx.send(message).is_ok() {});
     let options = options().with_max_output(256 << 10, 1024).with_close_timeout(Duration::from_millis(50));
     let server = Server::new(workers(1)).handler("/ws", options, open);
-    let (mounted, running) = server.into_service().expect("workers");
-    let addr = opaque_server(mounted, usize::MAX);
+    let (mounted, running) = mount(server);
+    let (addr, _foreign) = opaque_server(mounted, usize::MAX);
     let mut peer = Peer::open(addr, "/ws");
     peer.send_binary(&[1; 8 << 10]);
-    assert_eq!(events.until_closed().cause, Cause::SlowConsumer);
-    eventually("no seat is left", || running.connections() == 0);
-    stop(running);
+    assert_eq!(events.advance_until_closed(&running.clock()).cause, Cause::SlowConsumer);
+    running.clock().advance_until("no seat is left", || running.connections() == 0);
 }
 
 #[test]
@@ -388,40 +357,40 @@ fn a_polled_peer_gets_everything_in_order_however_slowly_it_reads() {
     };
     let (open, _events) = probe(many);
     let server = Server::new(workers(1)).handler("/ws", options().with_max_output(8 << 20, 1 << 20), open);
-    let (mounted, running) = server.into_service().expect("workers");
-    let mut peer = Peer::open(opaque_server(mounted, 1000), "/ws");
+    let (mounted, _running) = mount(server);
+    let (addr, _foreign) = opaque_server(mounted, 1000);
+    let mut peer = Peer::open(addr, "/ws");
     peer.write(&masked(FIN | BINARY, b"go"));
     for count in 0..2_000_u32 {
         assert!(peer.recv_binary() == count.to_be_bytes().repeat(512), "message {count}");
     }
-    stop(running);
 }
 
 #[test]
 fn a_stream_that_panics_ends_its_own_connection() {
-    let (mounted, running, events) = echoing(options());
-    let addr = opaque_server(mounted, usize::MAX);
+    let (mounted, _running, events) = echoing(options());
+    let (addr, _foreign) = opaque_server(mounted, usize::MAX);
     let (mut good, mut bad) = (Peer::open(addr, "/ws"), Peer::open(addr, "/ws"));
     bad.write(b"PANIC");
     assert_eq!(events.until_closed().cause, Cause::Io(io::ErrorKind::Other));
     good.send_text("still here");
     assert_eq!(good.recv_text(), "still here");
-    stop(running);
 }
 
 #[test]
 fn shut_down_every_connection_is_told_and_no_other_opens() {
     let (mounted, running, _events) = echoing(options());
     let app: Router = mounted.router();
-    let (addr, opaque) = (axum_server(app), opaque_server(mounted, usize::MAX));
+    let (addr, _axum) = axum_server(app);
+    let (opaque, _opaque) = opaque_server(mounted, usize::MAX);
     let peers = [Peer::open(addr, "/ws"), Peer::open(opaque, "/ws")];
     let workers = running.workers().clone();
-    let stopping = std::thread::spawn(|| block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE)));
+    let stopping = running.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     for mut peer in peers {
         peer.expect_close(1012);
         peer.expect_fin();
     }
-    stopping.join().expect("the workers end when the last connection has");
+    block_on(stopping);
     assert!(workers.run_everywhere(|_| {}).is_err());
     assert_eq!(Peer::connect(addr).ask(&upgrade("/ws", addr, "")).status, 503);
 }
@@ -430,8 +399,8 @@ fn shut_down_every_connection_is_told_and_no_other_opens() {
 fn connections_are_shared_out_and_counted() {
     let (open, events) = probe(echo);
     let server = Server::new(workers(3).with_max_connections(6)).handler("/ws", options(), open);
-    let (mounted, running) = server.into_service().expect("workers");
-    let addr = axum_server(mounted.router());
+    let (mounted, running) = mount(server);
+    let (addr, _foreign) = axum_server(mounted.router());
     let mut peers: Vec<_> = (0..6).map(|_| Peer::open(addr, "/ws")).collect();
     let mut by_worker = [0; 3];
     for _ in &peers {
@@ -442,5 +411,4 @@ fn connections_are_shared_out_and_counted() {
     peers.pop();
     eventually("a seat is free", || running.connections() == 5);
     let _seventh = Peer::open(addr, "/ws");
-    stop(running);
 }

@@ -402,6 +402,7 @@ fn drops_are_seen() {
     let server = TestServer::start(Server::new(config()).with_observer(observer).handler("/", options, open));
     let mut peer = server.open("/").rude();
     peer.send_text("go");
+    server.clock().advance_until("it is closed", || server.connections() == 0);
     let seen = until_end(&moments);
     let drops: Vec<_> = seen.iter().filter(|seen| matches!(seen, Seen::Drop(_))).collect();
     assert_eq!(drops, [&Seen::Drop(1)]);
@@ -430,7 +431,7 @@ fn an_observer_that_panics_harms_nobody() {
         assert_eq!(peer.recv_text(), text);
     }
     drop(peer);
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
     assert_eq!(tells.try_iter().count(), 1, "it is told nothing more");
 }
 

@@ -124,7 +124,7 @@ fn ws_sec14_a_panic_in_handle_close() {
         bystander.send_text("unharmed");
         assert_eq!(bystander.recv_text(), "unharmed");
     }
-    eventually("they are gone", || server.running().connections() == 1);
+    eventually("they are gone", || server.connections() == 1);
     assert!(closed.try_recv().is_err(), "each end is told once");
 }
 
@@ -134,7 +134,7 @@ fn a_job_that_panics_harms_nobody() {
     let mut peer = server.open("/nowhere");
     let handle = next(&opened);
     assert_eq!(peer.recv_text(), "open");
-    let workers = server.running().workers();
+    let workers = server.workers();
     workers.run(handle.id().worker(), |_: &mut Turn| panic!("on purpose")).expect("a worker");
     handle.send(EncodedMessage::text("still there")).expect("a worker");
     assert_eq!(peer.recv_text(), "still there");

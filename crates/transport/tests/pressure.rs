@@ -16,7 +16,7 @@ use crate::support::{Event, TestServer, config, echo, options, probe, probe_serv
 /// Runs `job` in a turn of the first worker, and returns its result.
 fn in_turn<T: Send + 'static>(server: &TestServer, job: impl FnOnce(&mut Turn) -> T + Send + 'static) -> T {
     let (sender, receiver) = channel();
-    let workers = server.running().workers();
+    let workers = server.workers();
     let worker = workers.ids().next().expect("one");
     workers.run(worker, move |turn| drop(sender.send(job(turn)))).expect("a worker");
     receiver.recv_timeout(PATIENCE).expect("it runs")
@@ -392,7 +392,7 @@ fn what_is_gone_is_neither_congested_nor_sent_to() {
         assert!(matches!(events.next(), Event::Closed(_)));
         id
     };
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
     assert!(!in_turn(&server, move |turn| turn.is_congested(id)));
     assert!(!in_turn(&server, move |turn| turn.send_to(id, &EncodedMessage::text("hello"))));
     assert_eq!(in_turn(&server, |turn| turn.dropped_messages()), 0);

@@ -2,7 +2,7 @@
 //! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_l10_…`.
 
 use std::sync::mpsc::{Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_testkit::PATIENCE;
 use wingbeat_testkit::frame::{BINARY, FIN, PING, TEXT, masked};
@@ -26,11 +26,9 @@ fn ws_l10_sec7_a_message_too_many_closes_with_1008_and_is_not_delivered() {
     let (server, events) = probe_server(options().with_rate_limit(limit), silent);
     let mut peer = server.open("/");
     events.opened();
-    let begun = Instant::now();
     peer.write(&messages(700));
     peer.expect_close(1008);
     peer.expect_fin();
-    let allowed = 500 + begun.elapsed().as_secs() as usize + 1;
     let mut heard = 0;
     let closed = loop {
         match events.next() {
@@ -42,7 +40,7 @@ fn ws_l10_sec7_a_message_too_many_closes_with_1008_and_is_not_delivered() {
             other => panic!("{other:?}"),
         }
     };
-    assert!((500..=allowed).contains(&heard), "{heard}");
+    assert_eq!(heard, 500);
     assert_eq!((closed.code, closed.cause), (CloseCode::POLICY, Cause::Protocol));
 }
 
@@ -61,7 +59,7 @@ fn ws_l10_sec7_pings_count() {
         }
     };
     assert_eq!(code, CloseCode::POLICY);
-    assert!((100..110).contains(&pongs), "{pongs}");
+    assert_eq!(pongs, 100);
 }
 
 #[test]
@@ -83,7 +81,7 @@ fn ws_l10_bytes_count_in_pieces_too() {
 fn ws_l10_who_keeps_to_it_is_not_disturbed() {
     let limit = RateLimit::default().with_messages(20, 20).with_bytes(2000, 2000);
     let (server, _events) = probe_server(options().with_rate_limit(limit), echo);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.open("/");
     for _ in 0..40 {
         peer.send_text("within");
@@ -102,7 +100,7 @@ fn ws_l10_paused_peers_lose_nothing_and_get_no_more_than_their_rate() {
         .handler("/free", options(), free);
     let server = TestServer::start(server);
     let (mut peer, mut bystander) = (server.open("/limited"), server.open("/free"));
-    let (clock, mut passed) = (server.pause_clock(), Duration::ZERO);
+    let (clock, mut passed) = (server.clock(), Duration::ZERO);
     peer.write(&messages(150));
     bystander.send_text("unharmed");
     assert_eq!(bystander.recv_text(), "unharmed");
@@ -150,10 +148,11 @@ fn ws_l10_a_pause_of_the_application_outlasts_that_of_the_limit() {
     let mut peer = server.open("/");
     let handle = handles.recv_timeout(PATIENCE).expect("it opens");
     peer.write(&messages(20));
-    let next = || messages_heard.recv_timeout(PATIENCE).expect("a message");
+    let next = || server.clock().advance_to("a message", || messages_heard.try_recv().ok());
     assert_eq!([next(), next(), next()], ["0", "1", "2"]);
     // Wait longer than the pause for the rate limit lasts. The handler's own pause must continue after it.
-    assert!(messages_heard.recv_timeout(Duration::from_millis(300)).is_err(), "it reads nothing");
+    server.clock().advance(Duration::from_millis(300));
+    assert!(messages_heard.try_recv().is_err(), "it reads nothing");
     handle.info(()).expect("a worker");
     for index in 3..20 {
         assert_eq!(next(), index.to_string());

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, close_payload, masked};
 use wingbeat_testkit::{Peer, eventually};
-use wingbeat_transport::{Cause, Server, SocketOptions};
+use wingbeat_transport::{Cause, SocketOptions};
 use wingbeat_websocket::{CloseCode, Limits, MessageKind, Received};
 
-use crate::support::{self, Event, PROMPTLY, TestServer, config, echo, echo_server, options, probe_server};
+use crate::support::{self, Event, PROMPTLY, TestServer, echo, echo_server, options, probe_server};
 
 /// A payload of varied bytes, or of letters.
 fn payload(length: usize, is_text: bool) -> Vec<u8> {
@@ -272,7 +272,7 @@ fn ws_sec14_garbage_after_the_handshake_ends_only_its_own_connection() {
     }
     bystander.send_text("unharmed");
     assert_eq!(bystander.recv_text(), "unharmed");
-    eventually("all others are gone", || server.running().connections() == 1);
+    eventually("all others are gone", || server.connections() == 1);
     let (mut opened, mut closed) = (0, 0);
     for event in events.rest() {
         match event {
@@ -291,7 +291,7 @@ fn ws_l7_sec6_cb13_silence_beyond_the_idle_timeout_is_closed_with_its_code() {
         .with_idle_timeout(Some(timeout))
         .with_idle_close(CloseCode::new(4321).expect("may travel"));
     let (server, events) = probe_server(options, echo);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peer = server.open("/");
     events.opened();
     // Any traffic keeps the connection open beyond the timeout, even Pings.
@@ -315,6 +315,7 @@ fn ws_sec6_a_header_and_then_silence_is_idle_too() {
     let mut peer = server.open("/").rude();
     events.opened();
     peer.write(&masked(FIN | TEXT, &[b'x'; 1000])[..500]);
+    server.clock().advance_until_input(&peer);
     peer.expect_close(1001);
     // A protocol error after the server's Close does not change the cause or the code.
     peer.write(&[0xFF; 600]);
@@ -325,14 +326,9 @@ fn ws_sec6_a_header_and_then_silence_is_idle_too() {
 
 #[test]
 fn ws_cb13_without_an_idle_timeout_there_is_none() {
-    // The idle timeout of another connection shows that enough time has passed.
-    let (never, _events) = support::probe(echo);
-    let (soon, _soon) = support::probe(echo);
-    let soon_options = SocketOptions::default().with_idle_timeout(Some(Duration::from_millis(200)));
-    let server = Server::new(config()).handler("/", options(), never).handler("/soon", soon_options, soon);
-    let server = TestServer::start(server);
-    let (mut peer, mut other) = (server.open("/"), server.open("/soon"));
-    other.expect_close(1001);
+    let (server, _events) = probe_server(options(), echo);
+    let mut peer = server.open("/");
+    server.clock().advance(2 * SocketOptions::default().idle_timeout.expect("a default"));
     peer.send_text("awake");
     assert_eq!(peer.recv_text(), "awake");
 }

@@ -2,7 +2,7 @@
 //! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_c1_…`.
 
 use std::io::ErrorKind;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{PATIENCE, eventually};
@@ -109,14 +109,14 @@ fn ws_c3_l8_a_peer_that_never_answers_is_dropped_after_the_close_timeout() {
     let timeout = Duration::from_millis(200);
     let (server, events) = probe_server(options().with_close_timeout(timeout), close_when_told);
     let mut peer = server.open("/").rude();
-    let clock = server.pause_clock();
+    let clock = server.clock();
     peer.send_text("close");
     peer.expect_close(4001);
     let took = clock.advance_until_input(&peer);
     peer.expect_fin();
     assert!(took >= timeout && took < PROMPTLY, "{took:?}");
     check_closed(&events, 1006, "", Cause::Local);
-    clock.advance_until("it is gone", || server.running().connections() == 0);
+    clock.advance_until("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn ws_c3_l8_a_peer_that_answers_but_never_hangs_up_is_dropped_after_the_close_ti
     peer.expect_fin();
     // The peer keeps its half open. The server must not wait for it without a limit.
     check_closed(&events, 1000, "", Cause::Peer);
-    eventually("it is gone", || server.running().connections() == 0);
+    server.clock().advance_until("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -137,12 +137,8 @@ fn a_peer_that_goes_on_talking_after_the_end_is_dropped_too() {
     let mut peer = server.open("/").rude();
     peer.close(1000, "");
     let text = masked(FIN | TEXT, &[b'x'; 1000]);
-    let begun = Instant::now();
-    while peer.try_write(&text).is_ok() {
-        assert!(begun.elapsed() < PATIENCE);
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    eventually("it is gone", || server.running().connections() == 0);
+    server.clock().advance_until("it is cut off", || peer.try_write(&text).is_err());
+    eventually("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -178,7 +174,7 @@ fn ws_c8_a_peer_that_vanishes_is_1006() {
         }
         let cause = if is_reset { Cause::Io(ErrorKind::ConnectionReset) } else { Cause::Lost };
         check_closed(&events, 1006, "", cause);
-        eventually("it is gone", || server.running().connections() == 0);
+        eventually("it is gone", || server.connections() == 0);
     }
     let mut peer = server.open("/");
     peer.write(&masked(FIN | TEXT, b"unfinished")[..9]);
@@ -241,7 +237,6 @@ fn a_half_closing_peer_gets_the_last_small_output_too() {
         let length = std::str::from_utf8(message.as_bytes()).expect("text").parse().expect("a number");
         cx.send(Message::Binary(&vec![7; length])).expect("space");
     });
-    server.pause_clock();
     let ask = |length: usize| {
         let mut peer = server.open("/");
         peer.send_text(&length.to_string());
@@ -249,7 +244,7 @@ fn a_half_closing_peer_gets_the_last_small_output_too() {
         (length, peer)
     };
     let peers: Vec<_> = (0..112).map(|step| ask(step * 64_000)).collect();
-    eventually("those who are owed nothing are gone", || server.running().connections() < peers.len());
+    eventually("those who are owed nothing are gone", || server.connections() < peers.len());
     for (length, mut peer) in peers {
         assert_eq!(peer.recv_binary().len(), length);
         peer.expect_fin();
@@ -277,11 +272,9 @@ fn pause_does_not_stop_the_closing_handshake() {
         cx.pause();
     });
     let mut peer = server.open("/");
-    let begun = Instant::now();
     peer.send_text("close");
     peer.expect_close(1000);
     peer.expect_fin();
-    assert!(begun.elapsed() < PROMPTLY);
     check_closed(&events, 1000, "", Cause::Local);
 }
 

@@ -117,7 +117,7 @@ fn a_broadcast_is_compressed_once_for_each_window_size() {
             assert_eq!(turn.send_many(ids.iter().copied(), &EncodedMessage::text(&long_text())), ids.len());
             sender.send(turn.deflated_messages() - before).expect("somebody waits");
         };
-        let workers = server.running().workers();
+        let workers = server.workers();
         workers.run(workers.ids().next().expect("one"), job).expect("a worker");
         assert_eq!(counts.recv_timeout(PATIENCE), Ok(2), "once for 15 bits, once for 10");
         for peer in &mut peers {
@@ -144,7 +144,7 @@ fn compressed_broadcasts_of_a_turn_leave_in_one_write() {
         };
         sender.send((0..12).map(send).collect::<Vec<_>>()).expect("somebody waits");
     };
-    let workers = server.running().workers();
+    let workers = server.workers();
     workers.run(workers.ids().next().expect("one"), job).expect("a worker");
     let waiting = results.recv_timeout(PATIENCE).expect("the job runs");
     assert!((9_000..16_000).contains(&waiting[0]), "a compressed frame has {} bytes", waiting[0]);

@@ -399,7 +399,7 @@ fn ws_x10_a_reset_is_a_lost_connection() {
     events.opened();
     drop(client);
     assert_eq!(events.until_closed().code.value(), 1006);
-    eventually("no seat is left", || server.running().connections() == 0);
+    eventually("no seat is left", || server.connections() == 0);
 }
 
 #[test]
@@ -414,6 +414,7 @@ fn ws_x10_what_we_end_is_not_left_open() {
     client.send(DATA, 0, 1, &masked(FIN | TEXT, b"go"));
     let close = client.until(DATA, 1);
     assert_eq!(close.payload[..4], [FIN | CLOSE, 2, 0x03, 0xF0]);
+    server.clock().advance(Duration::from_secs(1));
     assert_eq!(client.until(DATA, 1).flags, END_STREAM);
     // The server resets the stream, because it does not need further input.
     client.until(RST_STREAM, 1);
@@ -516,7 +517,8 @@ fn ws_x11_a_peer_that_does_not_read_is_closed_like_any_other() {
         let mut socket = Socket::open(&client, server.addr(), "/ws").await;
         socket.send(&"z".repeat(8 << 10));
         // The client does not read this stream, so its window stays full. Other streams still work.
-        let closed = tokio::task::spawn_blocking(move || events.until_closed()).await.expect("closed");
+        let clock = server.clock();
+        let closed = tokio::task::spawn_blocking(move || events.advance_until_closed(&clock)).await.expect("closed");
         assert_eq!((closed.code.value(), closed.cause), (1013, Cause::SlowConsumer));
         let mut other = Socket::open(&client, server.addr(), "/echo").await;
         other.send("still here");
@@ -533,7 +535,7 @@ fn ws_x12_a_hundred_on_one_connection() {
         for _ in 0..100 {
             sockets.push(Socket::open(&client, server.addr(), "/ws").await);
         }
-        assert_eq!(server.running().connections(), 101, "each has a seat, and the connection below");
+        assert_eq!(server.connections(), 101, "each has a seat, and the connection below");
         for (index, socket) in sockets.iter_mut().enumerate() {
             socket.send(&index.to_string());
         }
@@ -552,7 +554,7 @@ fn ws_x12_a_hundred_on_one_connection() {
     });
     let opened = |event: &Event| matches!(event, Event::Opened(_));
     assert_eq!(events.rest().iter().filter(|event| opened(event)).count(), 101);
-    eventually("no seat is left", || server.running().connections() == 0);
+    eventually("no seat is left", || server.connections() == 0);
 }
 
 #[test]
@@ -582,7 +584,7 @@ fn ws_x12_websockets_count_against_the_connections() {
         let request = || extended(server.addr(), "/ws", &[("sec-websocket-version", "13")]);
         assert_eq!(Socket::ask(&client, request()).await.0.status(), 503);
         drop(first);
-        while server.running().connections() == 3 {
+        while server.connections() == 3 {
             tokio::task::yield_now().await;
         }
         assert_eq!(Socket::ask(&client, request()).await.0.status(), 200);
@@ -593,7 +595,7 @@ fn ws_x12_websockets_count_against_the_connections() {
 fn ws_x14_a_quiet_websocket_is_not_idle() {
     let idle = Duration::from_millis(50);
     let (server, _events) = server_with(http2(|http2| http2.with_idle_timeout(idle)));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut client = Raw::connect(server.addr());
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
@@ -605,7 +607,7 @@ fn ws_x14_a_quiet_websocket_is_not_idle() {
     assert_eq!(client.until(DATA, 1).payload, [FIN | TEXT, 2, b'h', b'i']);
     // After the WebSocket has closed, the connection is idle.
     client.send(DATA, END_STREAM, 1, &masked(FIN | CLOSE, &[]));
-    clock.resume();
+    clock.advance(6 * idle);
     client.until(GOAWAY, 0);
     while client.next().is_some() {}
 }
@@ -614,7 +616,7 @@ fn ws_x14_a_quiet_websocket_is_not_idle() {
 fn http2_keep_alive_finds_a_dead_peer() {
     let brief = Duration::from_millis(100);
     let (server, events) = server_with(http2(|http2| http2.with_keep_alive(brief, brief)));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut client = Raw::connect(server.addr());
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
@@ -622,7 +624,7 @@ fn http2_keep_alive_finds_a_dead_peer() {
     // From here on, the client reads nothing, so it does not answer PINGs.
     clock.advance(10 * brief);
     assert_eq!(events.until_closed().code.value(), 1006);
-    clock.advance_until("no seat is left", || server.running().connections() == 0);
+    clock.advance_until("no seat is left", || server.connections() == 0);
 }
 
 #[test]
@@ -631,7 +633,7 @@ fn http2_rapid_resets_end_the_connection() {
     let mut client = Raw::connect(server.addr());
     client.until(SETTINGS, 0);
     // Block the worker at first, because a reset counts only if it arrives before the server has accepted its stream.
-    let mut held = Some(support::hold(server.running().workers()));
+    let mut held = Some(support::hold(server.workers()));
     let gone = (0..10_000).any(|count| {
         held.take_if(|_| count == 300);
         let stream = 2 * count + 1;
@@ -640,7 +642,7 @@ fn http2_rapid_resets_end_the_connection() {
     });
     let told = std::iter::from_fn(|| client.next()).any(|frame| frame.kind == GOAWAY && frame.number() == 11);
     assert!(gone || told, "ENHANCE_YOUR_CALM");
-    eventually("no seat is left", || server.running().connections() == 0);
+    eventually("no seat is left", || server.connections() == 0);
     let _still_there = server.open("/ws");
 }
 
@@ -649,7 +651,7 @@ fn a_page_may_abort_all_its_requests_while_the_server_is_busy() {
     let (server, _events) = server();
     let mut client = Raw::connect(server.addr());
     client.until(SETTINGS, 0);
-    let held = support::hold(server.running().workers());
+    let held = support::hold(server.workers());
     for stream in (1..500).step_by(2) {
         client.headers(stream, &GOOD);
         client.send(RST_STREAM, 0, stream, &CANCEL.to_be_bytes());
@@ -662,7 +664,7 @@ fn a_page_may_abort_all_its_requests_while_the_server_is_busy() {
 #[test]
 fn ws_x10_a_websocket_that_the_server_drops_gives_up_its_stream_without_a_window() {
     let (server, events) = server();
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut client = Raw::connect_with(server.addr(), &[(INITIAL_WINDOW_SIZE, 0)]);
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
@@ -680,7 +682,7 @@ fn http2_keep_alive_waits_for_a_peer_that_is_still_reading() {
     let second = Duration::from_secs(1);
     let config = http2(|http2| http2.with_keep_alive(second, 2 * second)).with_send_buffer_bytes(Some(64 << 10));
     let (server, events) = server_with(config);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut client = Raw::connect_with(server.addr(), &[(INITIAL_WINDOW_SIZE, 1 << 30)]);
     client.send(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes());
     client.headers(1, &GOOD);
@@ -719,13 +721,12 @@ fn at_shutdown_websockets_are_closed_and_the_connection_goes_away() {
     client.until(HEADERS, 1);
     events.opened();
     // No time passes, so only the answer of the client can end the shutdown.
-    server.pause_clock();
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_secs(10)));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_secs(10));
     assert_eq!(client.until(DATA, 1).payload[..4], [FIN | CLOSE, 5, 0x03, 0xF4]);
     client.send(DATA, END_STREAM, 1, &masked(FIN | CLOSE, &close_payload(1012, "")));
     while client.next().is_some() {}
     assert!(client.seen.iter().any(|frame| frame.kind == GOAWAY));
-    stopping.join().expect("stopped");
+    block_on(stopping);
     assert_eq!(events.until_closed().cause, Cause::Shutdown);
 }
 
@@ -736,7 +737,8 @@ fn a_preface_may_come_in_pieces() {
     for cut in [1, 3, 16, 18, 23] {
         let mut peer = server.connect();
         peer.write(&preface[..cut]);
-        std::thread::sleep(Duration::from_millis(5));
+        // Let the worker read the first piece by itself.
+        server.clock().advance(Duration::ZERO);
         peer.write(&preface[cut..]);
         peer.write(&[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]);
         let mut head = [0; 9];

@@ -273,11 +273,11 @@ fn ws_sec6_cb5_cb34_cb35_c8_whenever_a_peer_leaves_it_is_told_once() {
     let config = config().with_handshake_timeout(Duration::from_millis(200));
     let server = Server::new(config).mount("/undecided", Undecided);
     let server = TestServer::start(server.handler("/", options, move |_| Ok(Subject(told.clone()))));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     for Moment { name, reach, by_reset, by_fin, code } in MOMENTS {
         for (is_reset, expected) in [(true, by_reset), (false, by_fin)].into_iter().cycle().take(6) {
             let peer = reach(&server, &seen);
-            eventually("it is accepted", || expected.is_some() || server.running().connections() == 1);
+            eventually("it is accepted", || expected.is_some() || server.connections() == 1);
             if is_reset {
                 peer.reset();
             } else {
@@ -294,9 +294,9 @@ fn ws_sec6_cb5_cb34_cb35_c8_whenever_a_peer_leaves_it_is_told_once() {
                 assert!(is_right(closed.cause), "{:?} {name}, reset: {is_reset}", closed.cause);
                 assert_eq!(closed.code.value(), *code, "{name}, reset: {is_reset}");
                 assert!(matches!(next(&seen), Seen::Dropped), "{name}");
-                eventually(name, || server.running().connections() == 0);
+                eventually(name, || server.connections() == 0);
             } else {
-                clock.advance_until(name, || server.running().connections() == 0);
+                clock.advance_until(name, || server.connections() == 0);
             }
             assert!(seen.try_recv().is_err(), "{name}: nothing is told after the end");
         }
@@ -314,7 +314,7 @@ fn ws_sec6_a_half_closed_peer_that_never_reads_is_not_waited_for() {
         .with_close_timeout(Duration::from_millis(200));
     let server = Server::new(config()).handler("/", options, move |_| Ok(Subject(told.clone())));
     let server = TestServer::start(server);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peers = Vec::new();
     for (order, code, cause) in [("flood", 1006, Cause::Idle), ("echo", 1006, Cause::Lost)] {
         let (peer, _) = opened_and_told(&server, &seen, order);
@@ -325,7 +325,7 @@ fn ws_sec6_a_half_closed_peer_that_never_reads_is_not_waited_for() {
         assert!(matches!(next(&seen), Seen::Dropped));
         peers.push(peer);
     }
-    clock.advance_until("they are given up", || server.running().connections() == 0);
+    clock.advance_until("they are given up", || server.connections() == 0);
 }
 
 /// Peers that neither read, nor send, nor close the connection. The idle timeout ends them, however much output is
@@ -339,12 +339,12 @@ fn ws_sec6_a_peer_that_neither_reads_nor_speaks_is_idle() {
         .with_close_timeout(Duration::from_millis(200));
     let server = Server::new(config()).handler("/", options, move |_| Ok(Subject(told.clone())));
     let server = TestServer::start(server);
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let (_peer, _) = opened_and_told(&server, &seen, "flood");
     clock.advance(PROMPTLY);
     let Seen::Closed(closed) = next(&seen) else { panic!("it ends") };
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
-    clock.advance_until("it is given up", || server.running().connections() == 0);
+    clock.advance_until("it is given up", || server.connections() == 0);
 }
 
 /// Many silent peers in different states do not delay other clients, and are dropped after their timeouts.
@@ -355,7 +355,7 @@ fn ws_sec6_half_open_peers_of_every_kind_hold_up_nobody() {
     let config = config().with_handshake_timeout(timeout);
     let options = options().with_idle_timeout(Some(timeout)).with_close_timeout(timeout);
     let server = TestServer::start(Server::new(config).handler("/", options, probe));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut peers = Vec::new();
     for index in 0..200 {
         let mut peer = match index % 4 {
@@ -378,7 +378,7 @@ fn ws_sec6_half_open_peers_of_every_kind_hold_up_nobody() {
         bystander.send_text("still there?");
         assert_eq!(bystander.recv_text(), "still there?");
         answers += 1;
-        server.running().connections() == 1
+        server.connections() == 1
     });
     for event in events.rest() {
         told += usize::from(matches!(event, support::Event::Closed(Closed { cause: Cause::Idle, .. })));
@@ -404,8 +404,8 @@ fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
         .with_listener(Listener::tcp(ANY_PORT).with_tls(wire::tls_config(&identity)));
     let (open, events) = probe(echo);
     let server = TestServer::start(Server::new(config).handler("/", options(), open));
-    let clock = server.pause_clock();
-    let [plain, encrypted] = *server.running().local_addrs() else { panic!("two addresses") };
+    let clock = server.clock();
+    let [plain, encrypted] = *server.local_addrs() else { panic!("two addresses") };
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     let begun = |addr, bytes: &[u8]| {
         let mut stream = dial(addr);
@@ -428,7 +428,7 @@ fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
         session.flush().expect("space");
         session
     });
-    clock.advance_until("they are gone", || server.running().connections() == 0);
+    clock.advance_until("they are gone", || server.connections() == 0);
     assert!(events.rest().is_empty(), "no handler was made");
     drop((raw, within));
 }
@@ -482,7 +482,7 @@ fn ws_sec16_a_connection_ends_with_the_right_to_it() {
         Ok(Session { user, count: count.clone(), expires_in })
     });
     let server = TestServer::start(server);
-    let (clock, mut passed) = (server.pause_clock(), Duration::ZERO);
+    let (clock, mut passed) = (server.clock(), Duration::ZERO);
     let mut busy = server.open("/ann");
     let second = server.open("/ann");
     assert_eq!(server.connect().ask(&upgrade("/ann", server.addr(), "")).status, 429);
@@ -514,6 +514,6 @@ fn ws_sec6_a_peer_closed_for_not_reading_does_not_stay() {
     });
     let mut peer = server.open("/").rude();
     peer.send_text("go");
-    assert_eq!(events.until_closed().cause, Cause::SlowConsumer);
-    eventually("it is given up", || server.running().connections() == 0);
+    assert_eq!(events.advance_until_closed(&server.clock()).cause, Cause::SlowConsumer);
+    server.clock().advance_until("it is given up", || server.connections() == 0);
 }

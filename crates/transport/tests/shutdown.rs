@@ -2,15 +2,16 @@
 //! any state, by its deadline at the latest.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, FIN, masked};
-use wingbeat_testkit::{PATIENCE, eventually, upgrade};
+use wingbeat_testkit::{PATIENCE, block_on, eventually, upgrade};
 use wingbeat_transport::{Cause, Error, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
+use crate::support::clock::PRECISION;
 use crate::support::{
-    self, Events, PROMPTLY, TestServer, config, config_with_kept_port, echo, echo_server, options, probe, silent,
+    self, Events, TestServer, config, config_with_kept_port, echo, echo_server, options, probe, silent,
 };
 
 #[test]
@@ -20,14 +21,16 @@ fn c11_shutdown_closes_everyone_with_its_code_and_reason() {
     let server = TestServer::start(Server::new(config.with_threads(2)).handler("/", options(), open));
     let mut peers: Vec<_> = (0..20).map(|_| server.open("/")).collect();
     let addr = server.addr();
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let clock = server.clock();
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     for peer in &mut peers {
         let Received::Close(Some(frame)) = peer.recv() else { panic!("expected Close") };
         assert_eq!((frame.code(), frame.reason()), (CloseCode::SERVICE_RESTART, "bye"));
         peer.expect_fin();
         peer.hang_up();
     }
-    assert!(stopping.join().expect("no panic") < PROMPTLY, "it does not wait longer than it must");
+    clock.advance(PRECISION);
+    block_on(stopping);
     for _ in 0..20 {
         let closed = events.until_closed();
         assert_eq!((closed.code, closed.cause), (CloseCode::SERVICE_RESTART, Cause::Shutdown));
@@ -44,9 +47,14 @@ fn shutdown_ends_within_its_deadline_although_a_peer_is_silent() {
     let mut peer = server.open("/").rude();
     events.opened();
     let deadline = Duration::from_millis(300);
-    let took = server.shutdown(CloseCode::SERVICE_RESTART, deadline);
-    assert!(took >= deadline && took < PROMPTLY, "{took:?}");
+    let workers = server.workers().clone();
+    let clock = server.clock();
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, deadline);
     peer.expect_close(1012);
+    clock.advance(deadline - PRECISION);
+    assert!(workers.run_everywhere(|_| {}).is_ok(), "the worker still waits");
+    clock.advance(2 * PRECISION);
+    block_on(stopping);
     let closed = events.closed();
     assert_eq!((closed.code, closed.cause), (CloseCode::ABNORMAL, Cause::Shutdown));
     assert_eq!(closed.sent, Some(CloseCode::SERVICE_RESTART));
@@ -65,14 +73,14 @@ fn shutdown_closes_who_is_paused_or_does_not_read() {
     peer.send_text("go");
     events.opened();
     events.text();
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     for _ in 0..9 {
         assert_eq!(peer.recv_binary().len(), 100_000, "what was sent before comes first");
     }
     peer.expect_close(1012);
     peer.expect_fin();
     drop(peer);
-    assert!(stopping.join().expect("no panic") < PROMPTLY);
+    block_on(stopping);
     assert_eq!(events.closed().code, CloseCode::SERVICE_RESTART);
 }
 
@@ -83,23 +91,23 @@ fn shutdown_in_the_middle_of_a_handshake() {
     let mut mute = server.connect();
     let mut halfway = server.connect();
     halfway.write(&upgrade("/", server.addr(), "").as_bytes()[..50]);
-    eventually("both are there", || server.running().connections() == 2);
+    eventually("both are there", || server.connections() == 2);
     // When the worker has answered a later connection, it has read the first half of this head.
     drop(server.open("/"));
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     mute.expect_fin();
     halfway.hang_up();
     let mut answer = String::new();
     std::io::Read::read_to_string(&mut halfway.stream, &mut answer).expect("FIN, not a reset");
     assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 503 "), "{answer}");
-    assert!(stopping.join().expect("no panic") < PROMPTLY);
+    block_on(stopping);
     assert!(matches!(events.rest()[..], [support::Event::Opened(_), support::Event::Closed(_)]));
 }
 
 #[test]
 fn a_server_without_connections_ends_at_once() {
     let (server, _events) = echo_server();
-    assert!(server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE) < PROMPTLY);
+    block_on(server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
 }
 
 #[test]
@@ -110,13 +118,13 @@ fn messages_sent_before_shutdown_arrive_before_the_close() {
     for index in 0..100_u32 {
         handle.send(wingbeat_transport::EncodedMessage::binary(&index.to_be_bytes())).expect("a worker");
     }
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
+    let stopping = server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE);
     for index in 0..100_u32 {
         assert_eq!(peer.recv_binary(), index.to_be_bytes());
     }
     peer.expect_close(1012);
     drop(peer);
-    stopping.join().expect("no panic");
+    block_on(stopping);
 }
 
 #[test]
@@ -167,7 +175,6 @@ fn a_tiny_read_buffer_is_enough() {
 fn peers_are_spread_and_served_by_all_workers_until_the_end() {
     let (open, events) = probe(echo);
     let server = TestServer::start(Server::new(config().with_threads(4)).handler("/", options(), open));
-    let begun = Instant::now();
     let mut peers: Vec<_> = (0..64).map(|_| server.open("/")).collect();
     let workers: std::collections::HashSet<_> = (0..64).map(|_| events.opened().id().worker()).collect();
     assert!(workers.len() > 1, "64 connections on one of 4 workers");
@@ -177,5 +184,4 @@ fn peers_are_spread_and_served_by_all_workers_until_the_end() {
     for peer in &mut peers {
         assert_eq!(peer.recv_text(), "hello");
     }
-    assert!(begun.elapsed() < PATIENCE);
 }

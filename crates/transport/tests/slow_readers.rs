@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, PING, TEXT, close_payload, masked};
 use wingbeat_testkit::{Identity, PATIENCE, block_on};
 use wingbeat_transport::{
-    Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket, not_found,
+    Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
@@ -64,7 +64,7 @@ fn narrow(addr: SocketAddr) -> TcpStream {
 fn open(server: &TestServer) -> (AnyPeer, TcpStream) {
     let stream = narrow(server.addr());
     let speaker = stream.try_clone().expect("a descriptor");
-    (wire::open(Slowly(stream, server.pause_clock()), "/", "").rude(), speaker)
+    (wire::open(Slowly(stream, server.clock()), "/", "").rude(), speaker)
 }
 
 /// Uses a small send buffer on Windows, which does not report how much data waits in that buffer. Under Wine, the
@@ -179,14 +179,14 @@ fn ws_sec10_a_loop_may_send_large_messages_to_a_slow_reader() {
 #[test]
 fn a_server_that_drains_waits_for_slow_readers() {
     let (open_probe, events) = probe(flood);
-    let mut running = Server::new(config()).handler("/", patient(), open_probe).start(not_found()).expect("a port");
-    let clock = Clock::pause(running.workers());
+    let mut running = TestServer::start(Server::new(config()).handler("/", patient(), open_probe));
+    let clock = running.clock();
     let stream = narrow(running.local_addr());
     let mut peer = wire::open(Slowly(stream, clock.clone()), "/", "").rude();
     peer.send_text("go");
     events.opened();
     events.text();
-    let leaving = clock.begin(running.drain(Drain::default().with_within(10 * TIMEOUT)));
+    let leaving = running.drain(Drain::default().with_within(10 * TIMEOUT));
     expect_all(&mut peer, 1012);
     drop(peer);
     block_on(leaving);
@@ -200,7 +200,7 @@ fn ws_c4_a_slow_reader_gets_all_over_tls_too() {
     let config =
         config().with_listener(Listener::tcp(([127, 0, 0, 1], 0).into()).with_tls(wire::tls_config(&identity)));
     let server = TestServer::start(Server::new(config).handler("/", patient(), open));
-    let mut peer = wire::open(identity.encrypt(Slowly(narrow(server.addr()), server.pause_clock())), "/", "").rude();
+    let mut peer = wire::open(identity.encrypt(Slowly(narrow(server.addr()), server.clock())), "/", "").rude();
     peer.send_text("and close");
     expect_all(&mut peer, 1000);
     expect_closed(&events, 1000, Cause::Local);
@@ -211,7 +211,7 @@ fn ws_c4_a_slow_reader_gets_all_over_tls_too() {
 fn ws_x10_a_slow_reader_gets_all_over_http_2_too() {
     let (open, events) = probe(flood);
     let server = TestServer::start(Server::new(config()).handler("/", patient(), open));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut client = Raw::connect(server.addr());
     let fields = [
         (":method", "CONNECT"),
@@ -265,9 +265,9 @@ fn a_slow_reader_is_not_waited_for_beyond_the_delivery_timeout() {
     // The peer has not read the Close, so it has not answered it.
     assert_eq!((closed.code.value(), closed.sent, closed.cause), (1006, Some(CloseCode::NORMAL), Cause::Local));
     assert!(time_to_read(read_bytes) >= TIMEOUT / 2, "{read_bytes} bytes");
-    let clock = server.pause_clock();
+    let clock = server.clock();
     clock.advance(TIMEOUT);
-    clock.advance_until("it is gone", || server.running().connections() == 0);
+    clock.advance_until("it is gone", || server.connections() == 0);
 }
 
 /// The peer can send its Pong only after it has read everything before the Ping.
@@ -290,7 +290,7 @@ fn ws_sec6_who_takes_what_it_is_sent_is_alive() {
         }
         // From here on, the peer is really silent. Its system acknowledges a Ping or a Close late, by the real clock,
         // and that counts as reading. So no fixed time on the server's clock is sure to be enough.
-        let (clock, begun) = (server.pause_clock(), Instant::now());
+        let (clock, begun) = (server.clock(), Instant::now());
         let closed = loop {
             assert!(begun.elapsed() < PATIENCE, "the silent peer is not closed");
             clock.advance(TIMEOUT);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::{Cause, EncodedMessage, Message, Server, WebSocket};
 use wingbeat_websocket::CloseCode;
 
@@ -38,8 +37,8 @@ fn a_worker_that_spins_hears_sockets_tasks_handles_and_the_clock() {
         handle.send(EncodedMessage::new(Message::Text("told"))).expect("a worker");
         assert_eq!(peer.recv_text(), "told");
     }
+    server.clock().advance_until_input(&idle);
     idle.expect_close(1001);
     assert_eq!(silence.until_closed().cause, Cause::Idle);
-    let took = server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_millis(200));
-    assert!(took < PATIENCE, "{took:?}");
+    server.clock().finish(server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_millis(200)));
 }

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::time::Duration;
 
 use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, TEXT, close_payload, masked};
-use wingbeat_testkit::{PATIENCE, dial, eventually, upgrade};
+use wingbeat_testkit::{PATIENCE, block_on, dial, eventually, upgrade};
 use wingbeat_transport::{Context, Handler, Info, Message, Request, Server, Stats};
 
 use crate::support::clock::block_for;
@@ -32,14 +32,14 @@ fn play(server: &TestServer, bytes: &[u8]) -> u64 {
 
 #[track_caller]
 fn expect_stats(server: &TestServer, expected: &Stats) {
-    let (begun, clock) = (std::time::Instant::now(), server.pause_clock());
-    while server.running().stats() != *expected {
-        assert!(begun.elapsed() < PATIENCE, "{:#?} is not {expected:#?}", server.running().stats());
+    let (begun, clock) = (std::time::Instant::now(), server.clock());
+    while server.stats() != *expected {
+        assert!(begun.elapsed() < PATIENCE, "{:#?} is not {expected:#?}", server.stats());
         clock.advance(Duration::from_millis(20));
         std::thread::sleep(Duration::from_millis(5));
     }
     // Wait until the old connections are gone, because they count against the limit for the next connections.
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -47,8 +47,7 @@ fn ws_cb43_figures_equal_what_happened() {
     let (open, _events) = probe(echo);
     let server = Server::new(config().with_max_connections(2)).handler("/", options(), open);
     let server = TestServer::start(server.handler("/refused", options(), refuse));
-    // Pause the clock, so that a worker that is delayed on a busy machine counts no slow turn.
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut expected = Stats::default();
     // Send everything at once, so that the server handles it in one turn.
     let session = [
@@ -89,7 +88,7 @@ fn ws_cb43_figures_equal_what_happened() {
     // Open connections, and one that is refused because the server is full.
     let peers = [server.open("/"), server.open("/")];
     assert_eq!(server.connect().response().status, 503);
-    let stats = || server.running().stats();
+    let stats = || server.stats();
     clock.advance_until("they are counted", || stats().connections == 2 && stats().turned_away == 1);
     drop(peers);
     clock.advance_until("they are gone", || stats().connections == 0);
@@ -106,21 +105,20 @@ fn what_waits_for_peers_that_do_not_read_is_counted() {
     let mut peer = server.open("/").rude();
     peer.send_text("go");
     events.opened();
-    let stats = || server.running().stats();
-    eventually("it is counted", || stats().output_bytes > 8 << 20);
+    let stats = || server.stats();
+    server.clock().advance_until("it is counted", || stats().output_bytes > 8 << 20);
     assert_eq!(stats().messages_sent, 0, "not to the last byte");
     assert_eq!(peer.recv_binary().len(), 64 << 20);
-    eventually("nothing waits", || stats().output_bytes == 0);
+    server.clock().advance_until("nothing waits", || stats().output_bytes == 0);
     assert_eq!(stats().messages_sent, 1);
 }
 
 /// A handler that sleeps in its callbacks.
 struct Sleeper;
 
-/// Blocks a worker for 250 ms: on its paused clock, and in real time for the thread that watches it. That thread gets a
-/// chance to run with each of the short sleeps, even if the process is stopped during one.
+/// Blocks a worker for 250 ms of real time. The thread that watches it gets a chance to run with each of the short sleeps,
+/// even if the process is stopped during one.
 fn block() {
-    block_for(Duration::from_millis(250));
     (0..25).for_each(|_| std::thread::sleep(Duration::from_millis(10)));
 }
 
@@ -150,20 +148,10 @@ fn who_blocks_a_worker_is_named_in_real_time() {
         block();
         Ok(Never)
     });
-    let server = TestServer::start(server);
-    // Only the callbacks that block take time, so no other turn is slow.
-    let clock = server.pause_clock();
+    let server = TestServer::in_real_time(server.start(wingbeat_transport::not_found()).expect("a loopback port"));
     let mut bystander = server.open("/");
     let mut sleeper = server.open("/sleeper");
-    let mut expected = Vec::new();
-    let mut expect = |callback: &str| {
-        expected.push((callback.to_owned(), 1));
-        expected.sort();
-        // Ignore slow tasks: they are measured on the real clock, so a busy machine can make any task slow.
-        let turns = || server.running().stats().slow_turns.into_iter();
-        let counted = || turns().filter(|(callback, _)| callback != "a task").collect::<Vec<_>>();
-        clock.advance_until(callback, || counted() == expected);
-    };
+    let expect = |callback: &str| eventually(callback, || server.stats().slow_turns.contains_key(callback));
     for (text, callback) in [("message", "handle_message of the sleeper"), ("info", "handle_info of the sleeper")] {
         sleeper.send_text(text);
         // The callback of another connection must not be reported as the slow one.
@@ -176,4 +164,16 @@ fn who_blocks_a_worker_is_named_in_real_time() {
     in_turn(&server, |_| block());
     expect("a job");
     drop(slow);
+}
+
+#[test]
+fn nothing_is_slow_on_a_paused_clock() {
+    let server = TestServer::start(Server::new(config()));
+    in_turn(&server, |_| block_for(Duration::from_secs(1)));
+    let task = in_turn(&server, |_| tokio::spawn(async { block() }));
+    block_on(task).expect("no panic");
+    // Meanwhile, the watchdog sees that the task has ended.
+    in_turn(&server, |_| block());
+    server.clock().advance(Duration::from_secs(1));
+    assert_eq!(server.stats().slow_turns, [].into());
 }

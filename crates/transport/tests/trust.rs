@@ -84,7 +84,7 @@ fn a_proxy_header_names_the_client() {
     let plain = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback());
     let config = config().with_listener(plain.clone()).with_listener(plain.with_tls(tls_config(&identity)));
     let (server, seen) = server(config);
-    let [plain, encrypted] = *server.running().local_addrs() else { panic!("two addresses") };
+    let [plain, encrypted] = *server.local_addrs() else { panic!("two addresses") };
     let line = b"PROXY TCP6 2001:db8::7 ::1 5555 80\r\n";
     let mut peer = open(proxied(plain, line), "/", "");
     expect(&seen, Some("[2001:db8::7]:5555"), "http", "127.0.0.1:80");
@@ -115,7 +115,7 @@ fn ws_sec_proxy_whoever_is_no_trusted_proxy_is_refused() {
     let open_to_us = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback());
     let config = config().with_handshake_timeout(Duration::from_millis(300));
     let (server, seen) = server(config.with_listener(strict).with_listener(open_to_us));
-    let [strict, open_to_us] = *server.running().local_addrs() else { panic!("two addresses") };
+    let [strict, open_to_us] = *server.local_addrs() else { panic!("two addresses") };
     let is_cut = |addr, preamble: &[u8]| {
         let mut stream = dial(addr);
         let _ = stream.write_all(preamble);
@@ -128,9 +128,10 @@ fn ws_sec_proxy_whoever_is_no_trusted_proxy_is_refused() {
     assert!(is_cut(open_to_us, b"PROXY TCP4 192.0.2.7 127.0.0.1 5555 443 or so\r\n"));
     // A connection with an incomplete header is closed after the handshake timeout.
     let mut stream = proxied(open_to_us, b"PROXY TCP4 192.0.2.7");
+    server.clock().advance_until_input(&Peer::over(stream.try_clone().expect("a second handle")));
     assert!(matches!(stream.read(&mut [0; 9]), Ok(0) | Err(_)));
     assert!(seen.try_recv().is_err(), "nobody got through");
-    eventually("their seats are free", || server.running().connections() == 0);
+    eventually("their seats are free", || server.connections() == 0);
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
         );
     let config = if cfg!(unix) { config.with_listener(Listener::unix(&path).with_trusted_proxies([])) } else { config };
     let (server, seen) = server(config);
-    let addrs = server.running().local_addrs().to_vec();
+    let addrs = server.local_addrs().to_vec();
     let fields = "X-Forwarded-For: 10.66.66.66, 198.51.100.7\r\nX-Forwarded-Proto: https\r\n\
                   X-Forwarded-Host: chat.example.com\r\nOrigin: https://chat.example.com\r\n";
     open(dial(addrs[0]), "/", fields);
@@ -188,7 +189,7 @@ fn ws_l12_an_address_has_so_many_connections_and_no_more() {
         .with_listener(Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()))
         .with_listener(Listener::tcp(ANY_PORT).with_trusted_proxies(Network::loopback()));
     let (server, _seen) = server(config);
-    let addrs = server.running().local_addrs().to_vec();
+    let addrs = server.local_addrs().to_vec();
     let mut peers: Vec<_> = (0..3).map(|_| open(dial(addrs[0]), "/", "")).collect();
     let mut refused = Peer::over(dial(addrs[0]));
     assert_eq!(refused.response().status, 429, "without being asked");
@@ -240,17 +241,16 @@ fn certificates_are_replaced_at_run_time() {
     };
     let mut old = open(first.encrypt(dial(addr)), "/", "");
     std::fs::write(&chain, "not a certificate").expect("a file");
-    let error = server.running().reload_tls().expect_err("a broken file").to_string();
+    let error = server.reload_tls().expect_err("a broken file").to_string();
     assert_eq!(error, format!("{}: there is no certificate in it", chain.display()));
     assert!(is_trusted(&first) && !is_trusted(&second), "what worked goes on working");
     second.save(&folder);
-    server.running().reload_tls().expect("a pair");
+    server.reload_tls().expect("a pair");
     assert!(is_trusted(&second) && !is_trusted(&first));
     old.send_text("old ones live on");
     assert!(old.recv_text().starts_with("Some("));
     tls.replace((*first.server_config()).clone());
     assert!(is_trusted(&first));
-    assert!(server.shutdown(CloseCode::GOING_AWAY, Duration::ZERO) < PATIENCE);
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn alpn_offers_what_the_listener_speaks() {
     let tls = Listener::tcp(ANY_PORT).with_tls(tls_config(&identity));
     let config = config().with_listener(tls.clone()).with_listener(tls.with_http2(false));
     let (server, _seen) = server(config);
-    let [both, old] = *server.running().local_addrs() else { panic!("two addresses") };
+    let [both, old] = *server.local_addrs() else { panic!("two addresses") };
     for (addr, offered, chosen) in [
         (both, &["h2", "http/1.1"][..], Some("h2")),
         (both, &["http/1.1"], Some("http/1.1")),
@@ -285,7 +285,7 @@ fn ws_sec5_a_slow_handshake_of_tls_is_cut_at_the_deadline() {
     let identity = Identity::localhost();
     let config = config().with_handshake_timeout(Duration::from_millis(300));
     let (server, seen) = server(config.with_listener(Listener::tcp(ANY_PORT).with_tls(tls_config(&identity))));
-    let clock = server.pause_clock();
+    let clock = server.clock();
     // Clients that send nothing, an incomplete TLS record, a TLS handshake without a request, and half a request head.
     let silent = dial(server.addr());
     let mut half = dial(server.addr());
@@ -303,7 +303,7 @@ fn ws_sec5_a_slow_handshake_of_tls_is_cut_at_the_deadline() {
     assert_eq!(&answer, b"HTTP/1.1 408");
     assert!(seen.try_recv().is_err());
     drop((idle, slow));
-    eventually("their seats are free", || server.running().connections() == 0);
+    eventually("their seats are free", || server.connections() == 0);
 }
 
 #[test]
@@ -338,9 +338,9 @@ fn much_behind_a_proxy_header_is_taken_in_turn() {
     let identity = Identity::localhost();
     let listener = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()).with_tls(tls_config(&identity));
     let (server, _seen) = server(config().with_listener(listener));
-    let [addr] = *server.running().local_addrs() else { panic!("one address") };
+    let [addr] = *server.local_addrs() else { panic!("one address") };
     let (hold, held) = channel::<()>();
-    let workers = server.running().workers();
+    let workers = server.workers();
     let worker = workers.ids().next().expect("one");
     workers.run(worker, move |_| held.recv().expect("it is told")).expect("a worker");
     let mut stream = proxied(addr, &[&v2([192, 0, 2, 7], 99)[..], &[0x16; 120_000]].concat());
@@ -354,7 +354,7 @@ fn much_behind_a_proxy_header_is_taken_in_turn() {
 fn a_proxys_connection_outlives_a_client_that_was_refused() {
     let listener = Listener::tcp(ANY_PORT).with_trusted_proxies(Network::loopback());
     let (server, _seen) = server(config().with_listener(listener).with_max_connections_per_address(Some(1)));
-    let [addr] = *server.running().local_addrs() else { panic!("one address") };
+    let [addr] = *server.local_addrs() else { panic!("one address") };
     let client = |address: &str| upgrade("/", addr, &format!("X-Forwarded-For: {address}\r\n"));
     let mut first = Peer::over(dial(addr));
     assert_eq!(first.ask(&client("192.0.2.1")).status, 101);
@@ -362,7 +362,7 @@ fn a_proxys_connection_outlives_a_client_that_was_refused() {
     assert_eq!(kept.ask("GET /nowhere HTTP/1.1\r\nHost: h\r\n\r\n").status, 404);
     assert_eq!(kept.ask(&client("192.0.2.1")).status, 429);
     // The 429 has no `Connection: close`, so the server must keep the connection open.
-    assert_eq!(server.running().connections(), 2, "it is still counted");
+    assert_eq!(server.connections(), 2, "it is still counted");
     assert_eq!(kept.ask(&client("192.0.2.2")).status, 101, "there is space for another");
 }
 
@@ -371,13 +371,13 @@ fn a_proxys_connection_outlives_a_client_that_was_refused() {
 fn a_proxy_header_in_two_parts() {
     let listener = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback());
     let (server, _seen) = server(config().with_listener(listener));
-    let [addr] = *server.running().local_addrs() else { panic!("one address") };
+    let [addr] = *server.local_addrs() else { panic!("one address") };
     let mut header = b"\r\n\r\n\0\r\nQUIT\n\x21\x11".to_vec();
     header.extend((12_u16 + 1000).to_be_bytes());
     header.extend([192, 0, 2, 7, 127, 0, 0, 1, 1, 1, 1, 1]);
     header.extend(vec![0; 1000]);
     let mut stream = proxied(addr, &header[..900]);
-    eventually("it is read by itself", || server.running().stats().bytes_received == 900);
+    server.clock().advance_until("it is read by itself", || server.stats().bytes_received == 900);
     stream.write_all(&[&header[900..], upgrade("/", addr, "").as_bytes()].concat()).expect("space");
     assert_eq!(Peer::over(stream).response().status, 101);
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::{Context, Handler, MemoryClient, MemoryLimits, Message, Server, Upgrade, memory};
 
-use crate::support::{config, options};
+use crate::support::clock::block_for;
+use crate::support::{TestServer, config, options};
 
 const UPLOADERS: usize = 100;
 
@@ -22,7 +23,7 @@ impl Handler for Store {
         let is_upload = matches!(message, Message::Binary(_));
         if is_upload {
             self.bystander.send(Message::Text("small")).expect("space");
-            std::thread::sleep(Duration::from_millis(3));
+            block_for(Duration::from_millis(3));
         }
         let _ = self.handled.send(is_upload);
     }
@@ -30,7 +31,7 @@ impl Handler for Store {
 
 #[test]
 fn a_small_message_does_not_wait_for_all_uploads() {
-    let running = Server::new(config().with_threads(1)).into_service().expect("workers").1;
+    let running = TestServer::start(Server::new(config()));
     let (workers, (handled, order)) = (running.workers(), channel());
     let worker = workers.ids().next().expect("a worker");
     let (stream, bystander) = memory(MemoryLimits::default());

@@ -2,9 +2,8 @@
 //! futures are dropped, and a loop that does not receive slows down only its own peer. `cargo xtask spec` finds the
 //! tests for `conformance/rows` by names such as `ws_sec14_…`.
 
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::mpsc::{Receiver, channel};
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -13,6 +12,7 @@ use wingbeat_testkit::{PATIENCE, block_on, eventually};
 use wingbeat_transport::{Cause, Closed, Message, OwnedMessage, SendError, Server, SocketOptions, WebSocket};
 use wingbeat_websocket::{CloseCode, Received};
 
+use crate::support::clock::poll_once;
 use crate::support::{self, TestServer, config, options};
 
 /// The maximum number of messages that wait for a loop.
@@ -136,7 +136,7 @@ fn dropping_the_socket_closes_with_1000() {
     peer.expect_close(1000);
     peer.expect_fin();
     drop(peer);
-    eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.connections() == 0);
 }
 
 #[test]
@@ -241,14 +241,6 @@ fn send_ends_when_the_connection_does() {
     });
 }
 
-/// Polls a future once, and returns its output if it is ready.
-fn poll_once<F: Future>(future: Pin<&mut F>) -> Option<F::Output> {
-    match future.poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(output) => Some(output),
-        Poll::Pending => None,
-    }
-}
-
 #[test]
 fn ws_sec15_recv_is_cancel_safe() {
     let notify = std::sync::Arc::new(Notify::new());
@@ -318,7 +310,7 @@ fn a_busy_worker_does_not_make_a_loop_lose_its_wakening() {
     eventually("the queue is full", || socket.waiting_messages() == QUEUE);
     let (hold, held) = channel::<()>();
     let (standing, stands) = channel();
-    let workers = server.running().workers().clone();
+    let workers = server.workers().clone();
     let worker = socket.handle().id().worker();
     let job = move |_: &mut wingbeat_transport::Turn| {
         let _ = standing.send(());
@@ -384,9 +376,9 @@ fn at_shutdown_a_loop_puts_things_in_order_until_the_deadline() {
                 let _ = done.send(());
             }
         });
-        let clock = server.pause_clock();
+        let clock = server.clock();
         let mut peer = server.open("/");
-        let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, within));
+        let mut stopping = std::pin::pin!(server.shutdown(CloseCode::SERVICE_RESTART, within));
         peer.expect_close(1012);
         peer.expect_fin();
         drop(peer);
@@ -395,12 +387,11 @@ fn at_shutdown_a_loop_puts_things_in_order_until_the_deadline() {
             // The connection has ended, but the worker has not.
             clock.advance(Duration::from_millis(100));
             assert!(is_done.try_recv().is_err());
-            assert!(!stopping.is_finished(), "it waits for the loop");
+            assert!(poll_once(stopping.as_mut()).is_none(), "it waits for the loop");
             go_on.notify_one();
             next(&is_done);
         }
-        clock.advance_until("the end", || stopping.is_finished());
-        stopping.join().expect("no panic");
+        clock.finish(stopping);
         assert!(is_done.try_recv().is_err());
     }
 }

@@ -4,14 +4,15 @@
 //! The tests of `wingbeat-channels` and `wingbeat-supabase` use this file, too.
 
 use std::future::pending;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::runtime::{EnterGuard, Handle};
 use tokio::task::yield_now;
-use wingbeat_testkit::PATIENCE;
+use tokio::time::Instant;
+use wingbeat_testkit::{PATIENCE, Peer, eventually};
 use wingbeat_transport::Workers;
 
 /// The step by which the clock advances. A worker would mistake a large jump for a pause of the process, and postpone
@@ -43,14 +44,27 @@ impl Clock {
             paused.send(Handle::current()).expect("the test waits");
         };
         workers.run_everywhere(job).expect("workers");
-        Self(workers.ids().map(|_| runtimes.recv_timeout(PATIENCE).expect("it runs")).collect())
+        let clock = Self(workers.ids().map(|_| runtimes.recv_timeout(PATIENCE).expect("it runs")).collect());
+        clock.align();
+        clock
+    }
+
+    /// Sets the clocks of all workers to the latest of their times, because the workers share deadlines, such as that of a
+    /// shutdown.
+    pub(crate) fn align(&self) {
+        let now = |runtime: &Handle| {
+            let _runtime = runtime.enter();
+            Instant::now()
+        };
+        let latest = self.0.iter().map(now).max().expect("a worker");
+        self.on_each(|| async move { tokio::time::advance(latest - Instant::now()).await });
     }
 
     /// Lets `time` pass. The workers first handle the input that has arrived, and then each timer at its time.
     pub(crate) fn advance(&self, time: Duration) {
+        self.on_each(settle);
         self.on_each(move || async move {
             let mut left = time;
-            settle().await;
             while !left.is_zero() {
                 let step = left.min(STEP);
                 left -= step;
@@ -61,9 +75,43 @@ impl Clock {
         });
     }
 
-    /// From now on, time passes by itself again.
-    pub(crate) fn resume(&self) {
-        self.on_each(|| async { tokio::time::resume() });
+    /// Lets time pass until `is_true` returns `true`, but no more than [`PATIENCE`]. Returns how much has passed.
+    #[track_caller]
+    pub(crate) fn advance_until(&self, what: &str, mut is_true: impl FnMut() -> bool) -> Duration {
+        let mut passed = Duration::ZERO;
+        eventually(what, || {
+            let has_happened = is_true();
+            if !has_happened && passed < PATIENCE {
+                self.advance(2 * STEP);
+                passed += 2 * STEP;
+            }
+            has_happened
+        });
+        passed
+    }
+
+    /// Lets time pass until the server sends something to `peer`. Returns how much has passed.
+    #[track_caller]
+    pub(crate) fn advance_until_input(&self, peer: &Peer) -> Duration {
+        self.advance_until("input", || peer.has_input())
+    }
+
+    /// Lets time pass until `look` finds something, and returns that.
+    #[track_caller]
+    pub(crate) fn advance_to<T>(&self, what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+        let mut found = None;
+        self.advance_until(what, || {
+            found = look();
+            found.is_some()
+        });
+        found.expect("the wait has ended")
+    }
+
+    /// Lets time pass until `future` has finished.
+    #[track_caller]
+    pub(crate) fn finish<F: Future>(&self, future: F) -> F::Output {
+        let mut future = pin!(future);
+        self.advance_to("the future finishes", || poll_once(future.as_mut()))
     }
 
     /// Makes this clock that of the current thread, until the guard is dropped.
@@ -94,5 +142,26 @@ async fn settle() {
 /// For a callback of a server with a paused clock: `time` passes while the callback blocks its worker.
 pub(crate) fn block_for(time: Duration) {
     // The clock advances at the first poll.
-    let _ = pin!(tokio::time::advance(time)).poll(&mut Context::from_waker(Waker::noop()));
+    poll_once(pin!(tokio::time::advance(time)));
+}
+
+/// Polls `future` once, and returns a future that finishes it. After that first poll, a shutdown or a drain has sent
+/// its order to the workers.
+pub(crate) fn begin<F: Future>(future: F) -> impl Future<Output = F::Output> {
+    let mut future = Box::pin(future);
+    let output = poll_once(future.as_mut());
+    async move {
+        match output {
+            Some(output) => output,
+            None => future.await,
+        }
+    }
+}
+
+/// The output of `future`, if it has finished.
+pub(crate) fn poll_once<F: Future>(future: Pin<&mut F>) -> Option<F::Output> {
+    match future.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => Some(output),
+        Poll::Pending => None,
+    }
 }

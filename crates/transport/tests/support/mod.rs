@@ -4,26 +4,25 @@
 
 pub(crate) mod clock;
 pub(crate) mod log;
+mod server;
 pub(crate) mod wire;
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
-use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
+use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::{
-    CheckOrigin, Closed, Config, ConnectionHandle, Context, Handler, Info, Message, Request, Running, Server,
-    SocketOptions, Turn, Workers, not_found,
+    CheckOrigin, Closed, Config, ConnectionHandle, Context, Handler, Info, Message, Request, Server, SocketOptions,
+    Turn, Workers,
 };
-use wingbeat_websocket::CloseCode;
 
-use self::clock::{Clock, STEP};
+use self::clock::Clock;
+pub(crate) use self::server::TestServer;
 
-/// The time limit for events that must happen without a timeout of the server. The timeouts that such tests set, and
-/// the default handshake timeout, are at least this long.
+/// A time on a server's paused clock that is much longer than the short timeouts that tests set, and no longer than the
+/// default handshake timeout.
 pub(crate) const PROMPTLY: Duration = Duration::from_secs(10);
 
 /// One worker, on a port that the system chooses.
@@ -49,118 +48,10 @@ pub(crate) fn options() -> SocketOptions {
     SocketOptions::default().with_idle_timeout(None).with_check_origin(CheckOrigin::Any)
 }
 
-/// A running server, which is shut down at the end of the test.
-pub(crate) struct TestServer {
-    running: Option<Running>,
-    addr: SocketAddr,
-    clock: OnceLock<Clock>,
-}
-
-impl TestServer {
-    pub(crate) fn start(server: Server) -> Self {
-        // Tests share their process, and many systems allow it only 1,024 open files by default.
-        let _ = wingbeat_transport::raise_open_files_limit();
-        Self::of(server.start(not_found()).expect("a loopback port"))
-    }
-
-    pub(crate) fn of(running: Running) -> Self {
-        let addr = running.local_addr();
-        Self { running: Some(running), addr, clock: OnceLock::new() }
-    }
-
-    /// From now on, time passes for the server only when the test advances the returned clock.
-    pub(crate) fn pause_clock(&self) -> Clock {
-        self.clock.get_or_init(|| Clock::pause(self.running().workers())).clone()
-    }
-
-    pub(crate) fn addr(&self) -> SocketAddr {
-        self.addr
-    }
-
-    pub(crate) fn running(&self) -> &Running {
-        self.running.as_ref().expect("not stopped yet")
-    }
-
-    pub(crate) fn connect(&self) -> Peer {
-        Peer::connect(self.addr)
-    }
-
-    /// A peer whose WebSocket at `path` is open.
-    pub(crate) fn open(&self, path: &str) -> Peer {
-        Peer::open(self.addr, path)
-    }
-
-    /// Shuts down the server, and returns how long that took.
-    pub(crate) fn shutdown(mut self, code: CloseCode, within: Duration) -> Duration {
-        let begun = Instant::now();
-        self.stop(code, within);
-        begun.elapsed()
-    }
-
-    fn stop(&mut self, code: CloseCode, within: Duration) {
-        let shutdown = self.running.take().expect("not stopped yet").shutdown(code, "bye", within);
-        match self.clock.get() {
-            Some(clock) => block_on(clock.begin(shutdown)),
-            None => block_on(shutdown),
-        }
-    }
-}
-
-impl Drop for TestServer {
-    fn drop(&mut self) {
-        // After a failed assertion, do not wait for a worker that hangs: its timeout would hide the failure.
-        if self.running.is_some() && !std::thread::panicking() {
-            self.stop(CloseCode::GOING_AWAY, Duration::ZERO);
-        }
-    }
-}
-
-impl Clock {
-    /// Lets time pass until `is_true` returns `true`, but no more than [`PATIENCE`]. Returns how much has passed.
-    #[track_caller]
-    pub(crate) fn advance_until(&self, what: &str, mut is_true: impl FnMut() -> bool) -> Duration {
-        let mut passed = Duration::ZERO;
-        eventually(what, || {
-            let has_happened = is_true();
-            if !has_happened && passed < PATIENCE {
-                self.advance(2 * STEP);
-                passed += 2 * STEP;
-            }
-            has_happened
-        });
-        passed
-    }
-
-    /// Lets time pass until the server sends something to `peer`. Returns how much has passed.
-    #[track_caller]
-    pub(crate) fn advance_until_input(&self, peer: &Peer) -> Duration {
-        self.advance_until("input", || peer.has_input())
-    }
-
-    /// Polls the future of a shutdown or a drain once, so that its deadline is computed from this paused clock.
-    pub(crate) fn begin<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
-        let _runtime = self.enter();
-        begin(future)
-    }
-}
-
-/// Polls `future` once, and returns a future that finishes it. After that first poll, a shutdown or a drain has sent
-/// its order to the workers.
-pub(crate) fn begin<F: Future>(future: F) -> impl Future<Output = F::Output> {
-    let mut future = Box::pin(future);
-    let output = future.as_mut().now_or_never();
-    async move {
-        match output {
-            Some(output) => output,
-            None => future.await,
-        }
-    }
-}
-
 /// Runs `job` in a turn of the first worker, and returns its result.
 pub(crate) fn in_turn<T: Send + 'static>(server: &TestServer, job: impl FnOnce(&mut Turn) -> T + Send + 'static) -> T {
     let (sender, receiver) = channel();
-    let workers = server.running().workers();
+    let workers = server.workers();
     let worker = workers.ids().next().expect("one");
     workers.run(worker, move |turn| drop(sender.send(job(turn)))).expect("a worker");
     receiver.recv_timeout(PATIENCE).expect("it runs")
@@ -230,6 +121,16 @@ impl Events {
                 return closed;
             }
         }
+    }
+
+    /// Lets time pass until a connection has ended. Skips all other events.
+    #[track_caller]
+    pub(crate) fn advance_until_closed(&self, clock: &Clock) -> Closed {
+        clock.advance_to("the connection ends", || {
+            self.receiver
+                .try_iter()
+                .find_map(|event| if let Event::Closed(closed) = event { Some(closed) } else { None })
+        })
     }
 
     /// All events that the test has not read yet.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::{ConnectionActivity, SLOW, Suspect, Watchdog, WatchdogThread, WorkerActivity, WorkerStatus};
+use crate::clock;
 use crate::id::WorkerId;
 use crate::worker::turn::Turn;
 use crate::worker::workers::Workers;
@@ -114,6 +115,10 @@ impl Turn {
     /// Logs and counts that `suspect` has kept the worker from its other work.
     #[cold]
     pub(crate) fn note_slow(&mut self, suspect: Option<Suspect>, spent: Duration) {
+        // A test that has paused the clock must see the same log and statistics, however busy its machine is.
+        if !clock::is_real() {
+            return;
+        }
         let worker = self.worker().index();
         let callback = suspect.map_or_else(|| "unknown".to_owned(), |it| self.watchdog.observed.describe(it.doing));
         if suspect.is_some_and(|it| it.blocks && it.doing.activity != WorkerActivity::Other) {
