@@ -93,7 +93,7 @@ const OTHER_BROWSERS: &[Tool] = &[
     Tool::System { package: "webkit2gtk-driver", file: "WebKitWebDriver" },
     Tool::System { package: "xvfb", file: "Xvfb" },
 ];
-const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
+pub(crate) const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
 const NGINX: Tool = Tool::System { package: "nginx-light", file: "nginx" };
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
 const PROXIES: &[Tool] = &[
@@ -132,7 +132,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("build-rest", Computes, unit_tests::build_rest,
         "the tools, benchmarks and examples compile, and their tests"),
     Step::new("tools", Waits, |workspace| Group::Ordinary.run(workspace, Scope::Tools),
-        "the Rust tests outside the crates: guards, tools, benchmarks, examples, and many crates together"),
+        "the Rust tests outside the crates: guards, tools, benchmarks, examples, fuzz seeds, many crates together"),
     Step::new("tools-timed", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Tools),
         "the Rust tests outside the crates that need the real clock"),
     Step::new("load", Waits, |workspace| Group::Load.run(workspace, Scope::All),
@@ -155,15 +155,13 @@ pub(crate) const STEPS: &[Step] = &[
         "new JavaScript and Python: Biome, Ruff, and types")
         .needs(&[NPM, EDITOR, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
-        "references in Markdown files and comments: files, headings, commands, Rust paths, rows; the rules for pages"),
+        "references in Markdown files: files, headings, commands, Rust paths; the rules for pages"),
     Step::new("book", Computes, book::check,
         "the manual builds, with its links and old addresses; its search and its pages in a real browser")
         .needs(&[PAGES]),
     Step::new("projects", Computes, projects::check,
         "new projects outside the checkout, and the tutorial: build, tests, browser")
         .needs(&[PAGES, &[program("curl")]]),
-    Step::new("fuzz", Computes, fuzz::check,
-        "the fuzz targets with their seeds, whole and damaged (--all: a minute of fuzzing each)"),
     Step::new("mistakes", Computes, mistakes::check,
         "the compiler names the cause of typical mistakes"),
     Step::new("simulations", Computes, |workspace| Group::Simulations.run(workspace, Scope::All),
@@ -187,7 +185,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),
-    Step::new("feed", MeasuresTime, |workspace| conformance::feed(workspace, None),
+    Step::new("feed", MeasuresTime, conformance::feed,
         "the WebSocket that reconnects, with ws and Python's websockets behind a faulty proxy (--all: ten minutes)")
         .needs(&[NPM, &[Tool::Python("conformance/peers")]]),
     Step::new("proxies", Waits, conformance::proxies,
@@ -233,6 +231,8 @@ pub(crate) const STEPS: &[Step] = &[
         "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, NPM]).long(),
     Step::new("engines", MeasuresTime, conformance::engines,
         "the browser client, the chat and the inspector in Firefox and WebKitGTK").needs(&[OTHER_BROWSERS, NPM]).long(),
+    Step::new("fuzz", Computes, |workspace| fuzz::run(workspace, 60, &[]),
+        "a minute of fuzzing for each target").long(),
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
     Step::new("semver", Computes, semver::check,
