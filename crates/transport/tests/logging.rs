@@ -98,6 +98,15 @@ fn count(words: &[&str]) -> usize {
 const IN_OTHER_TESTS: [&str; 4] =
     ["exceeded a limit", "client_log client:", "refused a page of another origin", "but the handler has no"];
 
+#[test]
+fn the_log_advises_listing_an_origin_only_if_a_list_can_allow_it() {
+    for (origin, advice) in [("file://", "CheckOrigin::List"), ("null", "no list can allow it")] {
+        let request = upgrade("/own", SERVER.addr(), &format!("Origin: {origin}\r\n"));
+        assert_eq!(SERVER.connect().ask(&request).status, 403);
+        assert_eq!(count(&[&format!("another origin, {origin:?}"), advice]), 1, "{origin}");
+    }
+}
+
 /// Runs a session with `secret` in all places where a secret may be. A worker or hyper reads the requests.
 fn say(secret: &str, through_hyper: bool) {
     let server = &*SERVER;

@@ -5,7 +5,7 @@ use http::HeaderValue;
 use http::header::ORIGIN;
 
 use crate::mount::Request;
-use crate::options::origin::CheckOrigin;
+use crate::options::origin::{CheckOrigin, OriginPattern};
 
 impl CheckOrigin {
     /// Whether the origin of the request may open a connection. A request without an `Origin` field is allowed. One
@@ -17,13 +17,17 @@ impl CheckOrigin {
         let is_allowed = self.allows_headers(headers, request.scheme.as_str(), host.unwrap_or_default());
         if !is_allowed {
             let origin = headers.get(ORIGIN).cloned().unwrap_or(HeaderValue::from_static(""));
-            tracing::warn!(
-                host,
-                check_origin = ?self,
-                "refused a page of another origin, {origin:?}. To serve it: \
-                 with_check_origin(CheckOrigin::List(vec![{origin:?}.parse()?])), or the option --origin of `wingbeat \
-                 serve`. A proxy must pass on Host with its port"
-            );
+            let advice = if origin.to_str().is_ok_and(|text| text.parse::<OriginPattern>().is_ok()) {
+                format!(
+                    "To serve it: with_check_origin(CheckOrigin::List(vec![{origin:?}.parse()?])), or the option \
+                     --origin of `wingbeat serve`. A proxy must pass on Host with its port"
+                )
+            } else {
+                "It names no site, so no list can allow it. Serve the page over HTTP, or decide with \
+                 CheckOrigin::Custom"
+                    .to_owned()
+            };
+            tracing::warn!(host, check_origin = ?self, "refused a page of another origin, {origin:?}. {advice}");
         }
         is_allowed
     }

@@ -74,6 +74,8 @@ impl fmt::Debug for CheckOrigin {
 
 /// A pattern for allowed origins, such as `https://example.com`, `//example.com:4000` or `//*.example.com`. Without a
 /// scheme or a port, it matches any. A scheme implies its default port. `*.x` matches `x` and all its subdomains.
+///
+/// `file://` is the only pattern without a host. Some clients for devices send this origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OriginPattern {
     scheme: Option<String>,
@@ -111,6 +113,9 @@ impl FromStr for OriginPattern {
     fn from_str(text: &str) -> Result<Self, OriginError> {
         let (scheme, rest) = text.split_once("//").ok_or_else(|| OriginError(text.into()))?;
         let scheme = scheme.strip_suffix(':').map(str::to_ascii_lowercase);
+        if scheme.as_deref() == Some("file") && rest.is_empty() {
+            return Ok(Self { scheme, host: String::new(), port: None });
+        }
         let (host, port) = split_authority(rest).ok_or_else(|| OriginError(text.into()))?;
         let port = port.or_else(|| scheme.as_deref().and_then(default_port));
         Ok(Self { scheme, host, port })
@@ -208,7 +213,7 @@ mod tests {
 
     #[test]
     fn patterns_that_name_no_host_are_errors() {
-        for pattern in ["example.com", "https://", "//", "//x.com:port", "https://a@b"] {
+        for pattern in ["example.com", "null", "https://", "//", "//x.com:port", "https://a@b"] {
             assert!(pattern.parse::<OriginPattern>().is_err(), "{pattern}");
         }
     }
