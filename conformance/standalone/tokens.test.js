@@ -56,7 +56,7 @@ test("each client sends a large token in both ways, over both transports", limit
   const server = await serve(t, "--allow inbox:{sub}=presence");
   const sub = "x".repeat(255);
   const [token, authToken] = [2_000, 4_096].map((bytes) => sign({ sub, info: info(bytes), topics: patterns(100) }));
-  await assert.rejects(User.connect(server, authToken), /414/);
+  await assert.rejects(User.connect(server, "x".repeat(16 << 10)), /431/);
   await assert.rejects(User.connect(server), /403.*token is missing/);
   for (const { Socket, LongPoll } of [await client("phoenix"), await client("wingbeat")]) {
     for (const transport of [WebSocket, LongPoll]) {

@@ -17,7 +17,7 @@ use super::target::Target;
 use super::windows::{self, Pace};
 use crate::process::{peak_bytes, resident_bytes};
 
-/// Fragments per message. This is below the server's default limit of 1,024.
+/// Fragments per message. This is below the server's default limit of 16,384.
 const FRAGMENTS: usize = 1000;
 /// The payload of frames that are not empty.
 const SMALL_PAYLOAD: [u8; 5] = *b"hello";

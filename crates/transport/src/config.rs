@@ -57,7 +57,7 @@ pub struct Config {
     /// Default: 620 s; at most a year. Keep it above the idle timeout of your load balancer, which may otherwise send a
     /// request while the server closes the connection. HTTP/2 has [`Http2Config::idle_timeout`].
     pub http_idle_timeout: Duration,
-    /// The maximum size of a request head. Default: 16 KiB. Beyond it: 431.
+    /// The maximum size of a request head, including its URL. Default: 16 KiB. Beyond it: 431.
     pub max_head_bytes: usize,
     /// The maximum number of header fields in a request. Default: 100. Beyond it: 431.
     pub max_headers: usize,
@@ -98,6 +98,9 @@ pub struct Config {
     pub output_budget_bytes: Option<usize>,
     /// The maximum number of commands from other threads in one worker's inbox. Default: 1,048,576. Beyond it, or
     /// if their messages fill the [memory](Self::memory_bytes) for queues: [`SendError::Busy`](crate::SendError::Busy).
+    ///
+    /// The server cannot see how much memory an [info](crate::ConnectionHandle::info) or a job holds, so it also limits
+    /// their number.
     pub max_inbox_commands: usize,
     /// How long a worker without work polls for new work before it sleeps. Default: zero, it sleeps at once. See
     /// [`with_spin`](Self::with_spin).

@@ -44,5 +44,6 @@ mod spin;
 mod stats;
 mod streaming;
 mod trust;
+mod unusual_clients;
 mod uploads;
 mod websocket_loop;

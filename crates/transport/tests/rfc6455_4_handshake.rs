@@ -303,7 +303,6 @@ fn ws_s15_l4_l5_sec5_cb24_too_large_heads() {
     let headers = |count: usize| "X-A: b\r\n".repeat(count - 5);
     assert_eq!(server.connect().ask(&upgrade("/", addr, &headers(100))).status, 101, "100 lines are allowed");
     check_refused(&upgrade("/", addr, &headers(101)), &server, 431, "too large");
-    check_refused(&upgrade(&format!("/{}", "a".repeat(9000)), addr, ""), &server, 414, "too long");
 }
 
 #[test]

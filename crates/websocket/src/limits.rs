@@ -9,7 +9,7 @@
 /// use wingbeat_websocket::Limits;
 ///
 /// let limits = Limits::DEFAULT.with_max_message_bytes(64 << 10);
-/// assert_eq!(limits.max_fragments, 1024);
+/// assert_eq!(limits.max_fragments, 16_384);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,13 +20,14 @@ pub struct Limits {
     pub max_frame_bytes: usize,
     /// Largest message, its fragments joined, in bytes. Default: 8 MiB.
     pub max_message_bytes: usize,
-    /// The maximum number of frames in one message, including empty ones. Default: 1,024.
+    /// The maximum number of frames in one message, including empty ones. Default: 16,384, which allows 8 MiB in
+    /// fragments of 512 bytes.
     pub max_fragments: u32,
 }
 
 impl Limits {
-    /// At most 8 MiB per message, in at most 1,024 frames.
-    pub const DEFAULT: Self = Self { max_frame_bytes: usize::MAX, max_message_bytes: 8 << 20, max_fragments: 1024 };
+    /// At most 8 MiB per message, in at most 16,384 frames.
+    pub const DEFAULT: Self = Self { max_frame_bytes: usize::MAX, max_message_bytes: 8 << 20, max_fragments: 16_384 };
 
     /// Sets the largest payload of one data frame, in bytes.
     #[must_use]

@@ -73,7 +73,7 @@ fn ws_sec25_many_small_fragments_do_not_pass_the_limit_of_the_message() {
 fn ws_sec8_sec21_sec26_a_million_empty_continuations_end_at_the_limit() {
     let stream = [masked(BINARY, b""), masked(CONTINUATION, b"").repeat(1_000_000)].concat();
     let outcome = feed(&mut Connection::new(Role::Server, Limits::DEFAULT), [&stream[..]]);
-    assert_eq!(outcome.error, Some(ProtocolError::TooManyFragments { limit: 1024 }));
+    assert_eq!(outcome.error, Some(ProtocolError::TooManyFragments { limit: 16_384 }));
 }
 
 #[test]

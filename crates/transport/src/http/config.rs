@@ -25,13 +25,14 @@ pub struct Http2Config {
     /// How many requests and WebSockets one connection may have open at once. Default: 256, because a browser opens up
     /// to 255 WebSockets to one host, all on the same connection. Beyond it the server refuses the stream.
     pub max_concurrent_streams: u32,
-    /// How many bytes a client may send on one stream before the server has read them. Default: 64 KiB. The window of
-    /// the connection is large enough for all its streams, so a paused WebSocket does not block the others. If a client
-    /// sends more than the window allows, the server closes the connection.
+    /// How many bytes a client may send on one stream before the server has read them. Default: 256 KiB. A client
+    /// can upload at most this much in each round trip. If it sends more, the server closes the connection.
+    ///
+    /// The window of the connection is the sum for all its streams, so a paused WebSocket does not block the others.
     pub stream_window_bytes: u32,
     /// How often the server sends an HTTP/2 PING. Default: 30 s.
     pub keep_alive_interval: Duration,
-    /// How long the client may take to answer the PING. Default: 20 s. Beyond it the server closes the connection with
+    /// How long the client may take to answer the PING. Default: 30 s. Beyond it the server closes the connection with
     /// all its WebSockets. The time starts again while the client is still reading earlier output.
     pub keep_alive_timeout: Duration,
     /// If no request or WebSocket is open, and none has started for this time, the server closes the connection
@@ -46,9 +47,9 @@ impl Default for Http2Config {
             is_enabled: true,
             has_websockets: true,
             max_concurrent_streams: 256,
-            stream_window_bytes: 64 << 10,
+            stream_window_bytes: 256 << 10,
             keep_alive_interval: Duration::from_secs(30),
-            keep_alive_timeout: Duration::from_secs(20),
+            keep_alive_timeout: Duration::from_secs(30),
             idle_timeout: IDLE_TIMEOUT,
         }
     }

@@ -253,7 +253,10 @@ impl Server {
             exempts_private,
         );
         let server = ServerState {
-            head_limits: HeadLimits::DEFAULT.with_max_bytes(config.max_head_bytes).with_max_headers(config.max_headers),
+            head_limits: HeadLimits::DEFAULT
+                .with_max_bytes(config.max_head_bytes)
+                .with_max_headers(config.max_headers)
+                .with_max_target_bytes(usize::MAX),
             default_options: Arc::default(),
             routes,
             workers: Workers::new(inboxes, quota.clone()),

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use http::header::{
     CONNECTION, CONTENT_LENGTH, HOST, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_EXTENSIONS, SEC_WEBSOCKET_KEY,
     SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, TRANSFER_ENCODING, UPGRADE,
@@ -167,9 +167,12 @@ fn check_version(headers: &HeaderMap) -> Result<(), HandshakeError> {
 
 /// The text of the only Sec-WebSocket-Key, which must be 16 bytes in base64 (§4.2.1, item 5).
 fn key(headers: &HeaderMap) -> Result<&[u8], HandshakeError> {
+    // The example in §4.1 has bits set after its last byte (erratum 3150), and a client may have copied it.
+    const BASE64: GeneralPurpose =
+        GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
     let key = only(headers, &SEC_WEBSOCKET_KEY).map_err(HandshakeError::KeyCount)?.as_bytes();
     let mut nonce = [0; 18];
-    match STANDARD.decode_slice(key, &mut nonce) {
+    match BASE64.decode_slice(key, &mut nonce) {
         Ok(16) => Ok(key),
         _ => Err(HandshakeError::Key(quoted(key))),
     }
