@@ -180,7 +180,7 @@ async fn a_heartbeat_may_wait_behind_pushes_while_the_server_sends_or_reads() {
     let reads = async |client: &mut Client| _ = client.0.stream.read(&mut [0; 1000]).await;
     assert_eq!(
         [patience_with(sends).await, patience_with(reads).await, patience_with(async |_| {}).await],
-        [300, 300, 15]
+        [300, 300, 60]
     );
 }
 

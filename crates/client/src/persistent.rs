@@ -155,7 +155,8 @@ impl PersistentWebSocket {
     /// and the next attempt follows after the same delay as for any other lost connection.
     ///
     /// The client tries once to send a Close frame with `code` and `reason`, and does not wait for the answer. It
-    /// discards the messages that you have not received yet.
+    /// discards the messages that you have not received yet. Messages that the server has not read yet can be lost,
+    /// too, even if [`send`](Self::send) has returned `Ok`.
     ///
     /// The call does nothing between a `Disconnected` and the next `Connected`, or after [`close`](Self::close). So it
     /// never drops a connection that you have not seen. Restart your own timers at each `Connected`.

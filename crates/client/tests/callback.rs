@@ -459,7 +459,10 @@ async fn cl_wx33_a_server_that_does_not_answer_pings_is_disconnected() {
     let (_peer, _handle) = tokio::join!(Peer::accept_on(&listener), start(client, target, at_once()));
     assert_eq!(callbacks.recv().await, Some(Callback::Connect(101)));
     drop(hold);
-    assert_eq!(callbacks.recv().await, Some(Callback::Disconnect(1, "the server did not answer a Ping".to_owned())));
+    assert_eq!(
+        callbacks.recv().await,
+        Some(Callback::Disconnect(1, "the server did not answer a Ping (keep_alive has expired)".to_owned()))
+    );
 }
 
 #[tokio::test]

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use wingbeat_client::callback::{Client, ClientContext, End, Options, Reason, Target, start};
 use wingbeat_client::connection::{Connection, ConnectionOptions};
 use wingbeat_client::{
-    CloseCode, ConnectOptions, DialOptions, EndCause, Message, OwnedMessage, PingOptions, Received, WebSocket,
-    WebSocketEnd, WebSocketOptions,
+    ClientSendError, CloseCode, ConnectOptions, DialOptions, EndCause, Message, OwnedMessage, PingOptions, Received,
+    WebSocket, WebSocketEnd, WebSocketOptions,
 };
 
 use crate::support::Peer;
@@ -230,4 +230,44 @@ async fn a_closed_connection_finishes_its_requests_while_data_moves() {
         () = server => {}
         () = client => {}
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_slows_down_the_producer_of_infos_and_gets_them_all() {
+    const INFOS: usize = 3000;
+
+    let (dial, mut arrivals) = dial(1 << 16);
+    // The queue of infos holds more than the output may, also when the client stops.
+    let socket = WebSocketOptions::default().with_max_output_bytes(200_000);
+    let target = Target::new("ws://server.test/", ConnectOptions::default().with_socket(socket).with_dial(dial));
+    let server = async {
+        let mut peer = Peer::accept(arrivals.recv().await.unwrap()).await;
+        for number in 0..INFOS {
+            sleep(Duration::from_millis(10)).await;
+            assert_eq!(peer.recv_text().await, line(number));
+        }
+    };
+    let client = async {
+        let handle = start(Forwarder(mpsc::unbounded_channel().0), target, Options::default()).await.unwrap();
+        for number in 0..INFOS {
+            while handle.info(line(number)) == Err(ClientSendError::Full) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        }
+        handle.stop();
+    };
+    tokio::join!(server, client);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_gives_up_a_server_that_does_not_read_and_says_so() {
+    let (dial, mut arrivals) = dial(500);
+    let target = Target::new("ws://server.test/", ConnectOptions::default().with_dial(dial));
+    let client = start(Forwarder(mpsc::unbounded_channel().0), target, Options::default());
+    let (handle, _peer) = tokio::join!(client, async { Peer::accept(arrivals.recv().await.unwrap()).await });
+    let handle = handle.unwrap();
+    handle.info(line(0)).unwrap();
+    handle.stop();
+    let End::Stopped(Reason::Closed(closed)) = handle.ended().await else { panic!("no callback panics") };
+    assert_eq!((closed.is_clean, closed.timeout), (false, Some("write_timeout")));
 }

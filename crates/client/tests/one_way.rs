@@ -127,7 +127,7 @@ impl Sender {
 async fn a_sender_notices_a_dead_server() {
     // A program that sends only every 100 s notices the Ping's timeout late. The client then gives the server a grace
     // period of 5 s, as after a pause of the process.
-    for (pause, end) in [(SECOND, 50), (100 * SECOND, 205)] {
+    for (pause, end) in [(SECOND, 300), (100 * SECOND, 405)] {
         for sender in Sender::ALL {
             let ((ours, theirs), options) = (duplex(1 << 20), WebSocketOptions::default());
             let (_peer, socket) = tokio::join!(Peer::accept(theirs), WebSocket::open(ours, "ws://test", &options));
@@ -142,10 +142,13 @@ async fn a_sender_notices_a_dead_stream_of_http2() {
     let server = async {
         let mut http2 = dials.accept_http2().await;
         let (request, mut respond) = http2.next().await;
-        (request, respond.send_response(http::Response::new(()), false), http2)
+        // Discard the input, because h2 ends a connection that has many small unread frames.
+        let mut input = request.into_body();
+        tokio::spawn(async move { while let Some(Ok(_)) = input.data().await {} });
+        (respond.send_response(http::Response::new(()), false), http2)
     };
     let (_server, socket) = tokio::join!(server, connection.websocket("/", &options));
-    assert_eq!(Sender::Send.run(&mut socket.unwrap(), SECOND).await, Some((50, EndCause::Silent)));
+    assert_eq!(Sender::Send.run(&mut socket.unwrap(), SECOND).await, Some((300, EndCause::Silent)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -232,5 +235,5 @@ async fn such_a_ping_does_not_shorten_the_time_that_the_server_may_be_silent() {
         peer.send_text("last").await;
     };
     let cause = tokio::join!(server, socket.closed()).1.cause;
-    assert_eq!((cause, begin.elapsed().as_secs()), (EndCause::Silent, 29 + 30 + 20));
+    assert_eq!((cause, begin.elapsed().as_secs()), (EndCause::Silent, 29 + 300));
 }

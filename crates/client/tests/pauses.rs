@@ -26,7 +26,7 @@ async fn open() -> (WebSocket, Peer<DuplexStream>) {
 #[tokio::test(start_paused = true)]
 async fn input_that_arrived_during_a_pause_answers_a_ping() {
     // The first pause ends exactly at the deadline.
-    for time in [20 * SECOND, 3_600 * SECOND] {
+    for time in [270 * SECOND, 3_600 * SECOND] {
         let (mut socket, mut peer) = open().await;
         let received = tokio::spawn(async move { socket.recv().await });
         peer.stream.read_u8().await.expect("the Ping begins");

@@ -162,3 +162,16 @@ async fn reconnect_spares_the_next_connection_and_the_closing_handshake() {
     socket.reconnect(CloseCode::GOING_AWAY, "while it closes");
     assert!(matches!(socket.recv().await, Some(WebSocketEvent::Message(_))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn reconnect_discards_unwritten_output() {
+    let (mut socket, mut dials) = plain_client();
+    let mut old = connect(&mut socket, &mut dials).await;
+    assert!(socket.send(Message::Binary(&vec![0; 4 << 20])).now_or_never().is_none());
+    socket.reconnect(CloseCode::GOING_AWAY, "");
+    assert!(matches!(socket.recv().await, Some(WebSocketEvent::Disconnected(Reason::Closed(end))) if !end.is_clean));
+    assert_eq!(old.recv().await, None);
+    let mut new = connect(&mut socket, &mut dials).await;
+    socket.send(Message::Text("first")).await.unwrap();
+    assert_eq!(new.recv_text().await, "first");
+}

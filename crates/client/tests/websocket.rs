@@ -92,7 +92,7 @@ async fn a_server_that_reads_nothing_is_disconnected() {
         assert_eq!(socket.feed(Message::Text(&large)), Err(ClientSendError::Full));
         let begin = tokio::time::Instant::now();
         assert_eq!(socket.flush().await, Err(ClientSendError::Lost));
-        assert_eq!((socket.outcome().unwrap().cause, begin.elapsed().as_secs()), (EndCause::Stalled, 15));
+        assert_eq!((socket.outcome().unwrap().cause, begin.elapsed().as_secs()), (EndCause::Stalled, 300));
     };
     let (_peer, ()) = tokio::join!(Peer::accept(other), client);
 }

@@ -27,6 +27,8 @@ use crate::websocket::{ConnectEvent, Progress, WebSocket};
 const MAX_WAITING_COMMANDS: usize = 64;
 /// The number of infos that are delivered before the socket is polled again.
 const MAX_INFOS_AT_ONCE: usize = 64;
+/// Infos stay in their queue while this much output waits, in bytes. So a slow server slows down their producer.
+const MAX_OUTPUT_BYTES_FOR_INFOS: usize = 64 << 10;
 
 struct CallbackDriver<C: Client> {
     id: u64,
@@ -164,6 +166,7 @@ impl<C: Client> CallbackDriver<C> {
         loop {
             self.call(socket, deliver_input);
             let until = pending.front().map(|(until, _)| *until);
+            let until = until.or_else(|| is_congested(socket).then(|| socket.state.fed_until()));
             tokio::select! {
                 progress = socket.progress_until(until) => match progress {
                     Progress::Received => {}
@@ -171,9 +174,7 @@ impl<C: Client> CallbackDriver<C> {
                     Progress::Closed => break,
                 },
                 Some(command) = self.commands.recv() => self.handle_command(command, socket, &mut pending),
-                Some(info) = self.infos.recv(), if socket.state.can_send() => {
-                    self.deliver_infos(Some(info), MAX_INFOS_AT_ONCE, socket);
-                }
+                Some(info) = self.infos.recv(), if takes_infos(socket) => self.deliver_infos(info, socket),
             }
         }
         answer_pending(&mut pending, socket);
@@ -188,27 +189,33 @@ impl<C: Client> CallbackDriver<C> {
         call(&mut self.client, socket);
     }
 
-    /// Passes `info`, if there is one, to `handle_info`, and then up to `more` infos from the queue.
-    fn deliver_infos(&mut self, info: Option<C::Info>, more: usize, socket: &mut WebSocket) {
-        let _calling = RunningCallback::begin(self.id);
-        let state = &mut socket.state;
-        let (mut next, mut more) = (info, more);
-        loop {
-            if let Some(info) = next {
-                self.client.handle_info(info, &mut ClientContext { state });
+    fn deliver_info(&mut self, info: C::Info, socket: &mut WebSocket) {
+        self.call(socket, |client, socket| client.handle_info(info, &mut ClientContext { state: &mut socket.state }));
+    }
+
+    /// Passes `first` to `handle_info`, and then further infos from the queue while the output has space.
+    fn deliver_infos(&mut self, first: C::Info, socket: &mut WebSocket) {
+        self.deliver_info(first, socket);
+        for _ in 0..MAX_INFOS_AT_ONCE {
+            if !takes_infos(socket) {
+                break;
             }
-            // Once the connection is closing, leave the remaining infos in the queue for the next connection.
-            if more == 0 || !state.can_send() {
-                return;
-            }
-            more -= 1;
-            next = self.infos.try_recv().ok();
+            let Ok(info) = self.infos.try_recv() else { break };
+            self.deliver_info(info, socket);
         }
     }
 
     /// Starts the closing handshake, after delivering all infos that were sent before.
     fn close(&mut self, code: CloseCode, reason: &str, socket: &mut WebSocket) {
-        self.deliver_infos(None, self.infos.len(), socket);
+        // These infos were accepted, so their messages must not fail. The length of the queue limits them.
+        socket.state.max_output_bytes = usize::MAX;
+        for _ in 0..self.infos.len() {
+            if socket.state.can_send()
+                && let Ok(info) = self.infos.try_recv()
+            {
+                self.deliver_info(info, socket);
+            }
+        }
         socket.state.close(code, reason);
     }
 
@@ -232,6 +239,15 @@ impl<C: Client> CallbackDriver<C> {
             Err(error) => _ = answer.send(Err(error)),
         }
     }
+}
+
+fn is_congested(socket: &WebSocket) -> bool {
+    socket.waiting_bytes() > MAX_OUTPUT_BYTES_FOR_INFOS.min(socket.state.max_output_bytes / 2)
+}
+
+/// Whether `handle_info` may be called now. Once the connection is closing, infos wait for the next one.
+fn takes_infos(socket: &WebSocket) -> bool {
+    socket.state.can_send() && !is_congested(socket)
 }
 
 /// Delivers all received messages and control frames.

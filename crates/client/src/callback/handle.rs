@@ -77,7 +77,8 @@ impl<I> Handle<I> {
     }
 
     /// Passes `info` to the client's [`handle_info`](super::Client::handle_info), without waiting. Infos keep their
-    /// order. While there is no connection, they wait for the next one. Can be called from any thread.
+    /// order. While there is no connection, they wait for the next one. They also wait while more than 64 KiB of output
+    /// do, so a slow server fills their queue. Can be called from any thread.
     ///
     /// # Errors
     /// [`ClientSendError::Full`] if [`max_waiting_infos`](super::Options::max_waiting_infos) is reached,
@@ -97,6 +98,10 @@ impl<I> Handle<I> {
     }
 
     /// Ends the client: closes the connection with 1001, and does not call `handle_disconnect`.
+    ///
+    /// Without an open connection, the waiting infos are discarded. Otherwise they are delivered first, but the client
+    /// waits only [briefly](crate::WebSocketOptions::close_timeout) for a server that makes no progress, and then
+    /// discards its output. To finish an upload, call [`close`](Self::close) with 1000 instead.
     pub fn stop(&self) {
         self.post_command(HandleCommand::Stop);
     }

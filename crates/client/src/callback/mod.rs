@@ -89,7 +89,8 @@ pub trait Client: Send + 'static {
         let _ = (payload, cx);
     }
 
-    /// Called for each [`Handle::info`]. While there is no connection, infos wait and keep their order.
+    /// Called for each [`Handle::info`]. Infos keep their order. They wait while there is no connection, and while
+    /// the server is behind in reading.
     fn handle_info(&mut self, info: Self::Info, cx: &mut ClientContext<'_>) {
         let _ = (info, cx);
     }

@@ -11,6 +11,9 @@ use crate::dial::{DialOptions, Proxy, TlsOptions};
 use crate::error::ConnectError;
 use crate::websocket::options::PingOptions;
 
+/// A server answers the Pings of HTTP/2 even while its application is busy, so they need less time than a WebSocket's.
+pub(super) const HTTP2_PINGS: PingOptions = PingOptions::new(Duration::from_secs(30), Duration::from_secs(60));
+
 /// Options for [`Connection::open`](super::Connection::open).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -21,7 +24,7 @@ pub struct ConnectionOptions {
     pub protocols: Protocols,
     /// Whether and when to reconnect. Default: with growing delays, for as long as the server is away.
     pub retry: Retry,
-    /// When to send Pings of HTTP/2; `None`: never. HTTP/1.1 has no Ping. Default: [`PingOptions::DEFAULT`].
+    /// When to send Pings of HTTP/2; `None`: never. HTTP/1.1 has no Ping. Default: every 30 s, with a timeout of 60 s.
     pub keep_alive: Option<PingOptions>,
     /// How long a request may wait for the connection or for a free stream. Default: 30 s.
     pub wait_timeout: Duration,
@@ -46,7 +49,7 @@ pub struct ConnectionOptions {
     /// How much unread data one HTTP/2 stream may buffer, in bytes. At the limit the server stops sending on this
     /// stream, and others continue. A connection buffers at most `max_streams` times as much. Each unread DATA frame
     /// also takes about 250 bytes of memory; the connection ends if that adds up to 1,024 times this limit. Default:
-    /// 256 KiB.
+    /// 1 MiB.
     pub max_unread_bytes: u32,
     /// The largest head of a response, in bytes. A larger one is an error. Default: 64 KiB.
     pub max_head_bytes: u32,
@@ -148,7 +151,7 @@ impl Default for ConnectionOptions {
             dial: DialOptions::default(),
             protocols: Protocols::Negotiated,
             retry: Retry::default(),
-            keep_alive: Some(PingOptions::DEFAULT),
+            keep_alive: Some(HTTP2_PINGS),
             wait_timeout: Duration::from_secs(30),
             response_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(30),
@@ -157,7 +160,7 @@ impl Default for ConnectionOptions {
             delivery_timeout: Some(Duration::from_secs(10 * 60)),
             max_waiting_requests: 1000,
             max_streams: 100,
-            max_unread_bytes: 256 << 10,
+            max_unread_bytes: 1 << 20,
             max_head_bytes: 64 << 10,
             max_body_bytes: 16 << 20,
             cookies: None,

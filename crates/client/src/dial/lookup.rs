@@ -53,7 +53,7 @@ mod tests {
             drop(runtime);
             end.send(()).unwrap();
         });
-        let has_ended = ended.recv_timeout(Duration::from_secs(10));
+        let has_ended = ended.recv_timeout(wingbeat_testkit::PATIENCE);
         drop(release);
         has_ended.expect("the runtime waits for the lookup");
     }

@@ -55,7 +55,7 @@ pub struct DialOptions {
     /// Your own function that opens the stream to the server, for tunnels or tests. Name, addresses and Unix socket are
     /// then ignored. With [`proxies`](Self::proxies), the stream must lead to the first proxy. Default: none.
     pub connector: Option<Connector>,
-    /// The timeout of the DNS lookup. Default: 5 s.
+    /// The timeout of the DNS lookup. Default: 10 s.
     pub lookup_timeout: Duration,
     /// The timeout for connecting to all addresses together. Default: 10 s.
     pub connect_timeout: Duration,
@@ -175,7 +175,7 @@ impl Default for DialOptions {
             unix_socket: None,
             addresses: Vec::new(),
             connector: None,
-            lookup_timeout: Duration::from_secs(5),
+            lookup_timeout: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(10),
             proxy_timeout: Duration::from_secs(10),
             tls_timeout: Duration::from_secs(10),

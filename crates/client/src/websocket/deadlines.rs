@@ -1,5 +1,8 @@
 //! The deadlines of one WebSocket: Pings, writing and closing. One timer serves all of them. It is only reset after it
 //! has fired, or for an earlier deadline, so a received message costs no timer operation.
+//!
+//! With the default options, a server is dead when it has neither sent nor read anything for the interval and the
+//! timeout of the Pings together. That also holds during an orderly close. Other closes have short deadlines.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -8,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep_until};
 use wingbeat_base::grace::{Grace, deadline_after};
 
-use super::options::{PingOptions, WebSocketOptions};
+use super::options::{PingOptions, WRITE_TIMEOUT, WebSocketOptions};
 
 /// The start of the payload of automatic Pings; a counter follows.
 const PING_PREFIX: [u8; 2] = *b"ka";
@@ -33,8 +36,9 @@ pub(super) struct Deadlines {
     blocked_since: Option<Instant>,
     /// Whether the stream has accepted all output, but has not finished flushing it.
     is_flushing: bool,
-    write_timeout: Duration,
-    /// The longest time for which the socket accepted no output. It shows how slowly the server reads, and extends the
+    /// The write timeout, if the application has chosen it.
+    own_write_timeout: Option<Duration>,
+    /// The longest time for which the socket accepted no output. It shows how slowly the server reads, and extends short
     /// timeouts: the server needs a few times as long to read the data in the kernel's buffers, and the client cannot
     /// observe that progress. It is reset by the answer to an automatic Ping, and by the first blocked write after all
     /// earlier output was written.
@@ -42,6 +46,7 @@ pub(super) struct Deadlines {
     /// Whether all output was written since the socket was last blocked.
     has_caught_up: bool,
     close_timeout: Duration,
+    has_own_close_timeout: bool,
     delivery_timeout: Duration,
     closing: Option<ClosingHandshake>,
     grace: Grace,
@@ -53,10 +58,26 @@ struct ClosingHandshake {
     started_at: Instant,
     /// When the server last read or sent something.
     last_progress: Instant,
+    kind: CloseKind,
     /// Whether input from the server still restarts the close timeout. It does not after the server's Close frame or a
     /// protocol error.
     counts_input: bool,
 }
+
+/// Why the connection closes, which decides how long the client waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CloseKind {
+    /// The application has closed with 1000, or the server has closed first.
+    Orderly,
+    /// The application has closed with another code.
+    Dismissal,
+    /// The server has broken the protocol, or writing has failed.
+    Failure,
+}
+
+/// The default write timeout during a close that is not orderly. Blocked output also gets this long if the Pings have a
+/// shorter timeout, because TCP shows a reader's progress only in large steps.
+const SHORT_WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The factor by which `longest_block` is multiplied to estimate how long a slow server needs to read all data in the
 /// kernel's buffers. A blocked socket becomes writable again when the server has read a third of the buffer, so reading
@@ -72,12 +93,16 @@ const MIN_BLOCKED_FLUSH: Duration = Duration::from_millis(100);
 pub(super) enum DueDeadline {
     /// Send a Ping.
     Ping,
-    /// The server did not respond to a Ping.
+    /// The server did not respond to a Ping, or to a Close with 1000.
     Silent,
+    /// The server has neither read the waiting output nor sent anything.
+    SilentAndStalled,
     /// The server does not read.
     Stalled,
-    /// The closing handshake took too long.
+    /// The closing handshake makes no progress.
     Close,
+    /// The closing handshake took too long.
+    Delivery,
 }
 
 impl Deadlines {
@@ -92,10 +117,11 @@ impl Deadlines {
             rtt: None,
             blocked_since: None,
             is_flushing: false,
-            write_timeout: options.write_timeout,
+            own_write_timeout: options.own_write_timeout(),
             longest_block: Duration::ZERO,
             has_caught_up: true,
             close_timeout: options.close_timeout,
+            has_own_close_timeout: options.has_own_close_timeout(),
             delivery_timeout: options.delivery_timeout.unwrap_or(Duration::MAX),
             closing: None,
             grace: Grace::default(),
@@ -117,6 +143,21 @@ impl Deadlines {
         }
         let end = self.end().filter(|(at, _)| self.grace.is_over(*at, now)).map(|(_, due)| due);
         end.or_else(|| self.is_silent_at(now).then_some(DueDeadline::Ping))
+    }
+
+    /// Call this while input waits for the application. The client does not read then, so it cannot tell whether the
+    /// server is silent.
+    pub(super) fn handle_paused_input(&mut self) {
+        (self.last_activity, self.unanswered_since) = (Instant::now(), None);
+    }
+
+    /// Whether the latest input came more than the close timeout after the application has dismissed the server.
+    #[inline]
+    pub(super) fn is_input_late(&self) -> bool {
+        self.closing.as_ref().is_some_and(|closing| {
+            closing.kind == CloseKind::Dismissal
+                && self.last_activity > deadline_after(closing.started_at, self.close_timeout)
+        })
     }
 
     /// Whether a Ping is due because the client has sent nothing.
@@ -158,9 +199,9 @@ impl Deadlines {
             && (!self.is_flushing || now - since >= MIN_BLOCKED_FLUSH)
         {
             (self.last_activity, self.unanswered_since) = (now, None);
-            // Record for how long the socket accepted no output, but at most the write timeout. A longer time means
-            // that this process was paused, and says nothing about the server's speed.
-            self.longest_block = self.longest_block.max((now - since).min(self.write_timeout));
+            // The time has a limit, because a long one may mean that this process was paused.
+            let limit = self.own_write_timeout.unwrap_or(SHORT_WRITE_TIMEOUT);
+            self.longest_block = self.longest_block.max((now - since).min(limit));
         }
         if let Some(closing) = &mut self.closing {
             closing.last_progress = now;
@@ -195,21 +236,23 @@ impl Deadlines {
     }
 
     pub(super) fn restart_write_timeout(&mut self) {
-        if let Some(since) = self.blocked_since.as_mut().filter(|_| self.closing.is_none()) {
+        if let Some(since) =
+            self.blocked_since.as_mut().filter(|_| self.closing.is_none() && self.own_write_timeout.is_some())
+        {
             *since = Instant::now();
         }
     }
 
     /// Call this when the closing handshake has begun. Then no more Pings are sent.
-    pub(super) fn handle_closing(&mut self) {
+    pub(super) fn handle_closing(&mut self, kind: CloseKind) {
         let now = Instant::now();
-        self.closing.get_or_insert(ClosingHandshake { started_at: now, last_progress: now, counts_input: true });
+        self.closing.get_or_insert(ClosingHandshake { started_at: now, last_progress: now, kind, counts_input: true });
     }
 
     /// Call this after the server's Close frame or a protocol error. Further input then no longer extends the deadline
     /// of the closing handshake.
-    pub(super) fn handle_final_input(&mut self) {
-        self.handle_closing();
+    pub(super) fn handle_final_input(&mut self, kind: CloseKind) {
+        self.handle_closing(kind);
         if let Some(closing) = self.closing.as_mut().filter(|closing| closing.counts_input) {
             (closing.last_progress, closing.counts_input) = (Instant::now(), false);
         }
@@ -253,18 +296,45 @@ impl Deadlines {
     /// The earliest write or close deadline, and its kind. The connection ends at that time unless the server makes
     /// progress.
     fn end(&self) -> Option<(Instant, DueDeadline)> {
-        let stalled = self.blocked_since.map(|since| (deadline_after(since, self.write_timeout), DueDeadline::Stalled));
-        let close = self.closing.as_ref().map(|closing| {
-            let limit = deadline_after(closing.started_at, self.delivery_timeout);
-            // The close timeout runs only while the socket accepts output. While output is blocked, the write timeout
-            // applies instead.
-            let still = self
-                .blocked_since
-                .is_none()
-                .then(|| deadline_after(closing.last_progress, self.silence_limit(self.close_timeout)));
-            (still.map_or(limit, |still| still.min(limit)), DueDeadline::Close)
-        });
-        [close, stalled].into_iter().flatten().min_by_key(|(at, _)| *at)
+        let closing = self.closing.as_ref();
+        let delivery =
+            closing.map(|closing| (deadline_after(closing.started_at, self.delivery_timeout), DueDeadline::Delivery));
+        let progress = match self.blocked_since {
+            Some(since) => Some(self.write_deadline(since)),
+            None => closing.and_then(|closing| self.close_deadline(closing)),
+        };
+        progress.map(|progress| earlier(progress, delivery)).or(delivery)
+    }
+
+    /// The deadline for output that has been blocked `since` that time.
+    fn write_deadline(&self, since: Instant) -> (Instant, DueDeadline) {
+        let stalled = |timeout| (deadline_after(since, timeout), DueDeadline::Stalled);
+        let (silence, due) = match (self.own_write_timeout, &self.closing) {
+            (Some(timeout), _) => return stalled(timeout),
+            (None, Some(closing)) if closing.kind != CloseKind::Orderly => return stalled(SHORT_WRITE_TIMEOUT),
+            (None, Some(_)) if self.has_own_close_timeout => (Some(self.close_timeout), DueDeadline::Close),
+            (None, _) => (self.longest_silence(), DueDeadline::SilentAndStalled),
+        };
+        let silent_since = since.max(self.last_activity);
+        let dead = silence.map(|silence| (deadline_after(silent_since, silence.max(SHORT_WRITE_TIMEOUT)), due));
+        earlier(stalled(WRITE_TIMEOUT), dead)
+    }
+
+    /// The deadline of a closing handshake whose output is written.
+    fn close_deadline(&self, closing: &ClosingHandshake) -> Option<(Instant, DueDeadline)> {
+        // Until the server answers, it may still be reading from the kernel's buffers. If the client dropped the socket
+        // now, the server's next message would reset the connection and destroy what is left in them.
+        let is_delivering = closing.kind == CloseKind::Orderly && closing.counts_input && !self.has_own_close_timeout;
+        let (timeout, due) = match is_delivering {
+            true => (self.longest_silence()?.max(self.close_timeout), DueDeadline::Silent),
+            false => (self.close_timeout, DueDeadline::Close),
+        };
+        Some((deadline_after(closing.last_progress, self.silence_limit(timeout)), due))
+    }
+
+    /// How long a server may neither send nor read; `None` without Pings.
+    fn longest_silence(&self) -> Option<Duration> {
+        self.keep_alive.map(|options| options.interval.saturating_add(options.timeout))
     }
 
     fn next(&self) -> Option<(Instant, DueDeadline)> {
@@ -275,7 +345,10 @@ impl Deadlines {
                 // The client may have sent the Ping only because it had sent nothing itself. The server still gets the
                 // whole `interval` after its last activity before `timeout` starts.
                 let since = pinged_at.max(deadline_after(self.last_activity, interval));
-                (deadline_after(since, self.silence_limit(timeout)), DueDeadline::Silent)
+                let silent = (deadline_after(since, self.silence_limit(timeout)), DueDeadline::Silent);
+                // Further Pings keep a proxy from closing the connection while the server is busy.
+                let again = deadline_after(self.last_sent, interval.max(PingOptions::DEFAULT.interval));
+                earlier(silent, Some((again, DueDeadline::Ping)))
             }
         })
     }
@@ -284,4 +357,9 @@ impl Deadlines {
     fn silence_limit(&self, timeout: Duration) -> Duration {
         timeout.max(self.longest_block.saturating_mul(BUFFERED_WAITS))
     }
+}
+
+/// The earlier of two deadlines, or `first` if they are equal.
+fn earlier(first: (Instant, DueDeadline), second: Option<(Instant, DueDeadline)>) -> (Instant, DueDeadline) {
+    second.filter(|second| second.0 < first.0).unwrap_or(first)
 }

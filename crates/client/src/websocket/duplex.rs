@@ -60,6 +60,7 @@ impl WebSocket {
 
 /// Returns complete messages like [`WebSocket::recv`], and ends when the connection is closed. There are no errors:
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.
+/// `forward` closes its sink with 1000 however this connection has ended, so a proxy must pass on the code itself.
 ///
 /// ```no_run
 /// use futures_util::{SinkExt, StreamExt};

@@ -21,6 +21,10 @@ pub struct WebSocketEnd {
     /// Whether the server sent a Close frame, and all messages had been written to the socket before it arrived. This
     /// does not prove that the server has read them: only an answer does.
     pub is_clean: bool,
+    /// The field of [`WebSocketOptions`](crate::WebSocketOptions) whose timeout has expired: `keep_alive`,
+    /// `write_timeout`, `close_timeout` or `delivery_timeout`. The last messages in either direction may then be
+    /// missing.
+    pub timeout: Option<&'static str>,
 }
 
 /// What ended a WebSocket. If there were several causes, this is the earliest.
@@ -30,14 +34,14 @@ pub enum EndCause {
     /// The server started the closing handshake.
     Peer,
     /// The application started the closing handshake. Then the server answered, closed the connection, or ran into
-    /// [`close_timeout`](crate::WebSocketOptions::close_timeout).
+    /// a [timeout](WebSocketEnd::timeout).
     Local,
     /// The server broke the protocol or exceeded a limit. This side sent a Close frame with the matching code.
     Protocol(ProtocolError),
     /// The server sent nothing after a Ping; see [`PingOptions`](crate::PingOptions).
     Silent,
-    /// The server read nothing for [`write_timeout`](crate::WebSocketOptions::write_timeout) although output was
-    /// waiting.
+    /// The server read nothing although output was waiting; see
+    /// [`write_timeout`](crate::WebSocketOptions::write_timeout).
     Stalled,
     /// The server closed the connection without a Close frame (§7.1.5: 1006).
     Lost,
@@ -54,6 +58,7 @@ impl WebSocketEnd {
             cause,
             sent: None,
             is_clean: false,
+            timeout: None,
         }
     }
 }
@@ -67,11 +72,26 @@ impl fmt::Display for WebSocketEnd {
                 f.write_str("closed without an answer from the server")
             }
             EndCause::Local => write!(f, "closed with {}", self.code),
-            EndCause::Protocol(error) => write!(f, "the server broke the protocol: {error}"),
+            EndCause::Protocol(error) => match exceeded_limit(error) {
+                Some(limit) => write!(f, "the server exceeded this client's limit {limit}: {error}"),
+                None => write!(f, "the server broke the protocol: {error}"),
+            },
             EndCause::Silent => f.write_str("the server did not answer a Ping"),
             EndCause::Stalled => f.write_str("the server stopped reading"),
             EndCause::Lost => f.write_str("the server dropped the connection without a Close"),
             EndCause::Io(kind) => write!(f, "the connection broke: {kind}"),
-        }
+        }?;
+        self.timeout.map_or(Ok(()), |option| write!(f, " ({option} has expired)"))
+    }
+}
+
+/// The option that has caused `error`; `None` if RFC 6455 or RFC 7692 forbids what the server has sent.
+const fn exceeded_limit(error: ProtocolError) -> Option<&'static str> {
+    match error {
+        ProtocolError::FrameTooBig { .. } => Some("max_frame_bytes"),
+        ProtocolError::MessageTooBig { .. } => Some("max_message_bytes"),
+        ProtocolError::TooManyFragments { .. } => Some("max_fragments"),
+        ProtocolError::RatioTooHigh { .. } => Some("max_ratio"),
+        _ => None,
     }
 }

@@ -29,6 +29,7 @@ pub use self::connecting::ConnectEvent;
 use self::deadlines::Deadlines;
 use self::end::WebSocketEnd;
 use self::options::WebSocketOptions;
+use self::polling::CloseAnswer;
 use self::protocol_state::{CloseState, ProtocolState};
 use self::shared_connection::SharedConnection;
 use self::unread::UnreadMessages;
@@ -84,6 +85,7 @@ pub struct WebSocket {
     /// Whether the application has asked for input since the last flush. If so, its reads already answer the server's
     /// Pings. If not, the next flush also reads the waiting input, to answer them.
     is_reading: bool,
+    close_answer: CloseAnswer,
     /// Whether the server has closed its side after the closing handshake.
     has_input_ended: bool,
     is_shut_down: bool,
@@ -129,6 +131,7 @@ impl WebSocket {
             input: InputBuffer::new(early),
             unread: UnreadMessages::default(),
             is_reading: false,
+            close_answer: CloseAnswer::ByFlush,
             has_input_ended: false,
             is_shut_down: false,
             state,
@@ -200,7 +203,9 @@ impl WebSocket {
     #[inline]
     pub fn take_received(&mut self) -> Option<Received<'_>> {
         self.is_reading = true;
-        self.unread.pop().or_else(|| self.state.take(&mut self.input))
+        let received = self.unread.pop().or_else(|| self.state.take(&mut self.input))?;
+        self.close_answer = CloseAnswer::ByReceiver;
+        Some(received)
     }
 
     /// Sends a message, and waits until it is written to the socket, like [`flush`](Self::flush). If you send and
@@ -277,13 +282,17 @@ impl WebSocket {
     }
 
     /// Starts the closing handshake, after the waiting output. Then await [`closed`](Self::closed), or
-    /// [`recv`](Self::recv) if you need the messages that the server still sends.
+    /// [`recv`](Self::recv) if you need the messages that the server still sends. If you drop the WebSocket before its
+    /// end, the server may lose your last messages.
+    ///
+    /// With the code 1000, a slow server has up to [`delivery_timeout`](WebSocketOptions::delivery_timeout) to read
+    /// them. With other codes, [`close_timeout`](WebSocketOptions::close_timeout) applies.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
         self.state.close(code, reason);
     }
 
-    /// Restarts the [`write_timeout`](WebSocketOptions::write_timeout), unless the connection is closing. For protocols
-    /// that have heartbeats of their own, and whose servers may read so slowly that the socket shows no progress.
+    /// Restarts a [`write_timeout`](WebSocketOptions::write_timeout) that the application has set, unless the
+    /// connection is closing. The channels client promises that any input does so.
     #[doc(hidden)]
     pub fn restart_write_timeout(&mut self) {
         self.state.deadlines.restart_write_timeout();

@@ -11,6 +11,9 @@ use crate::dial::{DialOptions, Proxy, TlsOptions};
 use crate::headers::add_default_headers;
 use crate::random::random;
 
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
 /// Options for [`WebSocket::connect`](crate::WebSocket::connect): the options of the WebSocket, and how to reach its
 /// server.
 ///
@@ -117,29 +120,41 @@ pub struct WebSocketOptions {
     /// Headers, subprotocols and compression. Default: no compression.
     pub request: ClientOptions,
     /// Limits for frames, messages and fragments from the server. Beyond them the client closes the connection with
-    /// 1009, or with 1008 if a message has too many fragments. Default: [`Limits::DEFAULT`], but with messages of
-    /// 20 MiB, because a Wingbeat server may send a payload of 16 MiB.
+    /// 1009, or with 1008 if a message has too many fragments. Default: messages of 64 MiB, in 16,384 fragments.
     pub limits: Limits,
     /// When to send Pings; `None`: never. Default: [`PingOptions::DEFAULT`].
     pub keep_alive: Option<PingOptions>,
-    /// The timeout of the opening handshake, from the request to the complete response. Default: 10 s.
+    /// The timeout of the opening handshake, from the request to the complete response. Default: 30 s.
     pub handshake_timeout: Duration,
     /// How long the server may neither read nor send during the closing handshake. Default: 5 s.
     ///
-    /// Each byte in either direction restarts this timeout, so a server that reads slowly still receives messages sent
-    /// before the Close frame, and its answers are received. After both sides have sent a Close frame, it limits the
-    /// time until the server closes the TCP connection. While output waits because the server does not read,
-    /// [`write_timeout`](Self::write_timeout) applies instead.
+    /// Each byte in either direction restarts this timeout. After both sides have sent a Close frame, it limits the
+    /// time until the server closes the TCP connection. While output waits for the server to read, the client waits
+    /// at least 15 s, or for the [`write_timeout`](Self::write_timeout) that you have set.
+    ///
+    /// The default does not limit the wait for the answer to a close with 1000, because a slow server may still be
+    /// reading your messages. That server may be silent for as long as [`keep_alive`](Self::keep_alive) allows. A
+    /// timeout that you set applies to every close.
+    ///
+    /// After you close with another code than 1000, the client delivers new messages only for this long.
     pub close_timeout: Duration,
     /// The longest total time of the closing handshake, even if data is still transferred; `None`: no limit. Default:
     /// 10 min.
     pub delivery_timeout: Option<Duration>,
-    /// How long the server may read nothing while output waits. Then the connection ends with
-    /// [`EndCause::Stalled`](crate::EndCause::Stalled). Default: 15 s.
+    /// How long the server may read nothing while output waits, whatever it sends. Then the connection ends with
+    /// [`EndCause::Stalled`](crate::EndCause::Stalled). Default: 10 min.
+    ///
+    /// With the default, the wait ends sooner if the server also sends nothing for as long as
+    /// [`keep_alive`](Self::keep_alive) allows. It ends after 15 s if you have closed with another code than 1000, or
+    /// the server has broken the protocol.
     pub write_timeout: Duration,
     /// The maximum size of the output that may wait, in bytes. Sending more fails with
     /// [`ClientSendError::Full`](crate::ClientSendError::Full), but a single message may be larger. Default: 16 MiB.
     pub max_output_bytes: usize,
+    /// Whether `with_close_timeout` was called, perhaps with the default value.
+    is_close_timeout_set: bool,
+    /// Whether `with_write_timeout` was called, perhaps with the default value.
+    is_write_timeout_set: bool,
 }
 
 impl WebSocketOptions {
@@ -170,7 +185,7 @@ impl WebSocketOptions {
     /// Sets how long the server may neither read nor send during the closing handshake.
     #[must_use]
     pub fn with_close_timeout(self, close_timeout: Duration) -> Self {
-        Self { close_timeout, ..self }
+        Self { close_timeout, is_close_timeout_set: true, ..self }
     }
 
     /// Sets the longest total time of the closing handshake; `None`: no limit.
@@ -182,13 +197,23 @@ impl WebSocketOptions {
     /// Sets how long the server may read nothing while output waits.
     #[must_use]
     pub fn with_write_timeout(self, write_timeout: Duration) -> Self {
-        Self { write_timeout, ..self }
+        Self { write_timeout, is_write_timeout_set: true, ..self }
     }
 
     /// Sets the maximum size of the output that may wait, in bytes.
     #[must_use]
     pub fn with_max_output_bytes(self, max_output_bytes: usize) -> Self {
         Self { max_output_bytes, ..self }
+    }
+
+    /// Whether the application has chosen the close timeout, through the method or the field.
+    pub(super) fn has_own_close_timeout(&self) -> bool {
+        self.is_close_timeout_set || self.close_timeout != CLOSE_TIMEOUT
+    }
+
+    /// The write timeout, if the application has chosen it.
+    pub(super) fn own_write_timeout(&self) -> Option<Duration> {
+        (self.is_write_timeout_set || self.write_timeout != WRITE_TIMEOUT).then_some(self.write_timeout)
     }
 
     /// The opening handshake for `uri`. Fails if the options contain something that must not be sent.
@@ -207,13 +232,15 @@ impl Default for WebSocketOptions {
     fn default() -> Self {
         Self {
             request: ClientOptions::default(),
-            limits: Limits::DEFAULT.with_max_message_bytes(20 << 20),
+            limits: Limits::DEFAULT.with_max_message_bytes(64 << 20).with_max_fragments(16_384),
             keep_alive: Some(PingOptions::DEFAULT),
-            handshake_timeout: Duration::from_secs(10),
-            close_timeout: Duration::from_secs(5),
+            handshake_timeout: Duration::from_secs(30),
+            close_timeout: CLOSE_TIMEOUT,
             delivery_timeout: Some(Duration::from_secs(10 * 60)),
-            write_timeout: Duration::from_secs(15),
+            write_timeout: WRITE_TIMEOUT,
             max_output_bytes: 16 << 20,
+            is_close_timeout_set: false,
+            is_write_timeout_set: false,
         }
     }
 }
@@ -223,9 +250,9 @@ impl Default for WebSocketOptions {
 /// The client sends a Ping when either side has been silent: to learn whether the server is alive, and because servers
 /// close connections on which they receive nothing.
 ///
-/// A Ping waits behind your earlier messages. Raise the timeout if your server can fall further behind in reading them,
-/// and sends nothing meanwhile. In a program that only sends, the next `send` waits up to 5 s more for an overdue
-/// answer, and then fails.
+/// The default timeout is long, because a Ping waits behind your earlier messages, and many servers answer no Pings
+/// while their application is busy. If your server answers at once, lower the timeout to notice a dead network sooner.
+/// In a program that only sends, the next `send` waits up to 5 s more for an overdue answer, and then fails.
 ///
 /// Any input counts as an answer. [`WebSocket::rtt`](crate::WebSocket::rtt) returns the round-trip time of the latest
 /// Ping.
@@ -236,13 +263,13 @@ pub struct PingOptions {
     pub interval: Duration,
     /// How long after the Ping the server may still be silent. Then the connection ends with
     /// [`EndCause::Silent`](crate::EndCause::Silent). If the server has been reading slowly, the client waits longer.
-    /// Default: 20 s.
+    /// Default: 270 s.
     pub timeout: Duration,
 }
 
 impl PingOptions {
-    /// Sends a Ping after 30 s of silence, and ends the connection if the server sends nothing for another 20 s.
-    pub const DEFAULT: Self = Self::new(Duration::from_secs(30), Duration::from_secs(20));
+    /// Sends a Ping after 30 s of silence, and ends the connection after 5 min of silence.
+    pub const DEFAULT: Self = Self::new(Duration::from_secs(30), Duration::from_secs(270));
 
     /// Sends a Ping after `interval` of silence, and ends the connection if the server then sends nothing for
     /// `timeout`.

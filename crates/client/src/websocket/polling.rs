@@ -3,10 +3,12 @@
 use std::io::ErrorKind;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 use http::StatusCode;
 use tokio::io::AsyncWrite as _;
 use tokio::task::coop::has_budget_remaining;
+use tokio::time::Instant;
 use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
 
 use super::deadlines::DueDeadline;
@@ -23,6 +25,20 @@ const MAX_ANSWER_BYTES: usize = 64 << 10;
 /// How often a flush may read, after it has written its output, to find and answer the server's Pings. Without a limit,
 /// a server that sends without a pause could keep the flush from returning.
 const MAX_READS_AHEAD: usize = 16;
+
+/// How long the server's Close frame waits for an application that goes on sending, and receives nothing.
+const MAX_CLOSE_DELAY: Duration = Duration::from_secs(1);
+
+/// Who answers a Close frame that a flush finds. Nothing can be sent after that answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CloseAnswer {
+    /// The flush answers, because the application does not receive.
+    ByFlush,
+    /// The application reaches the frame itself, so that it can first answer the earlier messages.
+    ByReceiver,
+    /// The same, but the application has only sent since a flush found the frame at this time.
+    DelayedSince(Instant),
+}
 
 impl WebSocket {
     pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
@@ -50,7 +66,7 @@ impl WebSocket {
     pub(super) fn poll_progress(&mut self, cx: &mut Context<'_>, until: Option<u64>) -> Poll<Progress> {
         loop {
             if self.closed.is_some() {
-                return Poll::Ready(Progress::Closed);
+                return Poll::Ready(if self.input.needs_more { Progress::Closed } else { Progress::Received });
             }
             self.write(cx);
             if until.is_some_and(|until| self.state.output.has_written(until)) && !self.must_check_server() {
@@ -93,7 +109,7 @@ impl WebSocket {
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>, until: u64) -> Poll<Result<(), ClientSendError>> {
         loop {
             let progress = self.poll_progress(cx, Some(until));
-            if self.state.output.write_error().is_some() {
+            if self.state.output.write_error().is_some() || self.closed.is_some() {
                 return Poll::Ready(Err(ClientSendError::Lost));
             }
             match ready!(progress) {
@@ -104,7 +120,11 @@ impl WebSocket {
                     return Poll::Ready(Ok(()));
                 }
                 Progress::Closed => return Poll::Ready(Err(ClientSendError::Lost)),
-                Progress::Received if self.unread.is_full() => ready!(self.poll_deadlines(cx)),
+                Progress::Received if self.holds_close() => ready!(self.poll_deadlines(cx)),
+                Progress::Received if self.unread.is_full() => {
+                    self.state.deadlines.handle_paused_input();
+                    ready!(self.poll_deadlines(cx));
+                }
                 // Keep reading during the flush, because a server may stop reading until the client has read the
                 // server's output.
                 Progress::Received => self.keep_input(),
@@ -123,15 +143,31 @@ impl WebSocket {
             }
             self.keep_input();
         }
+        if self.holds_close() {
+            match self.close_answer {
+                CloseAnswer::DelayedSince(since) if since.elapsed() < MAX_CLOSE_DELAY => {}
+                CloseAnswer::DelayedSince(_) => {
+                    self.close_answer = CloseAnswer::ByFlush;
+                    self.keep_input();
+                }
+                _ => self.close_answer = CloseAnswer::DelayedSince(Instant::now()),
+            }
+        }
         if self.closed.is_none() && self.waiting_bytes() > 0 {
             self.write(cx);
             self.leave_flush();
         }
     }
 
+    /// Whether the next input is a Close frame that a flush must leave to the application.
+    fn holds_close(&self) -> bool {
+        self.close_answer != CloseAnswer::ByFlush && self.state.is_close_next(&self.input)
+    }
+
     /// Moves received messages from the input buffer to the queue `unread`, until that queue is full.
     fn keep_input(&mut self) {
         while !self.unread.is_full()
+            && !self.holds_close()
             && let Some(received) = self.state.take(&mut self.input)
         {
             self.unread.push(received);
@@ -160,10 +196,10 @@ impl WebSocket {
         true
     }
 
-    /// Handles the end of the server's input. After a clean closing handshake, the connection stays until the client
-    /// has shut down its side, too. Otherwise the connection is lost.
+    /// Handles the end of the server's input. After the server's Close frame, the connection stays until the client
+    /// has written its output and shut down its side. Otherwise the connection is lost.
     fn handle_end_of_input(&mut self) {
-        if self.state.close_state.is_clean {
+        if self.state.has_received_close() {
             self.has_input_ended = true;
         } else {
             self.end(EndCause::Lost);
@@ -174,7 +210,7 @@ impl WebSocket {
     /// HTTP/2 (RFC 8441 §5). The shutdown follows the closing handshake. Over HTTP/1.1 it also waits until the server
     /// has closed its side (RFC 6455 §7.1.1); over HTTP/2 it need not wait.
     fn is_shutdown_due(&self) -> bool {
-        self.state.close_state.is_clean
+        self.state.has_received_close()
             && (self.has_input_ended || self.response.status() != StatusCode::SWITCHING_PROTOCOLS)
     }
 
@@ -203,6 +239,10 @@ impl WebSocket {
 
     fn handle_due(&mut self, due: DueDeadline) {
         if let Some(cause) = self.state.handle_due(due) {
+            if cause == EndCause::Silent {
+                // Try once to write the Close frame that names the timeout.
+                self.write(&mut Context::from_waker(Waker::noop()));
+            }
             self.end(cause);
         }
     }
@@ -242,6 +282,7 @@ impl WebSocket {
     /// that the application has not received yet.
     pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
         self.unread = UnreadMessages::default();
+        self.input.needs_more = true;
         if self.closed.is_none() {
             self.close_without_waiting(code, reason);
             self.end(EndCause::Local);
@@ -260,12 +301,14 @@ impl WebSocket {
     fn end(&mut self, cause: EndCause) {
         // After a closing handshake, try once to shut down the client's side of the stream. The shutdown is still
         // missing if the server kept its side open until the close timeout.
-        if self.state.close_state.is_clean {
+        if self.state.has_received_close() {
             let _ = self.poll_shutdown(&mut Context::from_waker(Waker::noop()));
         }
         let closed = self.state.end(cause);
         tracing::debug!(code = closed.code.value(), cause = ?closed.cause, "a WebSocket has ended");
-        self.input.needs_more = true;
+        if let (Some(option), EndCause::Local | EndCause::Peer) = (closed.timeout, closed.cause) {
+            tracing::warn!(option, "a WebSocket timed out while closing; its last messages may be missing");
+        }
         self.stream = Box::new(tokio::io::empty());
         if let Some(shared_connection) = self.shared_connection.take() {
             shared_connection.handle_end(&closed);

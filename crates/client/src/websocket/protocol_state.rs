@@ -11,7 +11,7 @@ use wingbeat_websocket::deflate::{Compression, DeflateConfig};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Message, Received};
 
 use super::buffer::{InputBuffer, OutputBuffer};
-use super::deadlines::{Deadlines, DueDeadline};
+use super::deadlines::{CloseKind, Deadlines, DueDeadline};
 use super::deflate_pools::with_pool;
 use crate::error::ClientSendError;
 use crate::websocket::end::{EndCause, WebSocketEnd};
@@ -23,7 +23,7 @@ pub(crate) struct ProtocolState {
     pub(super) output: OutputBuffer,
     pub(super) deadlines: Deadlines,
     pub(super) close_state: CloseState,
-    pub(super) max_output_bytes: usize,
+    pub(crate) max_output_bytes: usize,
 }
 
 /// What is already known about how the connection will end.
@@ -35,7 +35,9 @@ pub(super) struct CloseState {
     /// The code in the Close frame that this side sent first.
     sent: Option<CloseCode>,
     /// Whether the stream had accepted all messages when the server's Close frame arrived.
-    pub(super) is_clean: bool,
+    is_clean: bool,
+    /// The option whose timeout has cut off input or output.
+    timeout: Option<&'static str>,
     /// Whether the application has called `close`, even if the connection was already ending.
     is_requested: bool,
     has_ended: bool,
@@ -73,7 +75,11 @@ impl ProtocolState {
                             self.close_state.received = Some(frame.clone());
                             self.close_state.is_clean = !self.output.has_waiting_messages();
                         }
-                        self.deadlines.handle_final_input();
+                        self.deadlines.handle_final_input(CloseKind::Orderly);
+                    }
+                    Some(Received::Text(_) | Received::Binary(_)) if self.deadlines.is_input_late() => {
+                        self.close_state.timeout = Some("close_timeout");
+                        return None;
                     }
                     Some(Received::Text(_) | Received::Binary(_) | Received::Ping(_)) => {}
                 }
@@ -83,7 +89,7 @@ impl ProtocolState {
                 self.protocol.fail(&error, output);
                 self.close_state.cause.get_or_insert(EndCause::Protocol(error));
                 self.close_state.sent.get_or_insert(error.close_code());
-                self.deadlines.handle_final_input();
+                self.deadlines.handle_final_input(CloseKind::Failure);
                 // Bytes after a protocol error are ignored (§7.1.7).
                 (*processed, *needs_more) = (*filled, true);
                 None
@@ -149,7 +155,8 @@ impl ProtocolState {
             self.protocol.close(Some(CloseFrame::new(code, reason)), &mut self.output.bytes);
             self.close_state.cause.get_or_insert(EndCause::Local);
             self.close_state.sent = Some(code);
-            self.deadlines.handle_closing();
+            let kind = if code == CloseCode::NORMAL { CloseKind::Orderly } else { CloseKind::Dismissal };
+            self.deadlines.handle_closing(kind);
         }
     }
 
@@ -157,6 +164,18 @@ impl ProtocolState {
     /// records only the first cause.
     pub(crate) const fn is_close_requested(&self) -> bool {
         self.close_state.is_requested
+    }
+
+    pub(super) const fn has_received_close(&self) -> bool {
+        self.close_state.received.is_some()
+    }
+
+    /// Whether [`take`](Self::take) would now answer the server's Close frame, after which nothing can be sent.
+    pub(super) fn is_close_next(&self, input: &InputBuffer) -> bool {
+        /// FIN and the opcode 8 (RFC 6455 §5.2).
+        const CLOSE: u8 = 0x88;
+        let unread = &input.bytes[input.processed..input.filled];
+        unread.first() == Some(&CLOSE) && !self.protocol.is_receiving() && self.can_send()
     }
 
     /// Whether messages can still be sent.
@@ -168,7 +187,7 @@ impl ProtocolState {
     /// frame.
     pub(super) fn handle_write_error(&mut self, kind: ErrorKind) {
         self.output.handle_write_error(kind);
-        self.deadlines.handle_closing();
+        self.deadlines.handle_closing(CloseKind::Failure);
     }
 
     /// The round-trip time of the latest answered Ping.
@@ -188,23 +207,34 @@ impl ProtocolState {
 
     /// Handles a deadline that has passed. Returns the cause if it ends the connection.
     pub(super) fn handle_due(&mut self, due: DueDeadline) -> Option<EndCause> {
-        match due {
+        let (cause, option) = match due {
             DueDeadline::Ping => {
                 let payload = self.deadlines.ping();
                 // This cannot fail: the payload is short, and no Ping is due after a Close.
                 let _ = self.protocol.send_ping(&payload, &mut self.output.bytes);
-                None
+                return None;
             }
-            DueDeadline::Silent => Some(EndCause::Silent),
-            DueDeadline::Stalled => Some(EndCause::Stalled),
-            DueDeadline::Close => Some(EndCause::Lost),
+            DueDeadline::Silent => {
+                let frame = CloseFrame::new(CloseCode::GOING_AWAY, "keep_alive: no answer to a Ping");
+                self.protocol.close(Some(frame), &mut self.output.bytes);
+                (EndCause::Silent, "keep_alive")
+            }
+            DueDeadline::SilentAndStalled => (EndCause::Stalled, "keep_alive"),
+            DueDeadline::Stalled => (EndCause::Stalled, "write_timeout"),
+            DueDeadline::Close => (EndCause::Lost, "close_timeout"),
+            DueDeadline::Delivery => (EndCause::Lost, "delivery_timeout"),
+        };
+        // A timeout cuts nothing off if the client only waits for the end of the stream.
+        if !(self.protocol.is_done() && self.output.has_written_messages()) {
+            self.close_state.timeout = Some(option);
         }
+        Some(cause)
     }
 
     /// How the connection ended. `cause` is why the stream ended; an earlier cause takes precedence.
     pub(super) fn end(&mut self, cause: EndCause) -> WebSocketEnd {
         self.close_state.has_ended = true;
-        let CloseState { cause: first, sent, is_clean, .. } = self.close_state;
+        let CloseState { cause: first, sent, is_clean, timeout, .. } = self.close_state;
         let received = self.close_state.received.take();
         let is_clean = is_clean && self.output.has_written_messages();
         let code = match (&received, first) {
@@ -220,6 +250,11 @@ impl ProtocolState {
             (EndCause::Lost, Some(kind)) if kind != ErrorKind::BrokenPipe => EndCause::Io(kind),
             _ => cause,
         };
-        WebSocketEnd { sent, is_clean, ..WebSocketEnd::new(first.unwrap_or(cause), received.flatten().as_ref(), code) }
+        WebSocketEnd {
+            sent,
+            is_clean,
+            timeout,
+            ..WebSocketEnd::new(first.unwrap_or(cause), received.flatten().as_ref(), code)
+        }
     }
 }

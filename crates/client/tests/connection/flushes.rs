@@ -106,3 +106,24 @@ async fn a_closed_or_dropped_websocket_ends_its_stream_without_a_reset() {
         tokio::join!(client, server);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_server_may_send_one_mib_in_each_round_trip() {
+    let ((connection, _events, mut dials), options) = (open_http2(), WebSocketOptions::default());
+    let server = async {
+        let mut http2 = dials.accept_http2().await;
+        let (request, mut respond) = http2.next().await;
+        (respond.send_response(http::Response::new(()), false).unwrap(), request, http2)
+    };
+    let ((mut output, _request, _http2), _socket) = tokio::join!(server, connection.websocket("/", &options));
+    // The client reads nothing, so it never widens the window.
+    output.reserve_capacity(2 << 20);
+    let mut sent = 0;
+    while let Ok(Some(Ok(count))) =
+        timeout(Duration::from_secs(1), std::future::poll_fn(|cx| output.poll_capacity(cx))).await
+    {
+        output.send_data(vec![0; count].into(), false).unwrap();
+        sent += count;
+    }
+    assert_eq!(sent, 1 << 20);
+}

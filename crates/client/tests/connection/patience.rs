@@ -53,7 +53,7 @@ async fn any_byte_answers_a_ping_of_http2() {
     }
     let begin = Instant::now();
     assert!(matches!(events.recv().await, Some(Event::Down { reason: Lost::Silent, .. })));
-    assert_eq!(begin.elapsed().as_secs(), 5);
+    assert_eq!(begin.elapsed().as_secs(), 60 - 15);
 }
 
 #[tokio::test(start_paused = true)]

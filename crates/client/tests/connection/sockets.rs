@@ -109,7 +109,7 @@ async fn cl_gn21_gn33_no_websocket_is_requested_without_extended_connect() {
     let begin = Instant::now();
     let (_stream, refused) = tokio::join!(dials.accept(), connection.websocket("/ws", &options));
     assert!(matches!(refused, Err(ConnectError::TimedOut { step: Step::Handshake, .. })), "{refused:?}");
-    assert_eq!(begin.elapsed().as_secs(), 10);
+    assert_eq!(begin.elapsed().as_secs(), 30);
 }
 
 #[tokio::test(start_paused = true)]

@@ -124,12 +124,12 @@ async fn cl_wx17_slow_bytes_do_not_extend_the_deadline() {
             let Err(error) = outcome.end else { panic!("{:?}", outcome.end) };
             match &*error {
                 ConnectError::Refused(response) if is_refusal => {
-                    assert!((9..=11).contains(&response.body().len()), "{response:?}");
+                    assert!((29..=31).contains(&response.body().len()), "{response:?}");
                 }
                 ConnectError::TimedOut { step: Step::Handshake, .. } if !is_refusal => {}
                 other => panic!("{other:?}"),
             }
-            assert!((10..=12).contains(&begin.elapsed().as_secs()), "{:?}", begin.elapsed());
+            assert!((30..=32).contains(&begin.elapsed().as_secs()), "{:?}", begin.elapsed());
         }
     }
 }

@@ -128,7 +128,7 @@ fn check(outcome: &Outcome, is_whole: bool, end: End, took: Duration) -> Option<
     assert!(expected.starts_with(&outcome.messages), "{told}");
     match &outcome.end {
         Err(error) => {
-            assert!(!is_whole && took <= Duration::from_secs(10) + GRACE, "{told}");
+            assert!(!is_whole && took <= Duration::from_secs(30) + GRACE, "{told}");
             match (&**error, end) {
                 (ConnectError::TimedOut { step, .. }, End::Silence) => Some(*step),
                 (ConnectError::Io { step, source }, End::Fin) if source.kind() == ErrorKind::UnexpectedEof => {
@@ -147,7 +147,7 @@ fn check(outcome: &Outcome, is_whole: bool, end: End, took: Duration) -> Option<
                 (EndCause::Silent, End::Silence) => !is_whole,
                 _ => false,
             };
-            assert!(is_right && took <= Duration::from_secs(50) + GRACE, "{told}");
+            assert!(is_right && took <= Duration::from_secs(300) + GRACE, "{told}");
             None
         }
     }

@@ -136,9 +136,9 @@ async fn check(link: Link, path: Path, state: State, size: usize) -> Option<Stri
             }
             State::Open | State::Blocked => {}
         }
-        matches!(timeout(60 * SECOND, peer.recv()).await, Ok(Some(Received::Binary(bytes))) if bytes.len() == size)
+        matches!(timeout(400 * SECOND, peer.recv()).await, Ok(Some(Received::Binary(bytes))) if bytes.len() == size)
     };
-    let client = timeout(60 * SECOND, send(path, route, message, begin + 2 * SECOND, &gauge));
+    let client = timeout(400 * SECOND, send(path, route, message, begin + 2 * SECOND, &gauge));
     let (has_arrived, sent) = tokio::join!(server, client);
     let is_right = match (state, sent.as_ref()) {
         (State::Open | State::Slow, Ok(Ok(written))) => *written > size && has_arrived,

@@ -44,11 +44,11 @@ enum State {
 /// up the connection or the attempt if it never calls `close`.
 const TABLE: [(State, u64, u64); 7] = [
     (State::Dialing, 1, 10),
-    (State::Handshaking, 1, 10),
+    (State::Handshaking, 1, 30),
     (State::WaitingToReconnect, 1, 0),
-    (State::Open, 1, 50),
-    (State::Silent, 1 + 5, 30 + 20),
-    (State::Blocked, 1 + 15, 30 + 15),
+    (State::Open, 1, 300),
+    (State::Silent, 1 + 300, 300),
+    (State::Blocked, 1 + 300, 30 + 300),
     (State::ServerCloses, 5, 5),
 ];
 
@@ -156,7 +156,7 @@ async fn run(link: Link, kind: Kind, state: State, closes: bool) -> (u64, bool) 
     let client = async { if closes { close(kind, &route, begin + SECOND).await } else { wait(kind, &route).await } };
     tokio::select! {
         () = serve(state, listener, &gauge) => unreachable!(),
-        _ = timeout(100 * SECOND, client) => (begin.elapsed().as_secs(), gauge.read().dials <= 1),
+        _ = timeout(1000 * SECOND, client) => (begin.elapsed().as_secs(), gauge.read().dials <= 1),
     }
 }
 
@@ -170,6 +170,8 @@ async fn check_link(link: Link) {
                 _ => !matches!(state, State::Dialing | State::Handshaking | State::WaitingToReconnect),
             };
             for (closes, second) in [(true, with_close), (false, without_close)].into_iter().filter(|_| is_possible) {
+                // The Pings of HTTP/2 notice a blocked connection sooner.
+                let second = if link == Link::Http2 && state == State::Blocked { 30 + 60 } else { second };
                 let ended = run(link, kind, state, closes).await;
                 if ended != (second, true) {
                     faults.push(format!("{link:?} {kind:?} {state:?}, closes: {closes}: {ended:?}, not {second}"));

@@ -4,4 +4,5 @@
 mod delivery;
 mod endings;
 mod link;
+mod slow_servers;
 mod wire;

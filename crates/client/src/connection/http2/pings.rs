@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use wingbeat_base::grace::idle_timeout;
 
 use crate::connection::link::{HttpLink, PingRequests};
+use crate::connection::options::HTTP2_PINGS;
 use crate::connection::socket::SharedStream;
 use crate::websocket::options::PingOptions;
 
@@ -20,7 +21,7 @@ pub(super) async fn run(
     socket: SharedStream,
     keep_alive: Option<PingOptions>,
 ) {
-    let PingOptions { interval, timeout, .. } = keep_alive.unwrap_or(PingOptions::DEFAULT);
+    let PingOptions { interval, timeout, .. } = keep_alive.unwrap_or(HTTP2_PINGS);
     let mut waiting: Vec<tokio::sync::oneshot::Sender<_>> = Vec::new();
     loop {
         let begin = Instant::now();
