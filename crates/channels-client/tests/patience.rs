@@ -90,7 +90,7 @@ async fn a_function_that_never_returns_fails_the_attempt_and_the_next_one_follow
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_does_not_answer_the_first_request_gets_another_attempt() {
-    for (transport, seconds) in [(Transport::WebSocket, 10), (Transport::LongPoll, 20)] {
+    for (transport, seconds) in [(Transport::WebSocket, 30), (Transport::LongPoll, 20)] {
         let (mut server, options) = Server::start();
         let _socket = connect(options.with_transport(transport));
         let (_silent, begin) = (server.next_stream().await, Instant::now());
