@@ -25,6 +25,7 @@ mod http_mount;
 mod input_budget;
 mod keep_alive;
 mod lanes;
+mod last_messages;
 mod memory;
 mod mounted;
 mod observer;

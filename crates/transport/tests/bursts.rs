@@ -98,34 +98,30 @@ fn a_slow_peer_may_take_minutes_for_a_burst() {
 }
 
 #[test]
-fn a_peer_that_reads_nothing_of_a_burst_is_closed_after_30_seconds() {
+fn a_peer_that_talks_but_reads_nothing_is_closed_after_ten_minutes() {
     let (server, clock) = start(config());
-    let peer = open(&server, options());
+    let peer = open(&server, SocketOptions::default());
     broadcast(&server, &[&peer], 2000, 1024);
-    clock.advance(29 * SECOND);
-    assert!(peer.is_open(&server));
-    clock.advance(2 * SECOND);
-    assert!(!peer.is_open(&server));
-    clock.advance(10 * SECOND);
-    peer.expect_too_slow();
+    let is_open_later = || {
+        peer.client.send(wingbeat_transport::Message::Text("heartbeat")).expect("space");
+        clock.advance(55 * SECOND);
+        peer.is_open(&server)
+    };
+    assert_eq!(std::iter::repeat_with(is_open_later).take(12).position(|is_open| !is_open), Some(10));
+    assert_eq!(peer.events.advance_until_closed(&clock).limit(), Some("output_stall"));
 }
 
 #[test]
-fn a_peer_that_reads_but_stays_behind_is_closed_after_a_minute() {
+fn a_peer_that_reads_may_stay_behind() {
     let (server, clock) = start(config());
-    let peer = open(&server, options());
+    let peer = open(&server, SocketOptions::default());
     broadcast(&server, &[&peer], 2000, 1024);
-    let is_open_after_five_seconds = || {
-        block_on(async {
-            for _ in 0..200 {
-                peer.client.recv().await.expect("a message");
-            }
-        });
+    for step in 0..4 {
+        peer.expect(step * 200..(step + 1) * 200, 1024);
         broadcast(&server, &[&peer], 250, 1024);
-        clock.advance(5 * SECOND);
-        peer.is_open(&server)
-    };
-    assert_eq!(std::iter::repeat_with(is_open_after_five_seconds).take(20).position(|is_open| !is_open), Some(12));
+        clock.advance(25 * SECOND);
+    }
+    assert!(peer.is_open(&server));
 }
 
 #[test]

@@ -668,7 +668,7 @@ fn ws_x10_a_websocket_that_the_server_drops_gives_up_its_stream_without_a_window
     let mut client = Raw::connect_with(server.addr(), &[(INITIAL_WINDOW_SIZE, 0)]);
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
-    events.opened().close(CloseCode::NORMAL, "").expect("a worker");
+    events.opened().close(CloseCode::POLICY, "").expect("a worker");
     // Wait for twice the close timeout, plus the 10 s that hyper's task gets for its last writes.
     clock.advance(Duration::from_secs(21));
     assert_eq!(client.until(RST_STREAM, 1).number(), CANCEL);

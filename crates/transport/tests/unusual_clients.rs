@@ -64,7 +64,7 @@ fn each_http2_stream_may_upload_256_kib_in_a_round_trip() {
 #[test]
 fn an_http2_client_may_take_30_s_to_answer_a_ping() {
     let (server, events) = echo_server();
-    let clock = server.pause_clock();
+    let clock = server.clock();
     let mut client = Raw::connect(server.addr());
     client.answers_pings = false;
     let target = [(":method", "CONNECT"), (":protocol", "websocket"), (":scheme", "http"), (":authority", "h")];

@@ -18,11 +18,14 @@ use crate::support::{self, TestServer, config, options};
 /// The maximum number of messages that wait for a loop.
 const QUEUE: usize = 16;
 
-fn next<T>(receiver: &Receiver<T>) -> T {
+pub(crate) fn next<T>(receiver: &Receiver<T>) -> T {
     receiver.recv_timeout(PATIENCE).expect("it happens")
 }
 
-fn serve_with<F>(options: SocketOptions, serve: impl Fn(WebSocket) -> F + Send + Sync + 'static) -> TestServer
+pub(crate) fn serve_with<F>(
+    options: SocketOptions,
+    serve: impl Fn(WebSocket) -> F + Send + Sync + 'static,
+) -> TestServer
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -30,7 +33,7 @@ where
 }
 
 /// A server that passes each `WebSocket` to the test, which uses it on its own thread.
-fn sockets(options: SocketOptions) -> (TestServer, Receiver<WebSocket>) {
+pub(crate) fn sockets(options: SocketOptions) -> (TestServer, Receiver<WebSocket>) {
     let (sender, receiver) = channel();
     let server = serve_with(options, move |socket| {
         let _ = sender.send(socket);
