@@ -119,7 +119,7 @@ impl Context<'_> {
         if !has_commands() && state.answers.push(message, self.input, &mut state.cork) {
             return Ok(());
         }
-        self.prepare().send(message)
+        self.prepare().send(message, SenderKind::Handler)
     }
 
     /// Sends a message, and sets whether it is compressed, if compression was negotiated. [`send`](Self::send) uses the

@@ -44,13 +44,14 @@ impl Sink<OwnedMessage> for WebSocket {
     type Error = SendError;
 
     fn poll_ready(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
         self.poll_sent(cx)
     }
 
     fn start_send(self: Pin<&mut Self>, message: OwnedMessage) -> Result<(), SendError> {
         let this = self.get_mut();
         let WebSocketState::Open(sending) = &mut this.stage else { return Err(SendError::Closed) };
-        *sending = Some(this.handle.begin_send(message.into())?);
+        *sending = this.handle.send_directly(message.as_message())?;
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
-use wingbeat_websocket::{Fragment, Message};
+use wingbeat_websocket::{Fragment, Message, OwnedMessage};
 
 use crate::closed::Closed;
 use crate::context::Context;
@@ -64,6 +64,12 @@ pub trait Handler: Any + Send {
 
     /// Called for each complete message. Its fragments are joined.
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>);
+
+    /// For the handler of a loop: a message that already has its own memory, and so needs no copy.
+    #[doc(hidden)]
+    fn handle_owned_message(&mut self, message: OwnedMessage, cx: &mut Context<'_>) {
+        self.handle_message(message.as_message(), cx);
+    }
 
     /// Called for each part of a message instead of [`handle_message`](Self::handle_message), if
     /// [`SocketOptions::has_fragments`](crate::SocketOptions::has_fragments) is set. The parts of a message arrive in

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll, ready};
 
@@ -20,9 +21,9 @@ use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
 use crate::loop_queue::{Feeder, Incoming, LoopQueue, Supply};
-use crate::message::EncodedMessage;
 use crate::message_stream::MessageStream;
 use crate::send_error::SendError;
+use crate::worker::direct_send::write_after;
 use crate::worker::inbox::Command;
 use crate::worker::task_guard::TaskGuard;
 
@@ -112,10 +113,19 @@ impl WebSocket {
     /// Sends a message, and waits until the output queue has space for another. If the future is dropped after its
     /// first poll, the whole message is still sent. If it was never polled, nothing is sent.
     ///
+    /// Messages that you send without another wait in between usually share one write. This method is fastest in the
+    /// loop's own task and in tasks that it has spawned. On another runtime, each call waits for the worker.
+    ///
     /// # Errors
     /// [`SendError::Closed`] when the connection is closed, [`SendError::Busy`] when the worker's inbox is full.
     pub async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
-        self.handle.send_and_wait(EncodedMessage::new(message)).await
+        let sent = self.handle.send_directly(message);
+        if let Ok(Some(space)) = sent {
+            return space.await.unwrap_or(Err(SendError::Closed));
+        }
+        // Also after an error, so that no loop keeps the other tasks and the worker from running.
+        coop::consume_budget().await;
+        sent.map(drop)
     }
 
     /// Starts a message that is sent in fragments, as they become available.
@@ -221,13 +231,20 @@ where
         let handle = cx.handle();
         let guard = TaskGuard::new(handle.inbox.tasks());
         let serving = serve(WebSocket { handle, queue, stage: WebSocketState::Open(None), subprotocol });
-        // Use `map`, because an `async` block would store the application's future twice: as a capture, and while it is
-        // awaited.
-        tokio::spawn(serving.map(|()| drop(guard)));
+        spawn_loop(Box::pin(serving), guard);
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
         self.feeder.hand_over(Incoming::Message(message.into()), cx);
+    }
+
+    fn handle_owned_message(&mut self, mut message: OwnedMessage, cx: &mut Context<'_>) {
+        // The limits of the queue count only the payload.
+        match &mut message {
+            OwnedMessage::Text(text) => text.shrink_to_fit(),
+            OwnedMessage::Binary(bytes) => bytes.shrink_to_fit(),
+        }
+        self.feeder.hand_over(Incoming::Message(message), cx);
     }
 
     fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
@@ -257,6 +274,10 @@ where
     fn handle_close(&mut self, closed: Closed, _: &mut Context<'_>) {
         self.feeder.end(closed);
     }
+}
+
+fn spawn_loop(mut serving: Pin<Box<dyn Future<Output = ()> + Send>>, guard: TaskGuard) {
+    tokio::spawn(poll_fn(move |cx| write_after(|| serving.as_mut().poll(cx))).map(|()| drop(guard)));
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ mod input_budget;
 mod keep_alive;
 mod lanes;
 mod last_messages;
+mod loop_sending;
 mod memory;
 mod mounted;
 mod observer;

@@ -298,10 +298,10 @@ impl ConnectionMut<'_> {
 
 /// Methods that encode and send a message or control frame for this connection only.
 impl ConnectionMut<'_> {
-    /// Sends a message of the connection's own handler.
-    pub(crate) fn send(&mut self, message: Message<'_>) -> Result<(), SendError> {
+    /// Sends a message that must not be dropped.
+    pub(crate) fn send(&mut self, message: Message<'_>, sender: SenderKind<'_>) -> Result<(), SendError> {
         let payload = message.as_bytes();
-        self.make_space(payload.len() + HEADER_BYTES, SenderKind::Handler)?;
+        self.make_space(payload.len() + HEADER_BYTES, sender)?;
         if self.connection.pool.is_some() {
             return self.send_compressed(message, self.connection.compression);
         }

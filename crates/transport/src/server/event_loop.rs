@@ -7,6 +7,7 @@
 //! postpones large writes, and makes the small ones first. New connections and uploads are read after the other
 //! connections, as far as the [`ReadQueues`] allow.
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
@@ -32,6 +33,7 @@ use crate::server::shutdown::{Shutdown, ShutdownOrder};
 use crate::server::spin::Spin;
 use crate::server::tls::TlsConfig;
 use crate::system::{Acceptor, Events, ReadOutcome, ReadinessEvent};
+use crate::worker::direct_send::{RestingWorker, share_with_tasks};
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
@@ -59,6 +61,9 @@ pub(crate) struct EventLoop {
     publisher: StatsPublisher,
     shutdown: Rc<Shutdown>,
     holds: Rc<Holds>,
+    /// Ends the wait for the next turn. A task that needs a turn also sets `is_woken`.
+    waker: Waker,
+    is_woken: bool,
     /// Detects times in which the worker did not run. `None` for the worker of a test, whose clock jumps.
     pub(crate) pauses: Option<Pauses>,
 }
@@ -97,6 +102,8 @@ impl EventLoop {
             handshakes,
             waiting: ReadQueues::default(),
             publisher: StatsPublisher::default(),
+            waker: Waker::noop().clone(),
+            is_woken: false,
             pauses: Some(Pauses::new(clock::now())),
         })
     }
@@ -109,22 +116,39 @@ impl EventLoop {
         let mut spin = Spin::new(self.handshakes.server.config.spin.min(MAX_SPIN));
         // Publish once before the first event, so that all metrics exist.
         self.publisher.publish(&mut self.turn);
-        while !self.shutdown.is_done(&self.turn) {
+        let worker = Rc::new(RefCell::new(self));
+        share_with_tasks(&worker);
+        while !worker.borrow().is_done() {
             events.clear();
-            if !self.turn.has_work() && self.waiting.is_empty() {
+            if worker.borrow().has_work() {
+                tokio::task::yield_now().await;
+                worker.borrow_mut().take_commands();
+            } else {
                 let since = spin.is_on().then(Instant::now);
-                if !self.spin(&spin, &mut events).await? {
-                    self.wait(alarm.as_mut()).await;
+                if !Self::spin(&worker, &spin, &mut events).await? {
+                    let has_alarm = worker.borrow_mut().set_alarm(alarm.as_mut());
+                    poll_fn(|cx| worker.borrow_mut().poll_work(has_alarm.then_some(alarm.as_mut()), cx)).await;
                 }
                 if let Some(since) = since {
                     spin.note(since.elapsed());
                 }
-            } else {
-                tokio::task::yield_now().await;
-                self.take_commands();
             }
-            self.take_batch(&mut events)?;
+            worker.borrow_mut().take_batch(&mut events)?;
         }
+        worker.borrow_mut().end();
+        Ok(())
+    }
+
+    fn is_done(&self) -> bool {
+        self.shutdown.is_done(&self.turn)
+    }
+
+    fn has_work(&self) -> bool {
+        self.turn.has_work() || !self.waiting.is_empty()
+    }
+
+    /// Drops the remaining connections and tasks.
+    fn end(&mut self) {
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.for_each(|cx| cx.end(EndAction::Lose));
         self.turn.carry_out();
@@ -138,11 +162,10 @@ impl EventLoop {
                 "the time for the shutdown is over: cancelling unfinished callbacks, tasks and HTTP requests"
             );
         }
-        Ok(())
     }
 
-    /// Waits for a ready socket, a command or a deadline.
-    async fn wait(&mut self, mut alarm: Pin<&mut Sleep>) {
+    /// Sets `alarm` to the next deadline. Returns `false` if there is none.
+    fn set_alarm(&mut self, mut alarm: Pin<&mut Sleep>) -> bool {
         let deadlines = [
             self.turn.state.deadlines.next(),
             self.acceptors.retry_at,
@@ -159,23 +182,27 @@ impl EventLoop {
         if let Some(next) = next.filter(|next| *next != alarm.deadline()) {
             alarm.as_mut().reset(next);
         }
-        poll_fn(|cx| {
-            let has_commands = self.turn.inbox.poll_batch(cx);
-            let is_ready = self.turn.poller.is_ready(cx);
-            let is_time = next.is_some() && alarm.as_mut().poll(cx).is_ready();
-            if is_time || has_commands || is_ready { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
+        next.is_some()
+    }
+
+    /// Waits for a ready socket, a command, a task's output or a deadline.
+    fn poll_work(&mut self, alarm: Option<Pin<&mut Sleep>>, cx: &mut Context<'_>) -> Poll<()> {
+        let has_commands = self.turn.inbox.poll_batch(cx);
+        let is_ready = self.turn.poller.is_ready(cx);
+        let is_time = alarm.is_some_and(|alarm| alarm.poll(cx).is_ready());
+        self.waker.clone_from(cx.waker());
+        if is_time || has_commands || is_ready || self.is_woken { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Polls for ready sockets and commands, for as long as `spin` allows. Returns whether there were any.
-    async fn spin(&mut self, spin: &Spin, events: &mut Events) -> io::Result<bool> {
+    async fn spin(worker: &RefCell<Self>, spin: &Spin, events: &mut Events) -> io::Result<bool> {
         let Some(limit) = spin.limit() else { return Ok(false) };
         let begun = Instant::now();
         while begun.elapsed() < limit {
             for _ in 0..POLLS_PER_YIELD {
-                self.turn.poller.take_now(events)?;
-                if self.take_commands() || !events.is_empty() {
+                let mut worker = worker.borrow_mut();
+                worker.turn.poller.take_now(events)?;
+                if worker.take_commands() || worker.is_woken || !events.is_empty() {
                     return Ok(true);
                 }
             }
@@ -190,6 +217,20 @@ impl EventLoop {
     }
 }
 
+impl RestingWorker for EventLoop {
+    fn turn(&mut self) -> &mut Turn {
+        &mut self.turn
+    }
+
+    /// New statistics and deadlines can wait for the next publication, if one is planned.
+    fn wake_if_needed(&mut self) {
+        if !self.is_woken && (self.turn.has_work() || self.publisher.next(&self.turn).is_none()) {
+            self.is_woken = true;
+            self.waker.wake_by_ref();
+        }
+    }
+}
+
 /// Reports the worker's connections as closed, so that a failed worker does not keep the other workers from ending.
 impl Drop for EventLoop {
     fn drop(&mut self) {
@@ -201,6 +242,7 @@ impl Drop for EventLoop {
 impl EventLoop {
     fn take_batch(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
+        self.is_woken = false;
         self.turn.watchdog.begin();
         self.turn.state.renew_allowance();
         let begun = clock::now();

@@ -12,14 +12,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::task::{Context, Wake};
+use std::task::{Context, Poll, Wake};
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use wingbeat_websocket::CloseCode;
 
 use crate::budget::{QueueAccount, ServerMemory};
-use crate::connection::SpaceNotifier;
+use crate::connection::{Recipient, SpaceNotifier};
 use crate::handler::Info;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
@@ -364,14 +364,18 @@ impl Inbox {
 }
 
 impl InboxReceiver {
+    pub(crate) fn belongs_to(&self, inbox: &Inbox) -> bool {
+        Arc::ptr_eq(&self.state, &inbox.0)
+    }
+
     /// Takes up to [`COMMANDS_PER_BATCH`] commands from the inbox. Returns whether there were any; if not, the task of
     /// `cx` is woken when a command arrives.
     pub(crate) fn poll_batch(&mut self, cx: &mut Context<'_>) -> bool {
-        debug_assert!(self.taken.is_empty(), "the last batch is executed");
-        if self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_BATCH).is_pending() {
-            return false;
-        }
-        self.state.waiting.fetch_sub(self.taken.len(), Ordering::Relaxed);
+        debug_assert!(self.taken.len() <= 1, "only `apply_earlier_commands` leaves a command");
+        let Poll::Ready(count) = self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_BATCH) else {
+            return !self.taken.is_empty();
+        };
+        self.state.waiting.fetch_sub(count, Ordering::Relaxed);
         self.taken.reverse();
         true
     }
@@ -400,6 +404,35 @@ impl InboxReceiver {
             self.state.account(bytes).remove(bytes);
             self.state.waiting.fetch_sub(1, Ordering::Relaxed);
             Some(command)
+        })
+    }
+}
+
+impl Turn {
+    /// Executes the commands in the inbox between two turns, so that a task's message does not overtake them. Returns
+    /// `false` if some are left: a job may use anything, so it must not run inside a task's `send`.
+    #[inline]
+    pub(crate) fn apply_earlier_commands(&mut self) -> bool {
+        let waiting = self.inbox.state.waiting.load(Ordering::Relaxed);
+        if !self.inbox.taken.is_empty() || waiting > COMMANDS_PER_BATCH {
+            return false;
+        }
+        (0..waiting).all(|_| {
+            let Ok((command, bytes)) = self.inbox.receiver.try_recv() else { return false };
+            self.inbox.state.waiting.fetch_sub(1, Ordering::Relaxed);
+            let is_simple = match &command {
+                // The handler of a loop sends nothing, so it does not matter when it gets an info.
+                Command::Info { to, .. } => self.find(*to).is_none_or(|it| it.recipient != Recipient::Callbacks),
+                Command::Run(_) | Command::RunLater(_) | Command::Mark => false,
+                _ => true,
+            };
+            if is_simple {
+                self.inbox.state.account(bytes).remove(bytes);
+                self.apply(command);
+            } else {
+                self.inbox.taken.push((command, bytes));
+            }
+            is_simple
         })
     }
 }

@@ -5,7 +5,9 @@
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use wingbeat_websocket::{CloseFrame, Fragment, Message, MessageKind, ProtocolError, Received, ReceivedFragment};
+use wingbeat_websocket::{
+    CloseFrame, Fragment, Message, MessageKind, OwnedMessage, ProtocolError, Received, ReceivedFragment,
+};
 
 use crate::connection::silence::PING_PAYLOAD;
 use crate::connection::{ConnectionPhase, Recipient};
@@ -282,7 +284,10 @@ impl Context<'_> {
 
     /// Delivers a message, Ping or Pong. The memory of a large message is kept for later ones, unless memory is short.
     fn deliver_received(&mut self, handler: &mut dyn Handler, received: Received<'_>) {
+        let is_loop = self.connection_ref().recipient == Recipient::Loop;
         let buffer = match received {
+            Received::Text(Cow::Owned(text)) if is_loop => return self.deliver_owned(handler, text.into()),
+            Received::Binary(Cow::Owned(bytes)) if is_loop => return self.deliver_owned(handler, bytes.into()),
             Received::Text(text) => {
                 self.deliver_gathered(handler, Message::Text(&text));
                 if let Cow::Owned(text) = text { text.into_bytes() } else { return }
@@ -295,6 +300,13 @@ impl Context<'_> {
         };
         if !self.turn.state.input_budget.is_short() {
             self.turn.state.large_buffers.give(buffer);
+        }
+    }
+
+    fn deliver_owned(&mut self, handler: &mut dyn Handler, message: OwnedMessage) {
+        if self.admit(message.as_message().as_bytes().len()) {
+            self.turn.state.stats.messages_received += 1;
+            handler.handle_owned_message(message, self);
         }
     }
 

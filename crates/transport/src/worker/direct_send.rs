@@ -1,0 +1,130 @@
+//! Lets the task of a [`WebSocket`](crate::WebSocket) send without a command. A task on a worker's thread runs between
+//! two turns, when nothing else uses the worker's connections. So it can add a message to the output as a callback does.
+
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+
+use tokio::sync::oneshot;
+use wingbeat_websocket::Message;
+
+use crate::clock;
+use crate::connection::ConnectionMut;
+use crate::connection::sending::{CorkedFrames, SenderKind};
+use crate::handle::ConnectionHandle;
+use crate::message::EncodedMessage;
+use crate::output::PAUSE_OUTPUT_BYTES;
+use crate::send_error::SendError;
+use crate::worker::turn::Turn;
+
+/// A worker between two turns.
+pub(crate) trait RestingWorker {
+    fn turn(&mut self) -> &mut Turn;
+
+    /// Causes a turn, unless one comes soon enough for what a task has done.
+    fn wake_if_needed(&mut self);
+}
+
+/// The result of a send. If it has a receiver, the sender must wait for that before it sends again.
+pub(crate) type Sent = Result<Option<oneshot::Receiver<Result<(), SendError>>>, SendError>;
+
+/// Who writes what the running task sends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writer {
+    Worker,
+    /// [`write_after`] does. It has the index of the connection, once the task has sent something.
+    Task(Option<u32>),
+}
+
+thread_local! {
+    static WORKER: RefCell<Option<Weak<RefCell<dyn RestingWorker>>>> = const { RefCell::new(None) };
+    static WRITER: Cell<Writer> = const { Cell::new(Writer::Worker) };
+}
+
+/// Makes `worker` available to the tasks of this thread, whenever it is not borrowed.
+pub(crate) fn share_with_tasks(worker: &Rc<RefCell<impl RestingWorker + 'static>>) {
+    WORKER.set(Some(Rc::downgrade(worker) as _));
+}
+
+fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Option<T> {
+    let worker = WORKER.with_borrow(|worker| worker.as_ref()?.upgrade())?;
+    act(&mut *worker.try_borrow_mut().ok()?)
+}
+
+/// Runs one `poll` of a loop, and then writes all that the loop has sent. That saves the worker a turn.
+pub(crate) fn write_after<T>(poll: impl FnOnce() -> T) -> T {
+    WRITER.set(Writer::Task(None));
+    let _even_after_a_panic = PendingWrite;
+    poll()
+}
+
+struct PendingWrite;
+
+impl Drop for PendingWrite {
+    fn drop(&mut self) {
+        let Writer::Task(Some(index)) = WRITER.replace(Writer::Worker) else { return };
+        with_worker(|worker| {
+            let turn = worker.turn();
+            // A sender that waits must not continue before the worker has had a turn.
+            if turn.connection(index).is_some_and(|connection| !connection.is_waited_for) {
+                turn.flush_one(index);
+            }
+            worker.wake_if_needed();
+            Some(())
+        });
+    }
+}
+
+impl ConnectionHandle {
+    /// Sends for a task that waits for space. A command is needed only on another thread, or behind a job.
+    pub(crate) fn send_directly(&self, message: Message<'_>) -> Sent {
+        with_worker(|worker| self.send_on(worker, message))
+            .unwrap_or_else(|| self.begin_send(EncodedMessage::new(message)).map(Some))
+    }
+
+    fn send_on(&self, worker: &mut dyn RestingWorker, message: Message<'_>) -> Option<Sent> {
+        let turn = worker.turn();
+        if !turn.inbox.belongs_to(&self.inbox) {
+            return None;
+        }
+        let writer = WRITER.get();
+        if writer != Writer::Task(Some(self.id.index)) {
+            turn.state.deadlines.now = turn.state.deadlines.tick(clock::now());
+        }
+        if !turn.apply_earlier_commands() {
+            return None;
+        }
+        turn.relieve_cork();
+        let sent = turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| send(connection, message));
+        turn.keep_budget();
+        match writer {
+            Writer::Worker => worker.wake_if_needed(),
+            Writer::Task(_) => WRITER.set(Writer::Task(Some(self.id.index))),
+        }
+        Some(sent)
+    }
+}
+
+fn send(mut connection: ConnectionMut<'_>, message: Message<'_>) -> Sent {
+    if connection.is_streaming || connection.pool.is_some() {
+        connection.send_encoded(&EncodedMessage::new(message), SenderKind::Waiting, &mut CorkedFrames::default())?;
+    } else {
+        connection.send(message, SenderKind::Waiting)?;
+    }
+    connection.check_open()?;
+    let is_full = connection.is_streaming || !connection.has_space();
+    let bytes = connection.output.len().max(message.as_bytes().len());
+    let needs_turn =
+        !connection.output.is_blocked && bytes > PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes);
+    if !is_full && !needs_turn {
+        return Ok(None);
+    }
+    let (notifier, space) = oneshot::channel();
+    if is_full {
+        connection.tell_when_written(notifier, Ok(()));
+    } else {
+        // The worker's next write shows whether there is space, and the other connections are served meanwhile.
+        connection.wait([notifier]);
+        connection.touch();
+    }
+    Ok(Some(space))
+}

@@ -1,0 +1,97 @@
+//! A loop sends without waiting for its worker, but keeps the order, the errors and a fair share of the thread.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
+
+use futures_util::{SinkExt, StreamExt};
+use wingbeat_transport::{CloseCode, Message, MessageKind, OwnedMessage, SendError, WebSocket};
+
+use crate::support::clock::poll_once;
+use crate::support::options;
+use crate::websocket_loop::{next, serve_with};
+
+#[test]
+fn a_send_is_ready_at_once_and_fails_after_a_close_by_the_handle() {
+    let (sender, results) = channel();
+    let server = serve_with(options(), move |mut socket| {
+        let sender = sender.clone();
+        async move {
+            socket.recv().await;
+            let send = |text| poll_once(pin!(socket.send(Message::Text(text))));
+            let before = [send("one"), send("two")];
+            socket.handle().close(CloseCode::POLICY, "").expect("a worker");
+            sender.send((before, send("late"))).expect("the test waits");
+        }
+    });
+    let mut peer = server.open("/");
+    peer.send_text("go");
+    assert_eq!(next(&results), ([Some(Ok(())); 2], Some(Err(SendError::Closed))));
+    assert_eq!([peer.recv_text(), peer.recv_text()], ["one", "two"]);
+    peer.expect_close(1008);
+}
+
+#[test]
+fn a_send_overtakes_no_command_job_or_unfinished_message() {
+    let server = serve_with(options(), async |socket: WebSocket| {
+        let handle = socket.handle();
+        handle.send("0".into()).expect("a worker");
+        socket.send("1".into()).await.expect("open");
+        handle.send_many(["2".into()]).expect("a worker");
+        handle.reply("3".into()).expect("a worker");
+        assert_eq!(poll_once(pin!(socket.send("4".into()))), None, "it waits behind the job");
+        socket.send("5".into()).await.expect("open");
+        let mut stream = socket.stream(MessageKind::Text);
+        stream.send("6").await.expect("open");
+        let (sent, finished) = tokio::join!(socket.send("7".into()), stream.finish(""));
+        sent.and(finished).expect("open");
+    });
+    let mut peer = server.open("/");
+    (0..8).for_each(|number| assert_eq!(peer.recv_text(), number.to_string()));
+    peer.expect_close(1000);
+}
+
+/// The clock stands still, so no timer causes the turn that writes.
+#[test]
+fn what_a_spawned_task_sends_is_written() {
+    let server = serve_with(options(), async |socket: WebSocket| {
+        let (sink, stream) = socket.split();
+        tokio::spawn(stream.map(Ok).forward(sink));
+    });
+    let mut peer = server.open("/");
+    for bytes in [1, 100_000, 1, 3 << 20] {
+        peer.send_binary(&vec![7; bytes]);
+        assert_eq!(peer.recv_binary().len(), bytes);
+    }
+}
+
+#[test]
+fn a_loop_that_only_sends_lets_other_tasks_run() {
+    for (bytes, uses_sink, most) in [(1, false, 200), (1, true, 200), (100_000, false, 2), (100_000, true, 2)] {
+        let (sender, counts) = channel();
+        let server = serve_with(options(), move |mut socket| {
+            let sender = sender.clone();
+            async move {
+                let has_run = Arc::new(AtomicBool::new(false));
+                let flag = has_run.clone();
+                tokio::spawn(async move { flag.store(true, Ordering::Relaxed) });
+                let mut count = 0;
+                while !has_run.load(Ordering::Relaxed) {
+                    let message = OwnedMessage::binary(vec![7; bytes]);
+                    let sent = match uses_sink {
+                        true => SinkExt::send(&mut socket, message).await,
+                        false => WebSocket::send(&socket, message.as_message()).await,
+                    };
+                    sent.expect("open");
+                    count += 1;
+                }
+                sender.send(count).expect("the test waits");
+            }
+        });
+        let mut peer = server.open("/");
+        while peer.try_recv().is_some() {}
+        let count = next(&counts);
+        assert!(count <= most, "{count} messages of {bytes} bytes");
+    }
+}
