@@ -38,7 +38,7 @@ pub(super) struct Deadlines {
     is_flushing: bool,
     /// The write timeout, if the application has chosen it.
     own_write_timeout: Option<Duration>,
-    /// The longest time for which the socket accepted no output. It shows how slowly the server reads, and extends short
+    /// The longest time that the socket accepted no output. It shows how slowly the server reads, and extends short
     /// timeouts: the server needs a few times as long to read the data in the kernel's buffers, and the client cannot
     /// observe that progress. It is reset by the answer to an automatic Ping, and by the first blocked write after all
     /// earlier output was written.
