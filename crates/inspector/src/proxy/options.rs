@@ -64,7 +64,8 @@ pub struct ProxyOptions {
     /// The timeout for the TLS handshake of a client, and for the head of a request. Default: 30 s.
     pub head_timeout: Duration,
     /// How long one side may be silent after the other has closed its connection, or after both were told to close.
-    /// Then its connection is closed. Default: 5 s.
+    /// Then its connection is closed. Default: 10 min, because a slow side may still be reading from the kernel's
+    /// buffers, which the proxy cannot see. After both were told to close, the default is 5 s.
     pub close_timeout: Duration,
     /// How much of the body of a refused handshake is recorded, in bytes. The client receives all of it. Default: 64
     /// KiB.
@@ -147,6 +148,8 @@ impl ProxyOptions {
     }
 }
 
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
 impl Default for ProxyOptions {
     fn default() -> Self {
         Self {
@@ -157,7 +160,7 @@ impl Default for ProxyOptions {
             faults: Faults::default(),
             max_connections: 10_000,
             head_timeout: Duration::from_secs(30),
-            close_timeout: Duration::from_secs(5),
+            close_timeout: CLOSE_TIMEOUT,
             max_refusal_bytes: 64 << 10,
             refused: RefusalCallback::default(),
         }

@@ -7,19 +7,22 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 use wingbeat_client::Io;
 
 use super::ProxyContext;
 use super::commands::ProxyCommands;
 use super::direction::{BrokenStream, DirectionEnd, DirectionStage, TunnelDirection};
 use super::frame_observer::FrameObserver;
+use super::options::CLOSE_TIMEOUT;
 use crate::Tape;
 use crate::faults::Shaper;
 use crate::record::{Side, Timestamp};
 
 /// The recorded reason if the inspector closed the connection.
 const CLOSED: &str = "the inspector closed the connection";
+/// The default close timeout if the inspector itself ends the connection, so that nothing is left to deliver.
+const SHORT_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An open WebSocket between a client and the target.
 pub(super) struct Tunnel {
@@ -117,14 +120,14 @@ impl Tunnel {
             self.record.cause.get_or_insert_with(|| CLOSED.to_owned());
             // The inspector has sent a Close to both sides. Do not restart the timer for new data, or a side that
             // ignores the Close and keeps sending would keep the connection open.
-            return self.poll_close_timer(cx);
+            return self.poll_close_timer(cx, true);
         }
         let are_open = stages.iter().all(|stage| matches!(stage, DirectionStage::Open | DirectionStage::Stalled));
         // Restart the close timer while data still flows, or while rules delay output that must still be delivered.
         if are_open || has_moved || self.directions.iter().any(TunnelDirection::has_delayed_output) {
             self.close_timer = None;
         }
-        if are_open { Poll::Pending } else { self.poll_close_timer(cx) }
+        if are_open { Poll::Pending } else { self.poll_close_timer(cx, stages.contains(&DirectionStage::Stalled)) }
     }
 
     /// Handles the failure of the connection to one side. Data that this side sent earlier is still forwarded.
@@ -148,9 +151,13 @@ impl Tunnel {
 
     /// Ready when `close_timeout` is over: one side has closed and the other has been silent since, or the inspector
     /// has sent a Close to both sides and they have not ended their connections.
-    fn poll_close_timer(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let timeout = self.close_timeout;
-        self.close_timer.get_or_insert_with(|| Box::pin(sleep(timeout))).as_mut().poll(cx)
+    fn poll_close_timer(&mut self, cx: &mut Context<'_>, is_by_inspector: bool) -> Poll<()> {
+        let timer = self.close_timer.get_or_insert_with(|| Box::pin(sleep(self.close_timeout)));
+        let soon = Instant::now() + SHORT_CLOSE_TIMEOUT;
+        if is_by_inspector && self.close_timeout == CLOSE_TIMEOUT && soon < timer.deadline() {
+            timer.as_mut().reset(soon);
+        }
+        timer.as_mut().poll(cx)
     }
 }
 
@@ -181,9 +188,29 @@ mod tests {
             tokio::spawn(Tunnel::new(ends.map(|end| (end, Bytes::new())), record, &context).run());
             resetting.set_zero_linger().unwrap();
             drop(resetting);
-            let read = tokio::time::timeout(Duration::from_secs(20), other.read(&mut [0])).await;
-            assert_eq!(read.unwrap().unwrap(), 0);
+            assert_eq!(other.read(&mut [0]).await.unwrap(), 0);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_reader_gets_everything_after_the_other_side_has_closed() {
+        let recorder = Recorder::new(RecorderOptions::default());
+        let context = ProxyContext { target: "ws://h".parse().unwrap(), recorder, options: ProxyOptions::default() };
+        let (mut client, client_end) = duplex(1 << 10);
+        let (mut server, server_end) = duplex(1 << 10);
+        let ends: [Box<dyn Io>; 2] = [Box::new(client_end), Box::new(server_end)];
+        let record =
+            TunnelRecording { tape: None, commands: ProxyCommands::default(), shapers: [None, None], cause: None };
+        let tunnel = tokio::spawn(Tunnel::new(ends.map(|end| (end, Bytes::new())), record, &context).run());
+        server.write_all(b"\x81\x04last").await.unwrap();
+        server.shutdown().await.unwrap();
+        sleep(Duration::from_secs(500)).await;
+        // Over TCP, a write to a dropped socket would reset the connection.
+        client.write_all(b"\x89\x80\0\0\0\0").await.unwrap();
+        assert_eq!(client.read_to_end(&mut Vec::new()).await.unwrap(), 6);
+        let begin = Instant::now();
+        tunnel.await.unwrap();
+        assert_eq!(begin.elapsed().as_secs(), 600);
     }
 
     /// The proxy must not buffer data without limit for a client that does not read.

@@ -175,6 +175,9 @@ fn scale_time(time: Duration, factor: f64) -> Duration {
 /// Offers the subprotocol and compression of the recording.
 fn connect_options(session: &Session, options: &ConnectOptions) -> ConnectOptions {
     let mut options = options.clone();
+    // A replay has waited for its answers before it closes, so the close timeout also applies to the code 1000.
+    let close_timeout = options.socket.close_timeout;
+    options.socket = options.socket.with_close_timeout(close_timeout);
     let request = &mut options.socket.request;
     if request.subprotocols.is_empty() {
         let offered =
