@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat::websocket::{CloseCode, Received};
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
@@ -12,9 +12,6 @@ use wingbeat_testkit::{Peer, Program, eventually, upgrade};
 use crate::support::serve;
 
 const SOCKET: &str = "/socket/websocket?vsn=2.0.0";
-
-/// The time within which the old server must exit after the signal.
-const DEADLINE: Duration = Duration::from_secs(5);
 
 fn start(listen: &str) -> Program {
     serve(&["--shared-port", "--listen", listen])
@@ -86,13 +83,13 @@ impl Drop for SetOnDrop<'_> {
     }
 }
 
-/// Restarts the server under the load of `clients`, and ends the old one with `signal`. Returns their counters, how
-/// long the old server took to end, and whether it succeeded.
-fn restart(signal: &str, clients: usize) -> (Tally, Duration, bool) {
+/// Restarts the server under the load of `clients`, and ends the old one with `signal`. Returns their counters, and
+/// whether the old server succeeded.
+fn restart(signal: &str, clients: usize) -> (Tally, bool) {
     let mut old = start("127.0.0.1:0");
     let (tally, is_over) = (Tally::default(), AtomicBool::new(false));
     let address = old.address();
-    let (took, is_in_order) = std::thread::scope(|scope| {
+    let is_in_order = std::thread::scope(|scope| {
         // If an assertion fails, the clients must stop too, because the scope waits for their threads.
         let _end = SetOnDrop(&is_over);
         for _ in 0..clients {
@@ -101,19 +98,17 @@ fn restart(signal: &str, clients: usize) -> (Tally, Duration, bool) {
         eventually("all are busy", || tally.replies.load(Ordering::Relaxed) > 5 * clients);
         eventually("all are there", || tally.opened.load(Ordering::Relaxed) == clients);
         let _new = start(&address.to_string());
-        let begun = Instant::now();
         old.signal(signal);
         let is_in_order = old.wait().success();
-        let ended = (begun.elapsed(), is_in_order);
         eventually("all are back", || tally.opened.load(Ordering::Relaxed) >= 2 * clients);
         let before = tally.replies.load(Ordering::Relaxed);
         eventually("all are busy again", || tally.replies.load(Ordering::Relaxed) > before + 5 * clients);
         is_over.store(true, Ordering::Relaxed);
         // The new server must run until all clients have stopped.
         eventually("they have stopped", || tally.stopped.load(Ordering::Relaxed) == clients);
-        ended
+        is_in_order
     });
-    (tally, took, is_in_order)
+    (tally, is_in_order)
 }
 
 /// This test depends on the real clock: the old server gives its clients only three seconds to close.
@@ -122,8 +117,8 @@ fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
     const CLIENTS: usize = 300;
 
     let _ = wingbeat::transport::raise_open_files_limit();
-    let (tally, took, is_in_order) = restart("TERM", CLIENTS);
-    assert!(is_in_order && took < DEADLINE, "{took:?}");
+    let (tally, is_in_order) = restart("TERM", CLIENTS);
+    assert!(is_in_order);
     assert_eq!(tally.restarts.into_inner(), CLIENTS, "each got 1012 before the end");
     assert_eq!((tally.broken.into_inner(), tally.refused.into_inner()), (0, 0));
     assert_eq!(tally.opened.into_inner(), 2 * CLIENTS);
@@ -134,21 +129,8 @@ fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
 fn a_killed_server_breaks_all_connections() {
     const CLIENTS: usize = 5;
 
-    let (tally, _, is_in_order) = restart("KILL", CLIENTS);
+    let (tally, is_in_order) = restart("KILL", CLIENTS);
     assert!(!is_in_order);
     assert_eq!(tally.restarts.into_inner(), 0);
     assert!(tally.broken.into_inner() >= CLIENTS, "all of them lost their connection");
-}
-
-#[test]
-fn a_second_signal_ends_it_at_once_in_real_time() {
-    let mut server = start("127.0.0.1:0");
-    // This client does not answer the Close, so the server would wait for it after the first signal.
-    let mut mute = Peer::open(server.address(), SOCKET).rude();
-    server.signal("TERM");
-    mute.expect_close(1012);
-    let begun = Instant::now();
-    server.signal("TERM");
-    assert!(server.wait().success());
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
 }

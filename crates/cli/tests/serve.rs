@@ -4,7 +4,6 @@
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use wingbeat::client::{Message, OwnedMessage, WebSocket};
@@ -116,16 +115,16 @@ fn without_a_secret_it_uses_a_random_one() {
 }
 
 #[test]
-fn sigint_and_sigterm_end_it_within_five_seconds_in_real_time() {
+fn sigint_and_sigterm_end_it_before_the_drain_times_out() {
     for signal in ["INT", "TERM"] {
         let mut server = local();
         // An open connection with an incomplete request must not delay the end.
         let mut silent = TcpStream::connect(server.address()).unwrap();
         silent.write_all(b"GET / HT").unwrap();
-        let began = Instant::now();
         server.signal(signal);
         assert!(server.wait().success(), "{signal}");
-        assert!(began.elapsed() < Duration::from_secs(5), "{signal} took {:?}", began.elapsed());
+        let log = server.stderr.rest();
+        assert!(!log.contains("the time for the shutdown is over"), "{signal}: {log}");
     }
 }
 
