@@ -6,16 +6,13 @@ use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue};
 use clap::Args;
-use wingbeat::client::{ConnectOptions, Limits, PingOptions, Proxy, TlsOptions, TlsOptionsError};
+use wingbeat::client::{ConnectOptions, PingOptions, Proxy, TlsOptions, TlsOptionsError};
 use wingbeat::transport::Redaction;
 use wingbeat_base::pem;
 
 use crate::exit::Failure;
 use crate::files;
 use crate::seconds::timeout_seconds;
-
-/// Maximum size of a received message, in bytes. The client answers a larger one with Close 1009.
-const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// Options for the connection to the server.
 #[derive(Args, Debug)]
@@ -54,10 +51,8 @@ pub(crate) struct ConnectionArgs {
 impl ConnectionArgs {
     /// Converts the options for a connection to `url`.
     pub(crate) fn options(&self, url: &str) -> Result<ConnectOptions, Failure> {
-        let limits = Limits::DEFAULT.with_max_message_bytes(MAX_MESSAGE_BYTES);
         let keep_alive = PingOptions::new(self.ping, PingOptions::DEFAULT.timeout);
         let mut options = ConnectOptions::default()
-            .with_limits(limits)
             .with_keep_alive((!self.ping.is_zero()).then_some(keep_alive))
             .with_tls(self.tls()?);
         for (name, value) in &self.headers {

@@ -108,10 +108,13 @@ impl From<ConnectError> for Failure {
 /// closed with that code, it is no error.
 pub(crate) fn check_end(closed: &WebSocketEnd, said: Option<CloseCode>) -> Result<(), Failure> {
     match closed.cause {
-        EndCause::Local if closed.code == CloseCode::ABNORMAL => Err(Failure::lost(
-            "the server did not answer the Close: what was sent last may not have arrived, and answers may be missing; \
-             --linger SECONDS waits longer for them",
-        )),
+        EndCause::Local if closed.code == CloseCode::ABNORMAL => {
+            let expired = closed.timeout.map(|option| format!(" ({option} has expired)")).unwrap_or_default();
+            Err(Failure::lost(format!(
+                "the server did not answer the Close{expired}: what was sent last may not have arrived, and answers \
+                 may be missing; --linger SECONDS waits longer for them"
+            )))
+        }
         EndCause::Local | EndCause::Peer if is_good(closed.code) || Some(closed.code) == said => Ok(()),
         EndCause::Local | EndCause::Peer => Err(Failure::closed(closed.code, &closed.reason)),
         _ => Err(Failure::lost(format!("{closed}{}", reason_suffix(&closed.reason)))),

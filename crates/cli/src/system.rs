@@ -1,6 +1,9 @@
 //! Operating system settings for this process, and the process's use of memory and file descriptors, which only Linux
 //! reports.
 
+/// The length at which a terminal without a line editor cuts a line, in bytes. Only Linux delivers such a cut line.
+pub(crate) const TERMINAL_LINE_BYTES: Option<usize> = if cfg!(target_os = "linux") { Some(4095) } else { None };
+
 /// Sets the options of a listener before it is bound. With `is_shared`, other processes may listen on its port, too.
 #[cfg(unix)]
 pub(crate) fn prepare_listener(socket: &tokio::net::TcpSocket, is_shared: bool) -> std::io::Result<()> {

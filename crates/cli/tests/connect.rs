@@ -301,6 +301,17 @@ fn ctrl_c_closes_the_connection() {
 }
 
 #[test]
+fn ctrl_c_does_not_wait_for_a_server_that_never_answers() {
+    let (listener, url) = listen();
+    let mut program = Program::start(&mut wingbeat(&["connect", &url]));
+    let mut peer = Peer::accept_on(&listener);
+    peer.send_text("welcome");
+    program.stdout.up_to("welcome");
+    program.signal("INT");
+    assert_eq!(program.wait().code(), Some(130));
+}
+
+#[test]
 fn after_a_reconnect_it_sends_the_rest_of_the_input() {
     let (listener, url) = listen();
     let mut child = wingbeat(&["connect", "--reconnect", &url]).spawn().expect("the binary");

@@ -78,3 +78,28 @@ fn ctrl_d_closes_and_ctrl_c_does_too() {
         assert_eq!(screen.end().1, Some(expected));
     }
 }
+
+#[test]
+fn a_long_pasted_line_needs_no_further_key() {
+    let (listener, url) = listen();
+    let mut screen = Screen::start(&["connect", &url]);
+    let mut peer = Peer::accept_on(&listener);
+    screen.see("connected");
+    let line = "x".repeat(2100);
+    screen.press(&format!("{line}\r"));
+    assert_eq!(peer.recv_text(), line);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_line_that_the_terminal_has_cut_is_an_error_and_is_not_sent() {
+    let (listener, url) = listen();
+    let mut screen = Screen::start_with(&["connect", &url], |command| command.stdout(Stdio::null()));
+    let mut peer = Peer::accept_on(&listener);
+    screen.press(&format!("{}\r", "x".repeat(4094)));
+    assert_eq!(peer.recv_text().len(), 4094);
+    screen.press(&format!("{}\r", "x".repeat(5000)));
+    assert_eq!(peer.recv_close(), 1001);
+    let (left, status) = screen.end();
+    assert!(left.contains("cuts a line at 4095 bytes") && status == Some(1), "{status:?}: {left}");
+}

@@ -171,3 +171,18 @@ fn cl_in16_rules_are_given_on_the_command_line() {
     let ended = run(&["inspect", "localhost:4000"], b"");
     assert!(ended.stderr.contains("for a server, write ws://localhost:4000"), "{}", ended.stderr);
 }
+
+#[test]
+fn the_proxy_accepts_clients_while_nobody_reads_its_output() {
+    let (listener, url) = listen();
+    thread::spawn(move || [(), ()].map(|()| Peer::accept_on(&listener).echo()));
+    let (_unread, output) = std::io::pipe().expect("a pipe");
+    let mut program = Program::start(wingbeat(&["inspect", "--listen", "127.0.0.1:0", "--text", &url]).stdout(output));
+    let line = program.stderr.next().expect("a line");
+    let url = line.split(' ').find(|word| word.starts_with("ws://")).expect(&line);
+    // The frames of the first client fill the pipe.
+    for input in ["a line\n".repeat(5000), "second\n".to_owned()] {
+        let ended = run(&["connect", url], input.as_bytes());
+        assert!(ended.stdout == input, "{}", ended.stderr);
+    }
+}

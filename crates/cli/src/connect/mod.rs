@@ -143,7 +143,9 @@ impl Connect {
                 let opened_at = Instant::now();
                 session.run(&mut socket).await?;
                 let lasted = opened_at.elapsed();
-                let closed = socket.closed().await;
+                let Some(closed) = socket.outcome() else {
+                    return Ok(AttemptEnd { outcome: Ok(()), lasted, is_final: true, retry_after: Duration::ZERO });
+                };
                 let outcome = session.check_end(closed).await;
                 session.report_end(closed, &outcome, self.verbose);
                 // A server that closes with 1000 does not want the client to reconnect.

@@ -20,6 +20,8 @@ use crate::seconds::until;
 
 /// Maximum size of the output to the server, in bytes. Above it, no more input is read.
 const MAX_WAITING_BYTES: usize = 1 << 20;
+/// How long the closing handshake may take after Ctrl-C, or after the reader of standard output has exited.
+const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How the input of a pipe becomes messages.
 #[derive(Clone, Copy, Debug)]
@@ -130,13 +132,17 @@ impl ConnectSession {
         }
     }
 
-    /// Sends input and prints messages until the connection has ended.
+    /// Sends input and prints messages until the connection has ended, or nobody wants to wait for its end.
     pub(super) async fn run(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
         (self.sent_code, self.is_closed, self.is_accepted) = (None, false, false);
         let max_waiting_bytes = if self.pipe.sends_one_by_one { 1 } else { MAX_WAITING_BYTES };
         let mut linger = Grace::default();
+        let mut quit_at = None;
         loop {
             self.print_received(socket)?;
+            if self.phase == SessionPhase::Interrupted || !self.console.has_reader() {
+                quit_at.get_or_insert_with(|| Instant::now() + QUIT_TIMEOUT);
+            }
             if !self.is_closed
                 && socket.waiting_bytes() == 0
                 && let Some(message) = self.unsent.take_if(|_| !self.is_accepted)
@@ -152,6 +158,7 @@ impl ConnectSession {
                     Progress::Written | Progress::Received => {}
                 },
                 input = self.console.next(has_space) => self.handle_input(input?, socket)?,
+                () = until(quit_at) => return Ok(()),
                 () = linger.until(self.phase.deadline()) => self.close(socket, SessionPhase::Closed, CloseCode::NORMAL, "")?,
             }
         }

@@ -1,10 +1,12 @@
 //! Reads messages from standard input, on a thread of its own because such a read cannot be cancelled. It reads only a
 //! little ahead of the connection, so that a long input does not fill the memory.
 
-use std::io::{self, BufRead as _, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Read};
 
 use tokio::sync::mpsc;
 use wingbeat_base::text::TextReader;
+
+use crate::system::TERMINAL_LINE_BYTES;
 
 /// Maximum size of a message, in bytes. A longer one is an error.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
@@ -35,10 +37,11 @@ pub(super) type InputBatch = io::Result<Vec<Vec<u8>>>;
 /// Sends messages to `batches` until the input ends or the receiver is dropped.
 pub(super) fn read_stdin(framing: MessageDelimiter, batches: &mpsc::Sender<InputBatch>) {
     let stdin = io::stdin().lock();
+    let cut_bytes = TERMINAL_LINE_BYTES.filter(|_| stdin.is_terminal());
     match framing {
-        MessageDelimiter::Lines => StdinReader::new(TextReader::new(stdin), framing).send_all(batches),
-        MessageDelimiter::Bytes => StdinReader::new(stdin, framing).send_all(batches),
-        MessageDelimiter::Zeros => StdinReader::new(TextReader::by_mark(stdin), framing).send_all(batches),
+        MessageDelimiter::Lines => StdinReader::new(TextReader::new(stdin), framing, cut_bytes).send_all(batches),
+        MessageDelimiter::Bytes => StdinReader::new(stdin, framing, cut_bytes).send_all(batches),
+        MessageDelimiter::Zeros => StdinReader::new(TextReader::by_mark(stdin), framing, cut_bytes).send_all(batches),
     }
 }
 
@@ -47,11 +50,13 @@ struct StdinReader<R> {
     framing: MessageDelimiter,
     /// Whether the input so far had at least one delimiter of `framing`: a line feed or a zero byte.
     has_end: bool,
+    /// The length at which the source cuts lines, in bytes.
+    cut_bytes: Option<usize>,
 }
 
 impl<R: Read> StdinReader<R> {
-    fn new(input: R, framing: MessageDelimiter) -> Self {
-        Self { input: BufReader::new(input), framing, has_end: false }
+    fn new(input: R, framing: MessageDelimiter, cut_bytes: Option<usize>) -> Self {
+        Self { input: BufReader::new(input), framing, has_end: false, cut_bytes }
     }
 
     fn send_all(mut self, batches: &mpsc::Sender<InputBatch>) {
@@ -88,6 +93,13 @@ impl<R: Read> StdinReader<R> {
         let is_whole = message.pop_if(|last| *last == end).is_some();
         if message.len() > MAX_MESSAGE_BYTES {
             return Err(io::Error::other(format!("a message is longer than {MAX_MESSAGE_BYTES} bytes")));
+        }
+        if let Some(limit) = self.cut_bytes
+            && message.split(|byte| *byte == b'\n').any(|line| line.len() == limit)
+        {
+            return Err(io::Error::other(format!(
+                "the terminal cuts a line at {limit} bytes, so it was not sent; pass it through a pipe or a file"
+            )));
         }
         if is_whole {
             self.has_end = true;
@@ -133,9 +145,11 @@ mod tests {
         ] {
             let (sender, mut batches) = mpsc::channel(10);
             match framing {
-                MessageDelimiter::Bytes => StdinReader::new(input, framing).send_all(&sender),
-                MessageDelimiter::Lines => StdinReader::new(TextReader::new(input), framing).send_all(&sender),
-                MessageDelimiter::Zeros => StdinReader::new(TextReader::by_mark(input), framing).send_all(&sender),
+                MessageDelimiter::Bytes => StdinReader::new(input, framing, None).send_all(&sender),
+                MessageDelimiter::Lines => StdinReader::new(TextReader::new(input), framing, None).send_all(&sender),
+                MessageDelimiter::Zeros => {
+                    StdinReader::new(TextReader::by_mark(input), framing, None).send_all(&sender)
+                }
             }
             drop(sender);
             let mut messages = Vec::new();

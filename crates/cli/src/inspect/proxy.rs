@@ -50,8 +50,10 @@ impl Inspect {
             serve.await;
             return Ok(());
         };
+        // Printing blocks this thread while nobody reads the output, so the proxy needs a task of its own.
+        let serving = tokio::spawn(serve);
         tokio::select! {
-            () = serve => {}
+            _ = serving => {}
             printed = print(&mut follower, &mut printer) => printed?,
         }
         // When the proxy stopped, it closed all connections and recorded their ends. Print these last events too.
