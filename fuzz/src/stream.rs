@@ -39,10 +39,10 @@ impl Side {
 
     /// Passes `pieces` to the connection, one after the other. After a protocol error it fails the connection, as a
     /// transport would.
-    pub(crate) fn feed<'p>(&mut self, pieces: impl IntoIterator<Item = &'p [u8]>) -> Outcome {
+    pub(crate) fn feed(&mut self, pieces: impl IntoIterator<Item: AsRef<[u8]>>) -> Outcome {
         let mut outcome = Outcome::default();
         for piece in pieces {
-            self.input.extend_from_slice(piece);
+            self.input.extend_from_slice(piece.as_ref());
             loop {
                 let before = self.input.len();
                 let output = &mut outcome.output;

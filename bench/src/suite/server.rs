@@ -132,15 +132,6 @@ impl Server {
         wait_until_idle(self.child.id())?;
         Ok(result)
     }
-
-    /// Sends SIGTERM, and waits until the process has ended.
-    pub(super) fn terminate(mut self) -> io::Result<()> {
-        use rustix::process::{Pid, Signal, kill_process};
-
-        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
-        let status = self.child.wait()?;
-        if status.success() { Ok(()) } else { Err(Error::other(format!("the server has ended with {status}"))) }
-    }
 }
 
 fn wait_until_idle(pid: u32) -> io::Result<()> {
