@@ -60,7 +60,7 @@ fn echoes_come_back_at_every_size_and_window() {
 }
 
 #[test]
-fn a_rate_is_kept_and_latency_counts_from_the_intended_time_in_real_time() {
+fn the_messages_of_a_fixed_rate_are_sent_in_time() {
     let (_server, target) = start(SERVERS[0], 1);
     let pace = Pace { window: 1, duration: Duration::from_secs(3), rate: Some(1000.0) };
     let load = EchoLoad { path: "/".into(), size: 20, payload: Payload::Binary, connections: 10, pace };

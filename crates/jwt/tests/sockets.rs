@@ -124,7 +124,7 @@ async fn ask(socket: &mut WebSocket, event: &str, payload: Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_socket_ends_at_exp_unless_it_was_renewed() {
+async fn a_socket_ends_at_exp_unless_it_was_renewed_in_time() {
     let (old, new) = (Signer::new("old", ES256), Signer::new("new", ES256));
     let provider = Provider::start(Answer::keys(&[&old])).await;
     let server = serve(provider.verifier());

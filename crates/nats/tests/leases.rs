@@ -303,7 +303,7 @@ async fn a_renewal_whose_caller_has_gone_is_no_loss() {
 /// Imitates the load of a real node, which keeps 256 claims or 64 releases in flight, and renews its lease every
 /// second.
 #[tokio::test]
-async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_real_time() {
+async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_time() {
     const ROOMS: usize = 2_000;
     let Some(server) = Server::nats("") else { return };
     let (killed, operator) = (Owner::start(Nats::connect(server.url())).await, operator(&server).await);

@@ -143,7 +143,7 @@ async fn the_limits_of_a_broadcast_and_of_the_queue_can_be_changed() {
 }
 
 #[test]
-fn an_endpoint_waits_for_a_silent_server_only_for_its_connect_timeout_in_real_time() {
+fn an_endpoint_waits_for_a_silent_server_only_for_its_connect_timeout_in_time() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("postgres://postgres@{}/postgres?connect_timeout=60", silent.local_addr().unwrap());
     let began = Instant::now();

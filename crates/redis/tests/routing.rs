@@ -200,7 +200,7 @@ async fn a_shard_that_is_down_affects_only_its_topics() {
 }
 
 #[tokio::test]
-async fn a_shard_that_hangs_delays_other_broadcasts_once_in_real_time() {
+async fn a_shard_that_hangs_delays_other_broadcasts_once_in_time() {
     let Some([shard, primary, third, _replica]) = cluster_with_the_log_on_the_second().await else { return };
     let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
     let _member = node.handle.subscribe("room:1");

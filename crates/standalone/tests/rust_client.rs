@@ -57,7 +57,7 @@ async fn check(url: &str, transport: Transport) {
 }
 
 #[tokio::test]
-async fn the_client_gains_a_right_keeps_a_topic_and_learns_of_a_refusal_in_real_time() {
+async fn the_client_gains_a_right_keeps_a_topic_and_learns_of_a_refusal_in_time() {
     let CommandLine { options } = CommandLine::parse_from(["serve", "--jwt-secret", SECRET]);
     let config = Config::new().with_listener(Listener::tcp(([127, 0, 0, 1], 0).into())).with_threads(1);
     let endpoint = options.mount(Endpoint::new(config), &["the-key-of-the-tests"]).unwrap();

@@ -209,7 +209,7 @@ const HEADERS: [&str; 8] = [
 /// ws split Sec-WebSocket-Protocol with a regular expression that took quadratic time for spaces (CVE-2021-32640): a
 /// header of 32 KiB took minutes. Here, a header that is 16 times as long takes about 16 times as long.
 #[test]
-fn ws_sec19_runs_of_spaces_are_read_in_linear_time_in_real_time() {
+fn ws_sec19_long_runs_of_spaces_are_read_in_time() {
     let limits = HeadLimits::DEFAULT.with_max_bytes(1 << 20);
     for name in HEADERS {
         for shape in [["a", "b"], ["a,", ",b"], ["", ""], ["a;x", "=y"], ["\"", "\""]] {

@@ -106,7 +106,7 @@ fn pause(server: &Server, meanwhile: impl FnOnce()) {
 }
 
 #[test]
-fn a_pause_ends_no_connection_and_no_channel_whose_client_has_sent_in_real_time() {
+fn a_pause_ends_no_connection_and_no_channel_whose_client_has_sent_in_time() {
     let server = Server::start(Setup::Alone);
     let mut clients: Vec<_> =
         (0..20).map(|_| Peer::open(server.address, "/short/websocket?vsn=2.0.0").rude()).collect();
@@ -131,7 +131,7 @@ fn a_pause_ends_no_connection_and_no_channel_whose_client_has_sent_in_real_time(
 
 /// The client can poll again only after it has got the response, which the paused server does not send.
 #[test]
-fn a_pause_ends_no_long_poll_session_in_real_time() {
+fn a_pause_ends_no_long_poll_session_in_time() {
     let server = Server::start(Setup::Alone);
     let (address, target) = (server.address, "/short/longpoll?vsn=2.0.0");
     let opened = get(address, target);
