@@ -18,7 +18,7 @@ env:
   PINNED_RUST: "1.95"
 
 jobs:
-  # Divides the steps of `.ci/run` among jobs, and adds the steps that need a build of their own.
+  # Divides the steps of `cargo xtask test` and of `--rest` among jobs, and adds the steps that need a build of their own.
   plan:
     runs-on: ubuntu-latest
     timeout-minutes: 10

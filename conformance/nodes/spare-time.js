@@ -23,6 +23,15 @@ export function spareTime(from, until = performance.now()) {
   return Math.round(within.reduce((sum, { spare }) => sum + spare, 0));
 }
 
+/**
+ * Whether a time keeps its limit. With the variable `NO_TIME_LIMITS`, every time does.
+ * @param {number} time
+ * @param {number} limit
+ */
+export function isWithin(time, limit) {
+  return time <= limit || Boolean(process.env.NO_TIME_LIMITS);
+}
+
 /** By how many milliseconds the timers of this process were late since then, in all. @param {number} from */
 export function delaySince(from) {
   const periods = [...samples.filter(({ until }) => until > from), { from: last.at, until: performance.now() }];

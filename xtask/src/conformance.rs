@@ -1,6 +1,7 @@
 //! Builds our programs and runs the suites in `conformance` with them: test suites and clients of other projects, and
 //! pages in Chromium. The suites find the programs in environment variables such as `WINGBEAT_REFERENCE_APP`.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -10,7 +11,7 @@ use crate::server::Server;
 use crate::steps::AUTOBAHN;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
-use crate::{autobahn, client_types, install, pack};
+use crate::{autobahn, install, pack};
 
 /// The arguments of `cargo xtask conformance`.
 #[derive(Subcommand)]
@@ -59,14 +60,19 @@ fn reference_app(workspace: &Workspace, url: Option<&str>) -> Result<Option<Serv
     }
 }
 
-pub(crate) fn transcripts(workspace: &Workspace, url: Option<&str>, names: &[String]) -> Result<Tally, Failure> {
+/// Replays the transcripts that `arguments` select.
+pub(crate) fn transcripts(
+    workspace: &Workspace,
+    url: Option<&str>,
+    arguments: &[impl AsRef<OsStr>],
+) -> Result<Tally, Failure> {
     let runner = workspace.build("transcripts")?;
     let server = reference_app(workspace, url)?;
     let url = match (url, &server) {
         (Some(url), _) => url.to_owned(),
         (None, server) => format!("ws://{}", server.as_ref().map_or("", |server| &server.address)),
     };
-    let output = workspace.run(workspace.command(runner).args(["--url", &url]).args(names))?;
+    let output = workspace.run(workspace.command(runner).args(["--url", &url]).args(arguments))?;
     Ok(Tally::of(&output))
 }
 
@@ -92,11 +98,6 @@ fn size(workspace: &Workspace) -> &'static str {
 /// A command that runs a program of the npm packages in `conformance`.
 pub(crate) fn npm_tool(workspace: &Workspace, name: &str) -> Command {
     workspace.command(workspace.root.join("conformance/node_modules/.bin").join(name))
-}
-
-/// Checks the types of the JavaScript that the `tsconfig.json` in `folder` names.
-pub(crate) fn check_types(workspace: &Workspace, folder: &str) -> Result<(), Failure> {
-    workspace.run(npm_tool(workspace, "tsc").args(["--project", folder])).map(drop)
 }
 
 /// The test files in `folder`, except the named ones.
@@ -131,30 +132,38 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
     together([node, python])
 }
 
-/// Runs the checker of promises and the tests of several nodes. `--all` uses as many clients as a real server has,
-/// runs each scenario on every broker, and repeats some tests with routing by topic. `WINGBEAT_BROKERS` chooses
-/// brokers, and leaves out that repetition.
+/// Runs the checker of promises.
+pub(crate) fn promises(workspace: &Workspace) -> Result<Tally, Failure> {
+    together(on_brokers(workspace, "promises", &[])?)
+}
+
+/// Runs the tests of several nodes, and those of the kit.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
-    let (app, binary) = (workspace.build(REFERENCE_APP)?, workspace.build("wingbeat")?);
+    let mut outcomes = on_brokers(workspace, "nodes", &["failures.test.js", "logouts.test.js", "rooms/joins.test.js"])?;
+    outcomes.push(workspace.try_run(&mut node_test(workspace, "kit"))?);
+    together(outcomes)
+}
+
+/// Runs a suite that starts nodes and brokers. `--all` uses as many clients as a real server has, and runs each
+/// scenario on every broker. It then repeats `routed_files` with routing by topic, or all files if that list is empty.
+/// `WINGBEAT_BROKERS` chooses brokers, and leaves out that repetition.
+fn on_brokers(workspace: &Workspace, suite: &str, routed_files: &[&str]) -> Result<Vec<(bool, String)>, Failure> {
+    let app = workspace.build(REFERENCE_APP)?;
+    let binary = workspace.build("wingbeat")?;
     // The checker of promises looks for this program in the folder of the reference app.
     workspace.build("driven-client")?;
-    let command = |suite: &str| {
+    let command = || {
         let mut node = node_test(workspace, suite);
         node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_BINARY", &binary).envs(install::browser_for_pages());
         node
     };
-    let mut outcomes = Vec::new();
-    for suite in ["kit", "nodes", "promises"] {
-        outcomes.push(workspace.try_run(command(suite).env(size(workspace), "1"))?);
-    }
+    let mut outcomes = vec![workspace.try_run(command().env(size(workspace), "1"))?];
     if workspace.is_thorough && std::env::var_os("WINGBEAT_BROKERS").is_none() {
         // PostgreSQL has no routing by topic.
         let by_topic = [("WINGBEAT_ROUTING", "by-topic"), ("WINGBEAT_BROKERS", "nats,redis")];
-        let files = ["failures.test.js", "logouts.test.js", "rooms/joins.test.js"];
-        outcomes.push(workspace.try_run(command("nodes").envs(by_topic).args(files))?);
-        outcomes.push(workspace.try_run(command("promises").envs(by_topic))?);
+        outcomes.push(workspace.try_run(command().envs(by_topic).args(routed_files))?);
     }
-    together(outcomes)
+    Ok(outcomes)
 }
 
 /// Tests `wingbeat serve` with the options of the standalone server. `--all` runs the webhook's tests with many users
@@ -210,11 +219,8 @@ pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
-/// Tests the browser client: its types, its modules in Node, and its npm package.
+/// Tests the browser client: its modules in Node, and its npm package.
 pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
-    check_types(workspace, "crates/channels/js")?;
-    check_types(workspace, "conformance/browser")?;
-    client_types::check(workspace)?;
     let sources = workspace.root.join("crates/channels/js");
     let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(sources))?;
     let tarball = pack::run(workspace)?;
@@ -256,9 +262,8 @@ pub(crate) fn engines(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
-/// Tests the inspector's page: its types, its modules in Node, and the page in Chromium.
+/// Tests the inspector's page: its modules in Node, and the page in Chromium.
 pub(crate) fn inspector(workspace: &Workspace) -> Result<Tally, Failure> {
-    check_types(workspace, "conformance/inspector")?;
     let page = workspace.root.join("crates/inspector/src/ui");
     let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(page))?;
     let app = workspace.build("inspected-app")?;

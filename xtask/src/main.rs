@@ -56,7 +56,10 @@ enum Command {
         /// Run only these steps; --list prints their names.
         #[arg(value_name = "STEP")]
         only: Vec<String>,
-        /// Run the other steps that a change must pass: lints, documents, tools, load, simulations, more suites.
+        /// Run the steps that .ci/run adds: lints, documents, tools, simulations, and the checker of promises.
+        #[arg(long, conflicts_with_all = ["only", "rest", "all", "quick"])]
+        ci: bool,
+        /// Run the steps of --ci, and the others: doctests, load, bounds on time, and more suites.
         #[arg(long, conflicts_with_all = ["only", "all", "quick"])]
         rest: bool,
         /// Run all steps, and the long runs: all schedules and cases, fuzzing, the API check, current brokers,
@@ -69,7 +72,7 @@ enum Command {
         /// Print the names of the steps, and exit.
         #[arg(long)]
         list: bool,
-        /// Print the steps that a change must pass, in one line for each machine, and exit.
+        /// Print the steps of the product and of --rest, in one line for each machine, and exit.
         #[arg(long, conflicts_with = "list")]
         list_jobs: bool,
     },
@@ -137,6 +140,7 @@ fn run(command: Command) -> Result<bool, Failure> {
         Command::Test { list: true, .. } => suite::list().map(|()| true),
         Command::Test { list_jobs: true, .. } => suite::list_jobs().map(|()| true),
         Command::Test { only, quick: true, .. } => quick::run(&workspace.incremental(), &only),
+        Command::Test { ci: true, .. } => suite::run(&workspace, &StepSelection::Ci),
         Command::Test { only, rest, all, .. } => {
             let selection = match (only.is_empty(), all, rest) {
                 (false, ..) => StepSelection::Named(&only),

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::conformance::{check_types, node_test};
+use crate::conformance::node_test;
 use crate::install;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -25,7 +25,6 @@ const MAX_DEPENDENCIES: usize = 150;
 
 /// Builds and tests all projects.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    check_types(workspace, "conformance/projects")?;
     let binary = workspace.build("wingbeat")?;
     let projects = ProjectsFolder::new(workspace, &binary)?;
     let url = projects.make_repository()?;

@@ -1,5 +1,5 @@
 //! Lints new JavaScript and Python, with the recommended rules of Biome and Ruff, and checks the types of new
-//! JavaScript.
+//! JavaScript, of the pages and of the browser client.
 //!
 //! `biome.json` and `ruff.toml` list the files that are older than these checks and do not follow them.
 
@@ -7,6 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::client_types;
 use crate::conformance::npm_tool;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -14,10 +15,14 @@ use crate::workspace::{Failure, Workspace};
 const JAVASCRIPT: &[&str] = &["*.js", "*.mjs", "*.cjs", "*.ts"];
 const PYTHON: &[&str] = &["*.py"];
 
+/// The folders with a `tsconfig.json` of their own.
+const TYPED_PROJECTS: &[&str] =
+    &["crates/channels/js", "conformance/browser", "conformance/inspector", "conformance/projects"];
+
 /// The compiler's error for a package that has no types. Many packages have none, so it is ignored.
 const NO_TYPES: &str = "error TS7016:";
 
-/// Runs all three tools, each of which counts as one test.
+/// Runs all checks, each of which counts as one test.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let lints = workspace.root.join("xtask/lints");
     let (scripts, python) = (files(workspace, JAVASCRIPT)?, files(workspace, PYTHON)?);
@@ -27,9 +32,14 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut ruff = workspace.command(lints.join(".venv/bin/ruff"));
     ruff.args(["check", "--force-exclude"]).args(&python);
 
-    let faults = [faults(workspace, &mut biome)?, faults(workspace, &mut ruff)?, types(workspace, &scripts)?];
-    let faults: Vec<String> = faults.into_iter().flatten().collect();
-    if faults.is_empty() { Ok(Tally::passed(3)) } else { Err(Failure(faults.join("\n"))) }
+    let mut results = vec![faults(workspace, &mut biome)?, faults(workspace, &mut ruff)?, types(workspace, &scripts)?];
+    for folder in TYPED_PROJECTS {
+        results.push(faults(workspace, npm_tool(workspace, "tsc").args(["--project", folder]))?);
+    }
+    results.push(client_types::check(workspace).err().map(|Failure(output)| output));
+    let checks = results.len() as u64;
+    let faults: Vec<String> = results.into_iter().flatten().collect();
+    if faults.is_empty() { Ok(Tally::passed(checks)) } else { Err(Failure(faults.join("\n"))) }
 }
 
 /// The project's files that match, relative to its folder. Git still lists a file that was deleted and not committed.

@@ -124,7 +124,7 @@ pub(crate) const STEPS: &[Step] = &[
         "people talk in the chat, in a real browser").needs(&[PAGES]),
     Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Crates),
         "the tests of the crates that need the real clock").uses(&[BROKERS, POSTGRES]),
-    Step::new("transcripts", MeasuresTime, |workspace| conformance::transcripts(workspace, None, &[]),
+    Step::new("transcripts", Waits, |workspace| conformance::transcripts(workspace, None, &["--timed=false"]),
         "recorded conversations with a real Phoenix server, replayed"),
     Step::new("autobahn", MeasuresTime, autobahn::core,
         "the core of the Autobahn suite, as server and client (--all: every case, also over TLS)").needs(&[AUTOBAHN]),
@@ -135,6 +135,10 @@ pub(crate) const STEPS: &[Step] = &[
         "the Rust tests outside the crates: guards, tools, benchmarks, examples, fuzz seeds, many crates together"),
     Step::new("tools-timed", MeasuresTime, |workspace| Group::RealTime.run(workspace, Scope::Tools),
         "the Rust tests outside the crates that need the real clock"),
+    Step::new("in-time", MeasuresTime, |workspace| Group::InTime.run(workspace, Scope::All),
+        "the Rust tests with an upper bound on real time").uses(&[BROKERS, POSTGRES]),
+    Step::new("timeouts", MeasuresTime, |workspace| conformance::transcripts(workspace, None, &["--timed=true"]),
+        "the recorded conversations that depend on short timeouts"),
     Step::new("load", Waits, |workspace| Group::Load.run(workspace, Scope::All),
         "the Rust tests that take many seconds: crowds, floods and repetitions").uses(&[BROKERS, POSTGRES]),
     Step::new("doctest", Computes, doc_tests,
@@ -152,7 +156,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("package", Computes, release::packages,
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
-        "new JavaScript and Python: Biome, Ruff, and types")
+        "JavaScript and Python: Biome, Ruff, and types")
         .needs(&[NPM, EDITOR, &[SOCKET_IO, Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files: files, headings, commands, Rust paths; the rules for pages"),
@@ -166,13 +170,15 @@ pub(crate) const STEPS: &[Step] = &[
         "the compiler names the cause of typical mistakes"),
     Step::new("simulations", Computes, |workspace| Group::Simulations.run(workspace, Scope::All),
         "2,000 schedules each of histories, presence, online reports, rooms and the network (--all: 10,000)"),
+    Step::new("lint-windows", Computes, compiled::transport_for_windows,
+        "types and lints of the transport crate for Windows"),
     Step::new("targets", Computes, compiled::targets,
         "types and lints for macOS, Windows and wasm32 (--all: also their tests, FreeBSD and 32-bit ARM)"),
     Step::new("erlang", Waits, |workspace| Group::Erlang.run(workspace, Scope::All),
         "a real Erlang reads our packets for Phoenix")
         .needs(&[BROKERS, &[Tool::System { package: "erlang-base", file: "escript" }]]),
     Step::new("client", Waits, conformance::client,
-        "the browser client: its types, its own tests, and the package for npm").needs(&[PAGES]),
+        "the browser client: its own tests, and the package for npm").needs(&[PAGES]),
     Step::new("api", Waits, conformance::api,
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
         .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
@@ -200,9 +206,12 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("phoenix", MeasuresTime, conformance::phoenix,
         "our browser client and a Python client; npm's phoenix in Chromium, in crowds and on bad connections")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/phoenix")]]),
+    Step::new("promises", MeasuresTime, conformance::promises,
+        "the guide's promises on each transport, client and broker (--all: large crowds)")
+        .needs(&[BROKERS, POSTGRES, PAGES, &[Tool::Python("conformance/sse")]]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
-        "the promises on each transport, client and broker; several nodes (--all: large crowds)")
-        .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM, &[Tool::Python("conformance/sse")]]),
+        "several nodes on each broker, and the tests of the kit (--all: large crowds)")
+        .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM, &[program("openssl")]]),

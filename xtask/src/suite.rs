@@ -19,18 +19,27 @@ const PREPARATION: Stage = &[&["protocols", "build", "build-rest"], &["install"]
 /// The further steps of `cargo xtask test` without options. They show a newcomer that the product works.
 const PRODUCT: &[Stage] = &[&[&["test"], &["npm-phoenix"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
 
-/// The other steps that a change must pass. Steps that build in the same folder share a lane, because cargo would make
-/// them wait for each other.
-const REST: &[Stage] = &[
+/// The steps that `.ci/run` adds to those of the product. All of them together must fit into 50 minutes on two cores.
+/// To take a step out of `.ci/run`, move its name to [`OTHERS`].
+const CI: &[Stage] = &[
+    &[&["fmt", "deny", "spec", "scripts"], &["tools"], &["client"]],
+    // Steps that build in the same folder share a lane, because cargo would make them wait for each other.
+    &[&["clippy", "doc", "documents"], &["simulations"], &["lint-windows"]],
+    &[&["promises"]],
+];
+
+/// The steps outside `.ci/run`. `--rest` runs [`CI`], and then those of these steps that are not long.
+const OTHERS: &[Stage] = &[
     // The tests of load keep all cores busy by themselves.
-    &[&["fmt", "deny", "spec", "package"], &["tools", "load", "erlang"]],
+    &[&["package", "load", "erlang"]],
     &[
-        &["clippy", "doc", "doctest", "features", "mistakes", "scripts", "documents", "projects"],
+        &["doctest", "features", "mistakes", "projects", "book"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
-        &["simulations", "book"],
-        &["client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
+        &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed", "tools-timed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
+    // These steps have upper bounds on real time, so nothing runs beside them.
+    &[&["in-time", "timeouts"]],
     // These steps run alone, one after the other: they keep the cores busy, and their clients have the default
     // timeouts, which could expire under additional load.
     &[&["defaults", "standalone", "team-chat", "engines"]],
@@ -41,6 +50,7 @@ const REST: &[Stage] = &[
 /// The steps to run.
 pub(crate) enum StepSelection<'n> {
     Product,
+    Ci,
     Rest,
     All,
     Named(&'n [String]),
@@ -73,7 +83,7 @@ pub(crate) fn run(workspace: &Workspace, selection: &StepSelection<'_>) -> Resul
     }
     let has_passed = report.finish();
     if has_passed && matches!(selection, StepSelection::Product) {
-        println!("Before a change lands, also run `cargo xtask test --rest`.");
+        println!("Before a change lands, run `.ci/run`.");
     }
     Ok(has_passed)
 }
@@ -93,9 +103,9 @@ pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static St
     } else if !missing.is_empty() && !step.skips_tests && report.verdict("install") == Some(Verdict::Failed) {
         report.skip(step.name, &format!("it needs {missing}"));
     } else {
-        // Only the computing steps of `--rest` get a low priority. The steps of plain `cargo xtask test` keep the
-        // normal one, because they would hardly progress while other programs keep the machine busy.
-        let gives_way = step.kind == Kind::Computes && REST.iter().copied().flat_map(names).any(|it| it == step.name);
+        // Only outside `.ci/run` do compilers run beside browsers and servers, so only there they get a low priority.
+        // With it, a step hardly progresses while other programs keep the machine busy.
+        let gives_way = step.kind == Kind::Computes && OTHERS.iter().copied().flat_map(names).any(|it| it == step.name);
         report.step(step.name, step.about, &workspace.with_low_priority(gives_way), step.run);
     }
 }
@@ -105,34 +115,37 @@ impl StepSelection<'_> {
         let names: Vec<&str> = match self {
             Self::Named(names) => return names.iter().map(|name| Step::named(name)).collect(),
             Self::Product => PRODUCT.iter().copied().flat_map(names).chain(["install", "protocols", "build"]).collect(),
-            Self::Rest => REST.iter().copied().flat_map(names).chain(["install", "build-rest"]).collect(),
+            Self::Ci => CI.iter().copied().flat_map(names).chain(["install", "build-rest"]).collect(),
+            Self::Rest => CI.iter().chain(OTHERS).copied().flat_map(names).chain(["install", "build-rest"]).collect(),
             Self::All => stages().flat_map(names).collect(),
         };
         Ok(STEPS.iter().filter(|step| names.contains(&step.name) && (is_thorough || !step.is_long)).collect())
     }
 }
 
-/// Prints each step with the option that selects it.
+/// Prints each step with the narrowest option that selects it.
 pub(crate) fn list() -> Result<(), Failure> {
     let product = StepSelection::Product.steps(false)?;
+    let ci = StepSelection::Ci.steps(false)?;
     for step in STEPS {
-        let is_product = product.iter().any(|other| other.name == step.name);
-        let option = match (is_product, step.is_long) {
-            (true, _) => "",
-            (false, false) => "--rest",
-            (false, true) => "--all",
+        let is_among = |steps: &[&Step]| steps.iter().any(|other| other.name == step.name);
+        let option = match step {
+            _ if is_among(&product) => "",
+            _ if is_among(&ci) => "--ci",
+            Step { is_long: false, .. } => "--rest",
+            Step { is_long: true, .. } => "--all",
         };
         println!("{:<12} {option:<7} {}", step.name, step.about);
     }
     Ok(())
 }
 
-/// Prints the steps of `.ci/run` for several machines: each line has the arguments of one `cargo xtask test`.
+/// Divides the steps of the product and of `--rest` among machines. Each line has the steps of one machine.
 pub(crate) fn list_jobs() -> Result<(), Failure> {
     let product = StepSelection::Product.steps(false)?;
     println!("{}", product.iter().map(|step| step.name).collect::<Vec<_>>().join(" "));
     let rest = StepSelection::Rest.steps(false)?;
-    for lane in REST.iter().copied().flatten() {
+    for lane in CI.iter().chain(OTHERS).copied().flatten() {
         let names: Vec<_> = lane.iter().copied().filter(|name| rest.iter().any(|step| step.name == *name)).collect();
         if !names.is_empty() {
             println!("{}", names.join(" "));
@@ -142,7 +155,7 @@ pub(crate) fn list_jobs() -> Result<(), Failure> {
 }
 
 fn stages() -> impl Iterator<Item = Stage> {
-    [&[PREPARATION], PRODUCT, REST].concat().into_iter()
+    [&[PREPARATION], PRODUCT, CI, OTHERS].concat().into_iter()
 }
 
 fn names(stage: Stage) -> impl Iterator<Item = &'static str> {

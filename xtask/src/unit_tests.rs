@@ -52,8 +52,10 @@ impl Scope {
 pub(crate) enum Group {
     /// All tests of no other group.
     Ordinary,
-    /// Tests that need the real clock, and can fail if other work delays them.
+    /// Tests that need the real clock, but have no upper bound on time.
     RealTime,
+    /// Tests with an upper bound on real time, which can fail if other work delays them.
+    InTime,
     /// Tests that take many seconds: crowds, floods, and repetitions of other tests.
     Load,
     /// Tests that compute thousands of seeded schedules.
@@ -64,6 +66,7 @@ pub(crate) enum Group {
 
 /// Parts of the names of the tests in each group. The first part that fits decides.
 const NAMES: &[(Group, &str)] = &[
+    (Group::InTime, "_in_time"),
     (Group::RealTime, "_in_real_time"),
     (Group::Simulations, "simulation::"),
     (Group::Simulations, "however_the_network_cuts_it"),

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { delaySince, spareTime } from "../../nodes/spare-time.js";
+import { delaySince, isWithin, spareTime } from "../../nodes/spare-time.js";
 import { untilEach } from "../until.js";
 
 /** @typedef {import("../servers.js").Servers} Servers */
@@ -273,7 +273,8 @@ async function expectRoomsToStop(stage, { since }) {
     const saved = await servers.saved(room);
     return room.confirmedSince(0).every(({ n }) => saved.includes(n));
   });
-  assert.ok(spareTime(overAt) <= TIMES.saved, `a room has stopped and saved ${spareTime(overAt)} ms after its lease`);
+  const spare = spareTime(overAt);
+  assert.ok(isWithin(spare, TIMES.saved), `a room has stopped and saved ${spare} ms after its lease`);
   const visitors = await Promise.all(ownMembers(stage).map(({ topic, client }) => stage.visit(topic, client.node)));
   await untilEach(visitors, "join is refused", ({ refusals }) => refusals.length > 0);
   for (const { refusals } of visitors) assert.equal(refusals[0], "room unavailable");

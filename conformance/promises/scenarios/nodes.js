@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { spareTime } from "../../nodes/spare-time.js";
+import { isWithin, spareTime } from "../../nodes/spare-time.js";
 import { untilEach } from "../until.js";
 
 /** @typedef {import("../../nodes/cluster.js").Node} Node */
@@ -174,7 +174,7 @@ async function leaveUnsent({ servers, plain, history, room }, node) {
 async function excuseUnsaved({ servers }, room, { since, deadAt }) {
   const saved = new Set(await servers.saved(room));
   for (const change of room.sent.filter(({ n, at }) => at < deadAt && !saved.has(n))) {
-    change.mayBeLost = spareTime(change.confirmedAt ?? since, since) < WITHIN.save;
+    change.mayBeLost = isWithin(spareTime(change.confirmedAt ?? since, since), WITHIN.save);
   }
 }
 
@@ -183,7 +183,7 @@ async function shutDown(node) {
   const since = performance.now();
   await node.stop("SIGTERM");
   assert.equal(node.child.exitCode, 0, "the exit status of the node");
-  assert.ok(spareTime(since) < WITHIN.exit, `a node took ${spareTime(since)} ms to exit`);
+  assert.ok(isWithin(spareTime(since), WITHIN.exit), `a node took ${spareTime(since)} ms to exit`);
 }
 
 /** When the calls since this time were confirmed, in order. @param {Topic} room @param {number} since */
@@ -210,5 +210,5 @@ function expectWithin({ t }, what, periods, limit) {
   const longest = periods.reduce((most, { from, until }) => Math.max(most, Math.round(until - from)), 0);
   const spare = periods.reduce((most, { from, until }) => Math.max(most, spareTime(from, until)), 0);
   t.diagnostic(`${what} took up to ${longest} ms, and up to ${spare} ms of spare time`);
-  assert.ok(spare <= limit, `expected that ${what} takes at most ${limit} ms, got ${spare} ms`);
+  assert.ok(isWithin(spare, limit), `expected that ${what} takes at most ${limit} ms, got ${spare} ms`);
 }

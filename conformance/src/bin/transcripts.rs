@@ -13,12 +13,15 @@ struct Arguments {
     /// The URL of the server: ws://HOST:PORT.
     #[arg(long)]
     url: String,
+    /// Replay only the transcripts that depend on short timeouts, or only the others. Default: both.
+    #[arg(long)]
+    timed: Option<bool>,
     /// Replay only transcripts whose name begins with one of these texts, including those that are otherwise skipped.
     names: Vec<String>,
 }
 
 fn main() -> ExitCode {
-    let Arguments { url, names } = Arguments::parse();
+    let Arguments { url, timed, names } = Arguments::parse();
     let Some(host) = url.strip_prefix("ws://").map(|rest| rest.trim_end_matches('/')) else {
         eprintln!("the url must be ws://HOST:PORT");
         return ExitCode::FAILURE;
@@ -32,7 +35,7 @@ fn main() -> ExitCode {
         }
     };
     let (mut passed, mut failed, mut skipped) = (0, 0, 0);
-    for transcript in &transcripts {
+    for transcript in transcripts.iter().filter(|transcript| timed.is_none_or(|timed| timed == transcript.is_timed())) {
         let name = &transcript.name;
         if !names.is_empty() && !names.iter().any(|beginning| name.starts_with(beginning)) {
             continue;

@@ -13,8 +13,8 @@ use super::compare::GeneratedRefs;
 use super::exchange::{Exchange, Response};
 use super::transcript::{Close, Direction, Kind, Side, Step, Transcript};
 
-/// The timeout for each expected answer.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest wait for an expected answer. It only ends a replay that hangs.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// If a Close was recorded this long after the last step, it was caused by a timeout, and its time is compared.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(1);

@@ -79,6 +79,12 @@ pub(super) enum Side {
 }
 
 impl Transcript {
+    /// Whether it uses the socket with short timeouts. A delay of the server or of the replay then changes the answers.
+    #[must_use]
+    pub fn is_timed(&self) -> bool {
+        self.steps.iter().map(|step| &step.data).chain([&self.url]).any(|text| text.contains("/short_socket"))
+    }
+
     /// Reads all transcripts in a folder, sorted by name.
     ///
     /// # Errors

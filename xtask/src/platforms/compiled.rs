@@ -19,10 +19,12 @@ const ALL_PORTABLE: &[&str] =
 
 const WASM: &[&str] = &["-p", "wingbeat-websocket", "-p", "wingbeat-phoenix", "-p", "wingbeat-channels-client"];
 
+const WINDOWS_TARGET: &str = "x86_64-pc-windows-msvc";
+
 /// Each target, the packages that are normally checked for it, and the packages that `--all` checks.
 const TARGETS: &[(&str, &[&str], &[&str])] = &[
     ("aarch64-apple-darwin", TRANSPORT, ALL_PORTABLE),
-    ("x86_64-pc-windows-msvc", WINDOWS, ALL_PORTABLE),
+    (WINDOWS_TARGET, WINDOWS, ALL_PORTABLE),
     ("x86_64-unknown-freebsd", &[], TRANSPORT),
     ("armv7-unknown-linux-gnueabihf", &[], &["-p", "wingbeat"]),
     (super::wasm::TARGET, WASM, WASM),
@@ -32,13 +34,23 @@ const TARGETS: &[(&str, &[&str], &[&str])] = &[
 /// skipped.
 const WRITTEN_IN_C: &[&str] = &["ring", "libmimalloc-sys"];
 
-/// Runs clippy for each target, with all features. Each target counts as one test.
+/// Runs clippy for all [`TARGETS`].
 pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
+    lint(workspace, TARGETS)
+}
+
+/// Runs clippy only for the code that differs most from that for Linux.
+pub(crate) fn transport_for_windows(workspace: &Workspace) -> Result<Tally, Failure> {
+    lint(workspace, &[(WINDOWS_TARGET, TRANSPORT, TRANSPORT)])
+}
+
+/// Runs clippy for each target, with all features. Each target counts as one test.
+fn lint(workspace: &Workspace, targets: &[(&str, &[&str], &[&str])]) -> Result<Tally, Failure> {
     let metadata = MetadataCommand::new().current_dir(&workspace.root).exec()?;
     let in_c = metadata.packages.iter().filter(|package| WRITTEN_IN_C.contains(&package.name.as_str()));
     let libraries: Vec<_> = in_c.filter_map(|package| package.links.as_ref()).collect();
     let (mut tally, mut failures) = (Tally::default(), Vec::new());
-    for &(target, usual, thorough) in TARGETS {
+    for &(target, usual, thorough) in targets {
         let packages = if workspace.is_thorough { thorough } else { usual };
         if packages.is_empty() {
             continue;
