@@ -121,6 +121,14 @@ impl Request {
 
 #[doc(hidden)]
 impl SocketOptions {
+    /// Channels have their own rules for the messages after the server's Close. And like Phoenix, they close a silent
+    /// client without a reason.
+    #[must_use]
+    pub fn for_channels(mut self) -> Self {
+        self.is_for_channels = true;
+        self
+    }
+
     /// For long polling: the server keeps reading from a peer that is catching up with a burst, because a POST cannot
     /// wait for the end of the burst.
     #[must_use]

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
 use wingbeat_testkit::{block_on, eventually};
-use wingbeat_transport::{Cause, CloseCode, EncodedMessage, Message, RateLimit, SocketOptions, WebSocket};
+use wingbeat_transport::{Cause, CloseCode, Drain, EncodedMessage, Message, RateLimit, SocketOptions, WebSocket};
 use wingbeat_websocket::Received;
 
+use crate::support::clock::poll_once;
 use crate::support::log::{Callbacks, log_server};
 use crate::support::{in_turn, probe_server, silent};
 use crate::websocket_loop::{next, serve_with, sockets};
@@ -144,4 +145,60 @@ fn an_idle_timeout_that_equals_the_default_still_means_no_pings() {
     server.clock().advance(61 * SECOND);
     assert!(matches!(peer.recv(), Received::Close(Some(frame)) if frame.reason() == "idle timeout"));
     assert_eq!(events.closed().limit(), Some("idle_timeout"));
+}
+
+#[test]
+fn a_peer_that_waits_for_a_loop_gets_a_ping_only_after_minutes() {
+    let (server, sockets) = sockets(SocketOptions::default());
+    let mut peer = server.open("/");
+    let socket = next(&sockets);
+    peer.write(&numbers(100));
+    eventually("the queue is full", || socket.waiting_messages() == 16);
+    server.clock().advance(200 * SECOND);
+    assert!(!peer.has_input());
+    server.clock().advance(80 * SECOND);
+    assert!(matches!(peer.recv(), Received::Ping(_)));
+}
+
+#[test]
+fn a_close_ends_the_wait_of_a_send() {
+    let (server, sockets) = sockets(SocketOptions::default());
+    let _peer = server.open("/");
+    let socket = next(&sockets);
+    let large = vec![7; 20 << 20];
+    let mut send = std::pin::pin!(socket.send(Message::Binary(&large)));
+    assert_eq!(poll_once(send.as_mut()), None);
+    socket.close(CloseCode::SERVICE_RESTART, "");
+    assert_eq!(block_on(send), Ok(()));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_handler_that_waits_for_handle_drained_gets_its_input_after_a_failed_write() {
+    let (server, events) = probe_server(SocketOptions::default(), |_, cx| {
+        let _ = cx.send(Message::Binary(&vec![7; 20 << 20]));
+        if cx.is_congested() {
+            cx.pause();
+        }
+    });
+    let mut peer = server.open("/");
+    let id = events.opened().id();
+    peer.write(&numbers(3));
+    assert_eq!(events.text(), "0");
+    in_turn(&server, |_| ());
+    peer.reset();
+    eventually("the write fails", || in_turn(&server, move |turn| turn.waiting_bytes(id)) == Some(0));
+    server.clock().advance(6 * SECOND);
+    assert_eq!([events.text(), events.text()], ["1", "2"]);
+    assert_eq!(events.closed().limit(), None);
+}
+
+#[test]
+fn a_drain_does_not_wait_for_a_silent_peer_of_an_orderly_close() {
+    let (mut server, events) = probe_server(SocketOptions::default(), silent);
+    let mut peer = server.open("/").rude();
+    events.opened().close(CloseCode::NORMAL, "").expect("a worker");
+    peer.expect_close(1000);
+    let _draining = server.drain(Drain::default());
+    assert_eq!(events.advance_until_closed(&server.clock()).limit(), Some("close_timeout"));
 }

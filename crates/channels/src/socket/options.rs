@@ -448,6 +448,7 @@ impl MountOptions {
             None => transport::SocketOptions::default(),
         };
         options
+            .for_channels()
             .with_limits(limits)
             .with_idle_timeout(self.timeout)
             // Closes an idle connection with 1002, as Phoenix's web server Bandit does. After the code 1000, phoenix.js

@@ -249,6 +249,12 @@ impl Deadlines {
         self.closing.get_or_insert(ClosingHandshake { started_at: now, last_progress: now, kind, counts_input: true });
     }
 
+    /// No output waits any more, so only the rest of the input has a deadline.
+    pub(super) fn handle_write_error(&mut self) {
+        self.blocked_since = None;
+        self.handle_closing(CloseKind::Failure);
+    }
+
     /// Call this after the server's Close frame or a protocol error. Further input then no longer extends the deadline
     /// of the closing handshake.
     pub(super) fn handle_final_input(&mut self, kind: CloseKind) {

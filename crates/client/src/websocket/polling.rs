@@ -32,7 +32,7 @@ const MAX_CLOSE_DELAY: Duration = Duration::from_secs(1);
 /// Who answers a Close frame that a flush finds. Nothing can be sent after that answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CloseAnswer {
-    /// The flush answers, because the application does not receive.
+    /// The flush answers, because the application does not receive, or has nothing to answer.
     ByFlush,
     /// The application reaches the frame itself, so that it can first answer the earlier messages.
     ByReceiver,
@@ -170,6 +170,9 @@ impl WebSocket {
             && !self.holds_close()
             && let Some(received) = self.state.take(&mut self.input)
         {
+            if matches!(received, Received::Text(_) | Received::Binary(_)) {
+                self.close_answer = CloseAnswer::ByReceiver;
+            }
             self.unread.push(received);
         }
     }

@@ -187,7 +187,7 @@ impl ProtocolState {
     /// frame.
     pub(super) fn handle_write_error(&mut self, kind: ErrorKind) {
         self.output.handle_write_error(kind);
-        self.deadlines.handle_closing(CloseKind::Failure);
+        self.deadlines.handle_write_error();
     }
 
     /// The round-trip time of the latest answered Ping.

@@ -8,50 +8,54 @@ use wingbeat_websocket::CloseCode;
 use crate::closed::{Cause, EndLimit};
 use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::timers::EndAction;
-use crate::connection::{Connection, ConnectionMut, ConnectionPhase, Recipient};
-
-impl Connection {
-    /// Whether the server waits for the peer as long as that is alive: after an orderly close, unless the application
-    /// has set a close timeout.
-    fn is_patient(&self) -> bool {
-        matches!(self.closing, Some((Cause::Peer, _) | (Cause::Local, CloseCode::NORMAL)))
-            && self.options.has_default_close_timeout()
-            && !self.lost
-    }
-
-    /// Whether the rest of the input waits for the application, after an end that is not meant to stop the peer. A
-    /// congested handler may never resume, because it waits for `handle_drained`.
-    fn waits_for_application(&self) -> bool {
-        matches!(self.closing, Some((Cause::Shutdown | Cause::Io(_), _)))
-            && self.is_kept_waiting()
-            && (self.recipient == Recipient::Loop || !self.congested)
-    }
-}
+use crate::connection::{ConnectionMut, ConnectionPhase, Recipient};
 
 impl ConnectionMut<'_> {
     /// Handles the end of the close timeout: the peer has not answered the server's Close, or has not closed the TCP
     /// connection after it.
     #[cold]
     pub(super) fn handle_overdue_close(&mut self) -> Option<EndAction> {
-        if self.connection.waits_for_application() || self.may_still_read() {
+        // After a failed write, a handler that has paused until `handle_drained` would never resume.
+        if self.lost && self.paused && self.recipient == Recipient::Callbacks && std::mem::take(&mut self.congested) {
+            self.set_paused(false);
+            return None;
+        }
+        let has_input = self.left_over || self.is_kept_waiting() || self.protocol.is_receiving();
+        if self.waits_for_application() || self.may_still_read() {
             if self.prolong_closing() {
                 return None;
             }
             self.note_end_limit(EndLimit::DeliveryTimeout);
-        } else if self.connection.left_over || self.connection.protocol.is_receiving() {
+        } else if has_input {
             self.note_dropped_input();
+        } else if self.is_patient() && !self.output.is_empty() && self.end_limit.is_none() {
+            self.note_end_limit(EndLimit::IdleTimeout);
         }
-        let limit = if self.connection.is_patient() { EndLimit::IdleTimeout } else { EndLimit::CloseTimeout };
+        let limit = if self.is_patient() { EndLimit::IdleTimeout } else { EndLimit::CloseTimeout };
         self.connection.end_limit.get_or_insert(limit);
         // If the server has not sent its FIN yet, send it instead of dropping the socket. Dropping the socket while the
         // peer still sends causes a reset, and the peer then loses what it has not read.
         Some(if self.connection.phase == ConnectionPhase::Closing { EndAction::Finish } else { EndAction::Lose })
     }
 
+    /// Whether the server waits for the peer as long as that is alive: after an orderly close, unless the application
+    /// has set a close timeout or the server shuts down.
+    fn is_patient(&self) -> bool {
+        matches!(self.closing, Some((Cause::Peer, _) | (Cause::Local, CloseCode::NORMAL)))
+            && self.options.has_default_close_timeout()
+            && !self.lost
+            && !self.turn.is_shutting_down
+    }
+
+    /// Whether the rest of the input waits for the application, after an end that is not meant to stop the peer.
+    fn waits_for_application(&self) -> bool {
+        matches!(self.closing, Some((Cause::Shutdown | Cause::Io(_), _))) && self.is_kept_waiting()
+    }
+
     /// Whether the peer may still be reading the output before the server's Close.
     fn may_still_read(&mut self) -> bool {
         let timeout = self.connection.options.close_timeout;
-        if !self.connection.is_patient() {
+        if !self.is_patient() {
             return self.is_peer_reading(ticks(timeout));
         }
         let is_delivered = self.connection.is_shut && self.connection.stream.sent().unacknowledged == 0;
@@ -62,11 +66,8 @@ impl ConnectionMut<'_> {
     /// peer's Close may come after a long upload.
     #[cold]
     pub(super) fn note_late_input(&mut self) {
-        let Connection { phase, closing, has_default_timeout, recipient, .. } = *self.connection;
-        if phase == ConnectionPhase::Closing
-            && matches!(closing, Some((Cause::Shutdown, _)))
-            && (has_default_timeout || recipient == Recipient::Loop)
-        {
+        let is_shutdown = matches!(self.closing, Some((Cause::Shutdown, _)));
+        if self.phase == ConnectionPhase::Closing && is_shutdown && !self.options.is_for_channels {
             self.prolong_closing();
         }
     }

@@ -80,13 +80,15 @@ impl ConnectionMut<'_> {
             return;
         }
         // The peer has closed first, and gets the answer that it waits for.
-        if code == CloseCode::NORMAL && self.connection.holds_end() {
+        if code == CloseCode::NORMAL && self.connection.holds_close() {
             return self.finish_loop();
         }
         self.write_corked(0, |connection, cork| connection.protocol.close(Some(CloseFrame::new(code, reason)), cork));
         self.connection.closing.get_or_insert((cause, code));
         self.end_output();
-        if cause == Cause::Local {
+        // Their messages are queued, and a loop must return to `recv` for the input before the peer's Close.
+        self.connection.settle_waiting(Ok(()));
+        if cause == Cause::Local && !self.connection.options.is_for_channels {
             let until = self.connection.deadline;
             self.connection.rare_mut().input_until.get_or_insert(until);
         }

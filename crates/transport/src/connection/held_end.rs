@@ -9,8 +9,15 @@ use crate::connection::{Connection, ConnectionMut, ConnectionPhase, Recipient};
 /// How long the loop may take no message. A loop that only sends never reaches the end.
 const MAX_HOLD: Duration = Duration::from_secs(1);
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PeerEnd {
+    Close,
+    Fin,
+}
+
 #[derive(Debug)]
 pub(crate) struct HeldEnd {
+    end: PeerEnd,
     /// [`NEVER`] while the loop waits until the peer has read an answer.
     pub(crate) until: Tick,
     /// The number of messages that the loop has not taken yet.
@@ -24,6 +31,10 @@ impl Connection {
         self.rare.as_ref().is_some_and(|rare| rare.held_end.is_some())
     }
 
+    pub(super) fn holds_close(&self) -> bool {
+        self.rare.as_ref().and_then(|rare| rare.held_end.as_ref()).is_some_and(|held| held.end == PeerEnd::Close)
+    }
+
     fn held_end_mut(&mut self) -> Option<&mut HeldEnd> {
         self.rare.as_mut()?.held_end.as_mut()
     }
@@ -32,12 +43,12 @@ impl Connection {
 impl ConnectionMut<'_> {
     /// Call this when the next input is the peer's Close or FIN. Returns whether it must stay unread for now.
     #[cold]
-    pub(crate) fn hold_end(&mut self) -> bool {
+    pub(crate) fn hold_end(&mut self, end: PeerEnd) -> bool {
         if self.connection.recipient != Recipient::Loop || self.connection.phase != ConnectionPhase::Open {
             return false;
         }
         let until = self.turn.deadlines.after(MAX_HOLD);
-        self.connection.rare_mut().held_end = Some(HeldEnd { until, queued: 0, may_wait: false });
+        self.connection.rare_mut().held_end = Some(HeldEnd { end, until, queued: 0, may_wait: false });
         self.set_paused(true);
         self.schedule_timers();
         self.tell_loop();
@@ -47,7 +58,7 @@ impl ConnectionMut<'_> {
     /// Gives the loop more time if the number of its `queued` messages has changed.
     pub(crate) fn note_queued(&mut self, queued: usize) {
         if let Some(held) = self.connection.held_end_mut().filter(|held| held.queued != queued) {
-            *held = HeldEnd { until: self.turn.deadlines.after(MAX_HOLD), queued, may_wait: queued > 0 };
+            *held = HeldEnd { until: self.turn.deadlines.after(MAX_HOLD), queued, may_wait: queued > 0, ..*held };
             self.schedule_timers();
         }
     }

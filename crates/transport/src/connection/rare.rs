@@ -54,6 +54,8 @@ pub(crate) struct RareConnectionState {
     /// When the messages of a connection that the application has closed stop being delivered.
     pub(crate) input_until: Option<Tick>,
     pub(crate) silence: Option<Silence>,
+    /// When a peer whose input waits gets its next Ping.
+    pub(crate) busy_ping_at: Option<Tick>,
     pub(crate) held_end: Option<HeldEnd>,
     /// The request, until it is answered, if the log or an observer needs it.
     pub(crate) request: Option<Box<RequestHead>>,
@@ -73,6 +75,7 @@ impl RareConnectionState {
             && self.delivered_by.is_none()
             && self.input_until.is_none()
             && self.silence.is_none()
+            && self.busy_ping_at.is_none()
             && self.held_end.is_none()
             && self.request.is_none()
     }

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use crate::connection::held_end::PeerEnd;
 use crate::connection::timers::EndAction;
 use crate::connection::{Connection, ConnectionMut, ConnectionPhase, InputVolume};
 use crate::system::ReadOutcome;
@@ -127,7 +128,7 @@ impl ConnectionMut<'_> {
             connection.record_error(&error);
             return Some(EndAction::Lose);
         }
-        if self.hold_end() {
+        if self.hold_end(PeerEnd::Fin) {
             return None;
         }
         // The peer may have closed only its sending side, and can then still get the queued data.

@@ -3,8 +3,6 @@
 //! A peer that reads queued data is alive, even if it sends nothing: it can answer a Ping or a Close only after it has
 //! read everything before it.
 
-use wingbeat_websocket::CloseCode;
-
 use crate::connection::deadlines::{TICK, Tick};
 use crate::connection::keep_alive::SilenceVerdict;
 use crate::connection::timers::EndAction;
@@ -28,9 +26,7 @@ impl ConnectionMut<'_> {
         if self.connection.is_kept_waiting() || self.is_peer_reading(idle_ticks) {
             return self.set_deadline(self.turn.deadlines.now.saturating_add(idle_ticks));
         }
-        // Another code belongs to a protocol on top, such as that of Phoenix, whose Close has no reason.
-        let is_plain = self.connection.options.idle_close == CloseCode::GOING_AWAY;
-        self.close_as_idle(if is_plain { "idle timeout" } else { "" });
+        self.close_as_idle(if self.connection.options.is_for_channels { "" } else { "idle timeout" });
     }
 
     /// Handles a peer that has sent nothing for the keep-alive interval plus its timeout.

@@ -13,6 +13,11 @@ use crate::system::SentBytes;
 /// After how much silence the server sends a Ping.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(DEFAULT_IDLE_TIMEOUT.as_secs() / 2);
 
+/// The time between Pings to a peer whose input waits for the application. That peer gets no Pongs, and needs another
+/// sign of life. But a Ping resets the connection of a peer that has sent everything and left, and so destroys the input
+/// that is still on its way. So the time is as long as Wingbeat's clients allow.
+const BUSY_PING_INTERVAL: Duration = Duration::from_secs(210);
+
 /// The payload of these Pings. Handlers do not get the Pongs.
 pub(crate) const PING_PAYLOAD: &[u8] = b"still there?";
 
@@ -57,15 +62,27 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Handles an open connection without input for [`PING_INTERVAL`]. The Ping is also sent while the application
-    /// keeps the peer waiting: the peer gets no Pongs then, and needs another sign that the server is alive.
+    /// Handles an open connection without input for [`PING_INTERVAL`].
     pub(super) fn ping_or_give_up(&mut self) -> Option<EndAction> {
         if self.is_peer_dead(PING_INTERVAL) {
             return Some(self.give_up_on_pings());
         }
-        self.send_own_ping(PING_PAYLOAD);
+        if !self.connection.is_kept_waiting() {
+            self.send_own_ping(PING_PAYLOAD);
+        }
         self.set_idle_ticks(self.connection.idle_ticks);
         None
+    }
+
+    /// Call this at least once in each [`PING_INTERVAL`].
+    pub(super) fn ping_while_busy(&mut self) {
+        let next = self.turn.deadlines.after(BUSY_PING_INTERVAL);
+        if !self.connection.readable && !self.connection.left_over {
+            self.connection.rare.iter_mut().for_each(|rare| rare.busy_ping_at = None);
+        } else if *self.connection.rare_mut().busy_ping_at.get_or_insert(next) <= self.turn.deadlines.now {
+            self.connection.rare_mut().busy_ping_at = Some(next);
+            self.send_own_ping(PING_PAYLOAD);
+        }
     }
 
     /// Checks the peer. If this is the first check since its last input, that input came `silent_for` ago.

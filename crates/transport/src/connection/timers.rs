@@ -72,6 +72,9 @@ impl ConnectionMut<'_> {
             self.end_overdue_message();
             self.end_overdue_hold();
         }
+        if self.connection.has_default_timeout && self.connection.phase == ConnectionPhase::Open {
+            self.ping_while_busy();
+        }
         // A deadline that is over has its own check of the output.
         if self.connection.phase == ConnectionPhase::Open && self.connection.deadline > self.turn.deadlines.now
             || self.connection.stalls_at() <= self.turn.deadlines.now

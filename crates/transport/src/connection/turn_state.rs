@@ -40,6 +40,7 @@ pub(crate) struct TurnState {
     /// Events that are handled after the current callback.
     pub(crate) events: VecDeque<DeferredEvent>,
     pub(crate) deadlines: DeadlineQueue,
+    pub(crate) is_shutting_down: bool,
     pub(crate) pools: DeflatePools,
     pub(crate) large_buffers: LargeBuffers,
     pub(crate) stats: Stats,
@@ -92,6 +93,7 @@ impl TurnState {
             unread: Vec::new(),
             events: VecDeque::new(),
             deadlines,
+            is_shutting_down: false,
             pools: DeflatePools::default(),
             large_buffers: LargeBuffers::default(),
             stats: Stats::default(),

@@ -85,6 +85,7 @@ const LIMITS: &[&str] = &[
     "input_budget",
     "output",
     "output_stall",
+    "idle_timeout",
     "close_timeout",
     "delivery_timeout",
     "shutdown_timeout",

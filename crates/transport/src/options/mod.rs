@@ -31,7 +31,7 @@ pub struct SocketOptions {
     /// you set this option, the server sends no Pings.
     ///
     /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for ten
-    /// minutes, or for this time if it is longer.
+    /// minutes, or for this time if it is longer. `None` turns that off, too.
     ///
     /// If the process is stopped or a callback blocks the worker, this pause does not count towards the timeouts of
     /// connections. It does not postpone the end of a drain or the expiry of credentials.
@@ -110,6 +110,7 @@ pub struct SocketOptions {
     /// The application has set this timeout, perhaps to the default time.
     is_idle_timeout_set: bool,
     is_close_timeout_set: bool,
+    pub(crate) is_for_channels: bool,
     pub(crate) reads_during_bursts: bool,
 }
 
@@ -146,6 +147,7 @@ impl Default for SocketOptions {
             is_output_limited: false,
             is_idle_timeout_set: false,
             is_close_timeout_set: false,
+            is_for_channels: false,
             reads_during_bursts: false,
         }
     }

@@ -153,6 +153,7 @@ impl Shutdown {
                 (drain.code, drain.reason.into(), by, now + MAX_HEAD_TIME.min(drain.within / 4), groups)
             }
         };
+        turn.state.is_shutting_down = true;
         turn.workers.note_deadline(by);
         let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
         let progress =

@@ -9,6 +9,7 @@ use wingbeat_websocket::{
     CloseFrame, Fragment, Message, MessageKind, OwnedMessage, ProtocolError, Received, ReceivedFragment,
 };
 
+use crate::connection::held_end::PeerEnd;
 use crate::connection::silence::PING_PAYLOAD;
 use crate::connection::{ConnectionPhase, Recipient};
 use crate::context::Context;
@@ -162,7 +163,9 @@ impl Context<'_> {
     /// Whether `input` begins with a Close that has to wait for a loop.
     fn holds_close(&mut self, input: &[u8]) -> bool {
         let mut connection = self.connection();
-        connection.recipient == Recipient::Loop && connection.protocol.is_close_next(input) && connection.hold_end()
+        connection.recipient == Recipient::Loop
+            && connection.protocol.is_close_next(input)
+            && connection.hold_end(PeerEnd::Close)
     }
 
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
