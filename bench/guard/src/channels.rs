@@ -16,7 +16,7 @@ use wingbeat_websocket::{Connection, Limits, MessageKind, Role};
 use crate::measured;
 
 pub(crate) const TOPIC: &str = "room:lobby";
-const REQUEST: &str = "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
+const FIELDS: &str = "Host: localhost\r\nConnection: Upgrade\r\n\
     Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The payload of pushes and broadcasts: 64 bytes of JSON.
@@ -84,10 +84,14 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn open(address: SocketAddr) -> io::Result<Self> {
+        Self::open_at(address, "/socket/websocket?vsn=2.0.0")
+    }
+
+    pub(crate) fn open_at(address: SocketAddr, path: &str) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        stream.write_all(REQUEST.as_bytes())?;
+        stream.write_all(format!("GET {path} HTTP/1.1\r\n{FIELDS}").as_bytes())?;
         read_until(&mut stream, "\r\n\r\n")?;
         let mask_key = || [0x91, 0x37, 0x5E, 0xC3];
         Ok(Self { stream, protocol: Connection::new(Role::Client { mask_key }, Limits::DEFAULT) })
@@ -95,11 +99,16 @@ impl Client {
 
     /// Sends a message and receives its answer, which must end with `end`.
     pub(crate) fn ask(&mut self, text: &str, end: &str) -> io::Result<()> {
+        self.ask_many(1, text, end)
+    }
+
+    /// The same for `count` equal messages in one write.
+    pub(crate) fn ask_many(&mut self, count: usize, text: &str, end: &str) -> io::Result<()> {
         let mut frame = Vec::new();
         let write = |output: &mut Vec<u8>| output.extend_from_slice(text.as_bytes());
         self.protocol.send_with(MessageKind::Text, &mut frame, write).map_err(Error::other)?;
-        self.stream.write_all(&frame)?;
-        self.expect(end)
+        self.stream.write_all(&frame.repeat(count))?;
+        (0..count).try_for_each(|_| self.expect(end))
     }
 
     /// Receives a message of less than 64 KiB, which must end with `end`.

@@ -5,7 +5,9 @@
 //! the line of the same name in instructions.tsv.
 
 mod channels;
+mod echo_loop;
 mod notification;
+mod repetitions;
 
 use std::error::Error;
 use std::hint::black_box;
@@ -36,6 +38,8 @@ enum Work {
     Broadcast(usize),
     /// Answers a call of the HTTP API, adds its message to a history, and writes it to one member.
     Notification,
+    /// Echoes a batch of messages in a loop of `recv` and `send`.
+    Loop,
 }
 
 impl Work {
@@ -47,7 +51,7 @@ impl Work {
             Self::Reply => "*Multiplexer*Handler*handle_message",
             // All threads of the server begin in this function of the standard library. The clients are on the main
             // thread, which does not.
-            Self::Notification => "*::thread_start",
+            Self::Notification | Self::Loop => "*::thread_start",
             _ => "*measured*",
         }
     }
@@ -56,7 +60,7 @@ impl Work {
 const ASCII: &str = "The quick brown fox jumps over the lazy dog. ";
 const NONASCII: &str = "größe 水 κόσμε 🐦 hello ";
 
-const OPERATIONS: [Operation; 13] = [
+const OPERATIONS: [Operation; 14] = [
     Operation { name: "read binary 20 B", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 20) },
     Operation { name: "read text 20 B", count: 1000, work: Work::Read(MessageKind::Text, ASCII, 20) },
     Operation { name: "read binary 1 KiB", count: 1000, work: Work::Read(MessageKind::Binary, ASCII, 1024) },
@@ -70,6 +74,7 @@ const OPERATIONS: [Operation; 13] = [
     Operation { name: "broadcast to 1", count: 100, work: Work::Broadcast(1) },
     Operation { name: "broadcast to 1000", count: 10, work: Work::Broadcast(1000) },
     Operation { name: "notification 64 B", count: 50, work: Work::Notification },
+    Operation { name: "loop echo 16 x 64 B", count: 50, work: Work::Loop },
 ];
 
 fn main() -> ExitCode {
@@ -138,6 +143,7 @@ fn run(operation: &Operation) -> Result<usize, Box<dyn Error>> {
         }
         Work::Reply => Ok(channels::push_and_reply(operation.count)?),
         Work::Broadcast(members) => Ok(channels::broadcast(members, operation.count)?),
+        Work::Loop => Ok(echo_loop::echo_batches(operation.count)?),
         Work::Notification => Ok(notification::notify(operation.count)?),
     }
 }

@@ -48,6 +48,9 @@ struct Arguments {
     /// Use small buffers, as for many idle connections, if the crate supports it.
     #[arg(long)]
     lean: bool,
+    /// With axum and tungstenite, echo in a plain loop of `recv` and `send`, which flushes each message.
+    #[arg(long)]
+    plain: bool,
 }
 
 /// The settings of all connections.
@@ -55,16 +58,17 @@ struct Arguments {
 struct Settings {
     hub: Arc<Hub>,
     is_lean: bool,
+    is_plain: bool,
 }
 
 fn main() -> io::Result<()> {
-    let Arguments { peer, listen, connect, threads, lean } = Arguments::parse();
+    let Arguments { peer, listen, connect, threads, lean, plain } = Arguments::parse();
     if let Some(address) = connect {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
         println!("{} messages", runtime.block_on(peer.listen_to(address))?);
         return Ok(());
     }
-    let settings = Settings { hub: Arc::new(Hub::default()), is_lean: lean };
+    let settings = Settings { hub: Arc::new(Hub::default()), is_lean: lean, is_plain: plain };
     let first = bind(listen)?;
     let address = first.local_addr()?;
     for _ in 1..threads {

@@ -30,6 +30,20 @@ pub(crate) async fn next_ready<S: Stream + Unpin>(socket: &mut S) -> Option<Opti
     .await
 }
 
+/// Echoes as the manuals show it, with a flush for each message.
+pub(crate) async fn plain_echo<S, M, E>(mut socket: S) -> Result<(), E>
+where
+    S: Stream<Item = Result<M, E>> + Sink<M, Error = E> + Unpin,
+    M: Message,
+{
+    while let Some(message) = socket.next().await.transpose()? {
+        if message.is_data() {
+            socket.send(message).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Echoes messages until the connection ends.
 pub(crate) async fn echo<S, M, E>(mut socket: S) -> Result<(), E>
 where

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use axum::serve::ListenerExt;
 use clap::{Parser, ValueEnum};
+use futures_util::{SinkExt as _, StreamExt as _};
 use slab::Slab;
 use wingbeat_transport::{
     CheckOrigin, Closed, Config, ConnectionId, Context, DeflateConfig, EncodedMessage, Handler, Listener, Message,
@@ -50,6 +51,8 @@ enum ServingMode {
     Handler,
     /// A task that receives and sends in a loop.
     Loop,
+    /// The same with the two halves of a split socket.
+    Split,
     /// The callbacks of a handler, over TLS with a self-signed certificate.
     Tls,
     /// The callbacks of a handler, mounted in an axum server, which accepts the connections.
@@ -59,6 +62,15 @@ enum ServingMode {
 async fn echo(mut socket: WebSocket) {
     while let Some(message) = socket.recv().await {
         if socket.send(message.as_message()).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn split_echo(socket: WebSocket) {
+    let (mut sink, mut stream) = socket.split();
+    while let Some(message) = stream.next().await {
+        if sink.send(message).await.is_err() {
             return;
         }
     }
@@ -150,7 +162,7 @@ fn main() -> ExitCode {
 fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let mut config = match arguments.lane {
         ServingMode::Tls => Config::default().with_listener(Listener::tcp(arguments.listen).with_tls(certificate()?)),
-        ServingMode::Handler | ServingMode::Loop | ServingMode::Axum => Config::default().with_listen(arguments.listen),
+        _ => Config::default().with_listen(arguments.listen),
     };
     if let Some(threads) = arguments.threads {
         config = config.with_threads(usize::from(threads));
@@ -175,6 +187,7 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
                 server.handler(path, options.clone(), |_| Ok(Echo))
             }
             ServingMode::Loop => server.socket(path, options.clone(), echo),
+            ServingMode::Split => server.socket(path, options.clone(), split_echo),
         };
     }
     let server = server

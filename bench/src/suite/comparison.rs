@@ -9,7 +9,7 @@ use super::programs::{self, Kind, PEERS, Program};
 use super::server::{Placement, Server};
 use super::table::Table;
 use super::verdict::{self, Goal};
-use super::{Format, Suite, markdown, tls};
+use super::{Format, Suite, loops, markdown, tls};
 use crate::load::idle::IdleTransport;
 
 /// The name of the floor.
@@ -41,6 +41,13 @@ impl Comparison {
         }
         programs.extend(programs::others(suite));
         Ok(Self { name, programs, cells, judge: |_| Vec::new(), markdown: markdown::print })
+    }
+
+    /// Compares echo loops: ours, and those of axum and tokio-tungstenite.
+    pub(super) fn loops(suite: &Suite) -> io::Result<Self> {
+        let raw = Self::raw("loop", suite, loops::cells(suite.duration))?;
+        let programs = raw.programs.iter().flat_map(loops::styles).collect();
+        Ok(Self { programs, judge: loops::goals, markdown: markdown::print_channels, ..raw }.with_lean_peers())
     }
 
     /// Compares servers over TLS: our echo server, and servers from the command line.
@@ -84,7 +91,7 @@ impl Comparison {
 
     /// Adds a second entry with small buffers for each other crate that supports them.
     pub(super) fn with_lean_peers(mut self) -> Self {
-        let has_buffers = |program: &Program| PEERS.contains(&(program.name.as_str(), true));
+        let has_buffers = |program: &Program| program.arguments.iter().any(|name| PEERS.contains(&(name, true)));
         let lean = |program: &Program| program.with(format!("{}, {LEAN}", program.name), &["--lean"]);
         let more: Vec<_> = self.programs.iter().filter(|program| has_buffers(program)).map(lean).collect();
         self.programs.extend(more);
@@ -111,6 +118,9 @@ impl Comparison {
     /// Measures the selected cells. Returns false if one of them failed.
     pub(super) fn run(&self, suite: &Suite, placement: Placement) -> io::Result<bool> {
         let cells: Vec<_> = self.cells.iter().filter(|cell| suite.selects(&cell.name)).collect();
+        if cells.is_empty() {
+            return Ok(true);
+        }
         let start = |program: &Program| Server::start(program, placement).map(Some);
         let servers: Vec<_> = match cells.iter().all(|cell| cell.is_fresh) {
             true => self.programs.iter().map(|_| None).collect(),
@@ -168,6 +178,20 @@ impl Comparison {
             }
         }
         measured.retain(|result| !result.rounds.is_empty());
+        keep_cheaper_buffers(&mut measured);
         Ok(CellResult { cell: cell.name.clone(), criteria: cell.criteria, servers: measured })
+    }
+}
+
+/// Gives each crate one result for CPU time: that with its default buffers or that with small ones, whichever is better.
+fn keep_cheaper_buffers(measured: &mut Vec<ServerResult>) {
+    let cpu_ns = |result: &ServerResult| CellResult::median(result, |round| round.cpu_ns);
+    let lean: Vec<_> =
+        measured.extract_if(.., |result| result.server.ends_with(LEAN) && cpu_ns(result).is_some()).collect();
+    for lean in lean {
+        let usual = measured.iter_mut().find(|usual| format!("{}, {LEAN}", usual.server) == lean.server);
+        if let Some(usual) = usual.filter(|usual| cpu_ns(&lean) < cpu_ns(usual)) {
+            usual.rounds = lean.rounds;
+        }
     }
 }

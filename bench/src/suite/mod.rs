@@ -6,6 +6,7 @@ mod cells;
 mod channels;
 mod client;
 mod comparison;
+mod loops;
 mod markdown;
 pub(crate) mod measurements;
 mod notifications;
@@ -37,7 +38,7 @@ use crate::process::raise_open_files;
 /// A benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
-    /// Echoed messages, without channels.
+    /// Echoed messages, without channels: with callbacks, and in a loop.
     Echo,
     /// Echo, fan-out, compressed fan-out and handshakes over TLS, compared with the servers of `--other`.
     Tls,
@@ -131,7 +132,9 @@ impl Suite {
     fn measure(&self, name: Name, placement: Placement) -> io::Result<bool> {
         match name {
             Name::Echo => {
-                Comparison::raw("echo", self, raw::echo(self.duration))?.judged_by(verdict::echo).run(self, placement)
+                let callbacks = Comparison::raw("echo", self, raw::echo(self.duration))?.with_lean_peers();
+                let has_succeeded = callbacks.judged_by(verdict::echo).run(self, placement)?;
+                Ok(Comparison::loops(self)?.run(self, placement)? && has_succeeded)
             }
             Name::Tls => Comparison::tls(self)?.run(self, placement),
             Name::Idle => {

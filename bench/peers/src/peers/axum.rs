@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings, sinks};
 
-/// The size of axum's WebSocket buffers in measurements of memory. Its documentation recommends no size for this case.
+/// The size of the small read buffer.
 const LEAN_BYTES: usize = 4 << 10;
 
 impl sinks::Message for Message {
@@ -44,7 +44,7 @@ pub(super) async fn serve(listener: TcpListener, settings: Settings) -> io::Resu
 async fn open(State(settings): State<Settings>, uri: Uri, upgrade: WebSocketUpgrade) -> Response {
     let mut upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
     if settings.is_lean {
-        upgrade = upgrade.read_buffer_size(LEAN_BYTES).write_buffer_size(LEAN_BYTES);
+        upgrade = upgrade.read_buffer_size(LEAN_BYTES);
     }
     let role = Role::of(uri.path());
     upgrade.on_upgrade(move |socket| tokio::task::unconstrained(converse(socket, role, settings)))
@@ -52,6 +52,7 @@ async fn open(State(settings): State<Settings>, uri: Uri, upgrade: WebSocketUpgr
 
 async fn converse(socket: WebSocket, role: Role, settings: Settings) {
     let _ = match role {
+        Role::Echo if settings.is_plain => sinks::plain_echo(socket).await,
         Role::Echo => sinks::echo(socket).await,
         Role::Subscriber => sinks::subscribe(socket, settings.hub.subscribe()).await,
         Role::Publisher => sinks::publish(socket, &settings.hub).await,

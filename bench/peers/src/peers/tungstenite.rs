@@ -13,7 +13,7 @@ use super::Ended;
 use crate::head::Role;
 use crate::{MAX_MESSAGE_BYTES, Settings, sinks};
 
-/// The size of tungstenite's buffers in measurements of memory. Its documentation recommends no size for this case.
+/// The size of the small read buffer.
 const LEAN_BYTES: usize = 4 << 10;
 
 impl sinks::Message for Message {
@@ -50,10 +50,11 @@ pub(super) async fn serve(stream: TcpStream, role: Role, settings: Settings) -> 
     let limit = Some(MAX_MESSAGE_BYTES);
     let mut config = WebSocketConfig::default().max_message_size(limit).max_frame_size(limit);
     if settings.is_lean {
-        config = config.read_buffer_size(LEAN_BYTES).write_buffer_size(LEAN_BYTES);
+        config = config.read_buffer_size(LEAN_BYTES);
     }
     let socket = WebSocketStream::from_raw_socket(stream, Side::Server, Some(config)).await;
     match role {
+        Role::Echo if settings.is_plain => sinks::plain_echo(socket).await?,
         Role::Echo => sinks::echo(socket).await?,
         Role::Subscriber => sinks::subscribe(socket, settings.hub.subscribe()).await?,
         Role::Publisher => sinks::publish(socket, &settings.hub).await?,

@@ -1,0 +1,60 @@
+//! An echo in a loop of `recv` and `send`, compared with our callback and with the loops of other crates.
+
+use std::time::Duration;
+
+use super::cells::{Cell, Criteria, Outcome};
+use super::measurements::CellResult;
+use super::programs::{Kind, Program};
+use super::raw::{name, raw_echo};
+use super::verdict::Goal;
+use crate::load::payload::Payload;
+
+/// Message size, connections and window.
+const CELLS: [(usize, usize, usize); 5] =
+    [(128, 1, 1), (128, 100, 1), (128, 100, 16), (16_384, 100, 1), (1 << 20, 4, 1)];
+
+pub(super) fn cells(duration: Duration) -> Vec<Cell> {
+    let cell = |(size, connections, window)| {
+        let load = raw_echo(size, Payload::Binary, connections, window, duration);
+        Cell::new(format!("loop {}", name(size, "", connections, window)), move |target| {
+            load.run(target).map(Outcome::Load)
+        })
+        .with_criteria(Criteria { has_peers: true, ..Criteria::default() })
+    };
+    CELLS.map(cell).into()
+}
+
+/// The ways in which an echo server is measured. The plain loop of another crate flushes after each message.
+pub(super) fn styles(program: &Program) -> Vec<Program> {
+    let beside = |name, arguments| Program { kind: Kind::CommandLine, ..program.with(name, arguments) };
+    match (program.kind, program.name.as_str()) {
+        (Kind::Ours, _) => {
+            vec![
+                program.with("loop", &["--lane", "loop"]),
+                beside("split", &["--lane", "split"]),
+                beside("callback", &[]),
+            ]
+        }
+        (Kind::Baseline, _) => vec![beside("old loop", &["--lane", "loop"]), beside("old callback", &[])],
+        (Kind::Peer, name @ ("axum" | "tungstenite")) => {
+            vec![program.with(name, &["--plain"]), program.with(format!("{name} feed"), &[])]
+        }
+        (Kind::CommandLine, _) => vec![program.clone()],
+        _ => Vec::new(),
+    }
+}
+
+pub(super) fn goals(measured: &[CellResult]) -> Vec<Goal> {
+    let mut goals = Vec::new();
+    for cell in measured {
+        let server = |name| cell.servers.iter().find(|result| result.server == name);
+        let is_batch = cell.cell.ends_with(" x 16");
+        let limits: &[_] = if is_batch { &[("axum", 1.0 / 3.0), ("callback", 2.0)] } else { &[("axum", 1.0)] };
+        goals.extend(limits.iter().filter_map(|&(other, most)| {
+            let ratio = cell.ratio(server("loop")?, server(other)?, |round| round.cpu_ns)?;
+            let what = format!("{}: CPU at most {most:.2} of {other}", cell.cell);
+            Some(Goal::new(what, format!("{ratio:.2}"), ratio <= most))
+        }));
+    }
+    goals
+}
