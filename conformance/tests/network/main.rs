@@ -7,6 +7,8 @@
 
 mod clients;
 mod server;
+#[cfg(target_os = "linux")]
+mod simulation;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -106,15 +108,19 @@ async fn link(server: SocketAddr, mut random: Rng) -> FaultyProxy {
     FaultyProxy::start(server, move |_| Fault::Jitter(random.u64(..))).await
 }
 
+fn chosen_seed() -> Option<u64> {
+    std::env::var("NETWORK_SEED").ok().map(|seed| seed.parse().expect("NETWORK_SEED is a number"))
+}
+
 fn schedules() -> u64 {
     std::env::var("NETWORK_SCHEDULES").map_or(SCHEDULES, |count| count.parse().expect("NETWORK_SCHEDULES is a number"))
 }
 
 #[tokio::test]
 async fn each_message_is_answered_however_the_network_cuts_it() {
-    let seeds: Vec<u64> = match std::env::var("NETWORK_SEED") {
-        Ok(seed) => vec![seed.parse().expect("NETWORK_SEED is a number"); 200],
-        Err(_) => (0..schedules()).collect(),
+    let seeds: Vec<u64> = match chosen_seed() {
+        Some(seed) => vec![seed; 200],
+        None => (0..schedules()).collect(),
     };
     let (site, mut running) = (Arc::new(Site::new()), JoinSet::new());
     for seed in seeds {
