@@ -43,7 +43,7 @@ impl Clock {
             });
             paused.send(Handle::current()).expect("the test waits");
         };
-        workers.run_everywhere(job).expect("workers");
+        workers.ids().for_each(|worker| workers.run_always(worker, job.clone()).expect("a worker"));
         let clock = Self(workers.ids().map(|_| runtimes.recv_timeout(PATIENCE).expect("it runs")).collect());
         clock.align();
         clock
