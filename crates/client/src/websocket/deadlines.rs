@@ -133,6 +133,10 @@ impl Deadlines {
         self.rtt
     }
 
+    pub(super) fn is_blocked(&self) -> bool {
+        self.blocked_since.is_some()
+    }
+
     /// Call this when input has arrived. Returns a deadline that has passed although the server is sending, such as the
     /// write timeout or the time for the client's own Ping.
     pub(super) fn handle_input(&mut self) -> Option<DueDeadline> {

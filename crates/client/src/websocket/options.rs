@@ -232,7 +232,7 @@ impl Default for WebSocketOptions {
     fn default() -> Self {
         Self {
             request: ClientOptions::default(),
-            limits: Limits::DEFAULT.with_max_message_bytes(64 << 20).with_max_fragments(16_384),
+            limits: Limits::DEFAULT.with_max_message_bytes(64 << 20),
             keep_alive: Some(PingOptions::DEFAULT),
             handshake_timeout: Duration::from_secs(30),
             close_timeout: CLOSE_TIMEOUT,

@@ -263,9 +263,11 @@ impl WebSocket {
     fn write(&mut self, cx: &mut Context<'_>) {
         let ProtocolState { output, deadlines, .. } = &mut self.state;
         let before = output.waiting_bytes();
+        let had_messages = output.has_waiting_messages();
         match output.poll_write(&mut self.stream, cx) {
             Ok(is_written) => {
-                if output.waiting_bytes() < before {
+                // A blocked TLS stream still takes each Pong into its own buffer, which is no progress.
+                if output.waiting_bytes() < before && (had_messages || is_written || !deadlines.is_blocked()) {
                     deadlines.handle_progress();
                 }
                 if is_written {

@@ -172,10 +172,7 @@ impl ProtocolState {
 
     /// Whether [`take`](Self::take) would now answer the server's Close frame, after which nothing can be sent.
     pub(super) fn is_close_next(&self, input: &InputBuffer) -> bool {
-        /// FIN and the opcode 8 (RFC 6455 §5.2).
-        const CLOSE: u8 = 0x88;
-        let unread = &input.bytes[input.processed..input.filled];
-        unread.first() == Some(&CLOSE) && !self.protocol.is_receiving() && self.can_send()
+        self.protocol.is_close_next(&input.bytes[input.processed..input.filled]) && self.can_send()
     }
 
     /// Whether messages can still be sent.

@@ -354,6 +354,8 @@ impl EventLoop {
 
     /// Handles one connection: reads at most one buffer of input, delivers the messages, and writes the output.
     fn serve_connection(&mut self, index: u32) {
+        // What a pending `handle_drained` sends must not count as the answer to this input.
+        self.turn.carry_out();
         while self.read(index) {}
         self.turn.carry_out();
         self.turn.flush_one(index);

@@ -191,7 +191,7 @@ impl Connection {
         self.heap.as_ref().is_some_and(|heap| heap.message.is_some() || heap.streamed.is_some())
     }
 
-    /// For `wingbeat-transport`: whether no message is incomplete, and `input` begins with a whole Close frame.
+    /// For the server and the client: whether no message is incomplete, and `input` begins with a whole Close frame.
     #[doc(hidden)]
     pub fn is_close_next(&self, input: &[u8]) -> bool {
         !self.is_receiving()
