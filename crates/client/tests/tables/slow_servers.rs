@@ -150,6 +150,20 @@ async fn a_slow_loop_answers_the_messages_before_a_close() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_loop_that_speaks_first_answers_the_messages_before_a_close() {
+    for link in LINKS {
+        let (mut socket, mut peer, _guard) = open(link).await;
+        peer.send_text("job").await;
+        peer.close(1000, "").await;
+        sleep(SECOND).await;
+        socket.send(Message::Text("hello")).await.unwrap();
+        let job = socket.recv().await.unwrap();
+        socket.send(job.as_message()).await.unwrap();
+        assert_eq!([peer.recv_text().await, peer.recv_text().await], ["hello", "job"], "{link:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_loop_that_no_longer_receives_still_answers_a_close() {
     for link in LINKS {
         let (mut socket, mut peer, _guard) = open(link).await;
