@@ -38,7 +38,7 @@ pub enum Incoming {
 }
 
 impl Incoming {
-    fn payload_bytes(&self) -> usize {
+    pub(crate) fn payload_bytes(&self) -> usize {
         match self {
             Self::Message(message) => message.as_message().as_bytes().len(),
             Self::Fragment(fragment) => fragment.bytes().len(),
@@ -68,6 +68,8 @@ pub(crate) struct LoopQueue {
     pub(crate) supply: Supply,
     /// How the connection has ended, until the task fetches that.
     pub(crate) closed: Option<Closed>,
+    /// The size of the message that the task has taken at its last attempt.
+    pub(crate) taken_bytes: usize,
     waker: Option<Waker>,
 }
 

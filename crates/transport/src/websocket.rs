@@ -16,14 +16,14 @@ use tokio::task::coop;
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
 use crate::closed::Closed;
-use crate::connection::Recipient;
+use crate::connection::{Recipient, large_buffers};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
 use crate::loop_queue::{Feeder, Incoming, LoopQueue, Supply};
 use crate::message_stream::MessageStream;
 use crate::send_error::SendError;
-use crate::worker::direct_send::write_after;
+use crate::worker::direct_send::{replace_buffer, write_after};
 use crate::worker::inbox::Command;
 use crate::worker::task_guard::TaskGuard;
 
@@ -99,6 +99,10 @@ impl WebSocket {
         let budget = ready!(coop::poll_proceed(cx));
         let mut queue = self.queue.lock();
         let incoming = queue.messages.pop_front();
+        let bytes = incoming.as_ref().map_or(0, Incoming::payload_bytes);
+        if let previous @ large_buffers::MIN_BYTES.. = std::mem::replace(&mut queue.taken_bytes, bytes) {
+            replace_buffer(previous);
+        }
         if queue.note_attempt(incoming.is_some()) {
             self.call_handler();
         }

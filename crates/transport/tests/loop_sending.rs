@@ -4,11 +4,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use wingbeat_transport::{CloseCode, Message, MessageKind, OwnedMessage, SendError, WebSocket};
 
-use crate::support::clock::poll_once;
+use crate::support::clock::{block_for, poll_once};
 use crate::support::options;
 use crate::websocket_loop::{next, serve_with};
 
@@ -94,4 +95,31 @@ fn a_loop_that_only_sends_lets_other_tasks_run() {
         let count = next(&counts);
         assert!(count <= most, "{count} messages of {bytes} bytes");
     }
+}
+
+#[test]
+fn a_sender_leaves_budget_for_the_other_futures_of_its_task() {
+    let (sender, results) = channel();
+    let server = serve_with(options(), move |socket| {
+        let sender = sender.clone();
+        async move {
+            let stream = async { while socket.send("part".into()).await.is_ok() {} };
+            assert_eq!(poll_once(pin!(stream)), None);
+            sender.send(tokio::task::coop::has_budget_remaining()).expect("the test waits");
+        }
+    });
+    let _peer = server.open("/");
+    assert!(next(&results));
+}
+
+#[test]
+fn a_loop_that_computes_between_its_sends_does_not_hold_them_back() {
+    let server = serve_with(options(), async |socket: WebSocket| {
+        socket.send("first".into()).await.expect("open");
+        block_for(Duration::from_millis(30));
+        assert_eq!(poll_once(pin!(socket.send("second".into()))), None, "it waits for the write");
+    });
+    let mut peer = server.open("/");
+    assert_eq!([peer.recv_text(), peer.recv_text()], ["first", "second"]);
+    peer.expect_close(1000);
 }

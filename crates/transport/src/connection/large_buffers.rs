@@ -11,7 +11,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum total size of the buffers that a worker keeps for reuse.
 const MAX_KEPT_BYTES: usize = 8 << 20;
 /// The worker does not keep buffers below this size, because the allocator reuses small blocks of memory by itself.
-const MIN_BYTES: usize = 128 << 10;
+pub(crate) const MIN_BYTES: usize = 128 << 10;
 
 /// Buffers that no message uses now. Their length is their capacity, and their content has no meaning.
 #[derive(Debug, Default)]
@@ -43,6 +43,13 @@ impl LargeBuffers {
             buffer.resize(bytes, 0);
             self.kept_bytes += bytes;
             self.buffers.push(buffer);
+        }
+    }
+
+    /// Allocates a buffer for later, if there is space.
+    pub(crate) fn add(&mut self, bytes: usize) {
+        if self.kept_bytes + bytes <= MAX_KEPT_BYTES {
+            self.give(vec![0; bytes]);
         }
     }
 

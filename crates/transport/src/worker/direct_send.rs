@@ -16,6 +16,10 @@ use crate::output::PAUSE_OUTPUT_BYTES;
 use crate::send_error::SendError;
 use crate::worker::turn::Turn;
 
+/// After this many unwritten messages, a sender waits for a turn. It must do so before tokio's budget of 128 operations
+/// is used up, because the other futures of its task, such as a `recv`, need some of that budget.
+const MAX_BATCH: usize = 48;
+
 /// A worker between two turns.
 pub(crate) trait RestingWorker {
     fn turn(&mut self) -> &mut Turn;
@@ -48,6 +52,19 @@ pub(crate) fn share_with_tasks(worker: &Rc<RefCell<impl RestingWorker + 'static>
 fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Option<T> {
     let worker = WORKER.with_borrow(|worker| worker.as_ref()?.upgrade())?;
     act(&mut *worker.try_borrow_mut().ok()?)
+}
+
+/// Call this when a loop has probably just dropped a large message. The worker takes that memory for the next one, before
+/// the allocator returns it to the system. Otherwise page faults would double the cost of each message.
+pub(crate) fn replace_buffer(bytes: usize) {
+    with_worker(|worker| {
+        let state = &mut worker.turn().state;
+        if !state.input_budget.is_short() {
+            state.large_buffers.add(bytes);
+        }
+        worker.wake_if_needed();
+        Some(())
+    });
 }
 
 /// Runs one `poll` of a loop, and then writes all that the loop has sent. That saves the worker a turn.
@@ -86,17 +103,16 @@ impl ConnectionHandle {
         if !turn.inbox.belongs_to(&self.inbox) {
             return None;
         }
-        let writer = WRITER.get();
-        if writer != Writer::Task(Some(self.id.index)) {
-            turn.state.deadlines.now = turn.state.deadlines.tick(clock::now());
-        }
+        let now = turn.state.deadlines.tick(clock::now());
+        let is_new_tick = std::mem::replace(&mut turn.state.deadlines.now, now) != now;
         if !turn.apply_earlier_commands() {
             return None;
         }
         turn.relieve_cork();
-        let sent = turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| send(connection, message));
+        let sent =
+            turn.find(self.id).ok_or(SendError::Closed).and_then(|connection| send(connection, message, is_new_tick));
         turn.keep_budget();
-        match writer {
+        match WRITER.get() {
             Writer::Worker => worker.wake_if_needed(),
             Writer::Task(_) => WRITER.set(Writer::Task(Some(self.id.index))),
         }
@@ -104,7 +120,9 @@ impl ConnectionHandle {
     }
 }
 
-fn send(mut connection: ConnectionMut<'_>, message: Message<'_>) -> Sent {
+fn send(mut connection: ConnectionMut<'_>, message: Message<'_>, is_new_tick: bool) -> Sent {
+    // A task that computes between its sends must not hold back the earlier ones.
+    let is_overdue = is_new_tick && !connection.output.is_empty();
     if connection.is_streaming || connection.pool.is_some() {
         connection.send_encoded(&EncodedMessage::new(message), SenderKind::Waiting, &mut CorkedFrames::default())?;
     } else {
@@ -113,8 +131,9 @@ fn send(mut connection: ConnectionMut<'_>, message: Message<'_>) -> Sent {
     connection.check_open()?;
     let is_full = connection.is_streaming || !connection.has_space();
     let bytes = connection.output.len().max(message.as_bytes().len());
-    let needs_turn =
-        !connection.output.is_blocked && bytes > PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes);
+    let is_enough = bytes > PAUSE_OUTPUT_BYTES.min(connection.options.max_output_bytes)
+        || connection.output.messages() >= MAX_BATCH;
+    let needs_turn = !connection.output.is_blocked && (is_enough || is_overdue);
     if !is_full && !needs_turn {
         return Ok(None);
     }
