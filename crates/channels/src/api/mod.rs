@@ -98,6 +98,7 @@ struct Api {
     rate: Option<Rate>,
     is_dry_run: bool,
     bucket: Mutex<Bucket>,
+    started_at: tokio::time::Instant,
     recent: Mutex<RecentCalls>,
     /// Each kind of warning has its own throttle, so that a flood of requests with wrong keys cannot suppress the other
     /// warnings.
@@ -124,6 +125,7 @@ pub(crate) fn mounts(
         rate: limits.api_calls,
         is_dry_run: limits.dry_run,
         bucket: Mutex::default(),
+        started_at: tokio::time::Instant::now(),
         recent: Mutex::default(),
         key_warnings: LogThrottle::new(WARN_EVERY),
         rate_warnings: LogThrottle::new(WARN_EVERY),
@@ -248,7 +250,7 @@ impl Api {
         let taken = {
             // A request is admitted if the token bucket has one token, and the bucket goes into debt for the other
             // `calls`. Otherwise a batch that is larger than the rate's burst would always be refused.
-            let (mut bucket, now) = (self.bucket.lock(), rate::now());
+            let (mut bucket, now) = (self.bucket.lock(), rate::now(self.started_at));
             bucket.check(rate.refill(), 1, now).map(|()| bucket.charge(rate.refill(), calls, now))
         };
         // Each request is checked twice: with 0 `calls` before its body is read, and again afterwards. A dry run

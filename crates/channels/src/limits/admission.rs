@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::Value;
 use wingbeat_base::LogThrottles;
 use wingbeat_phoenix::shorten;
@@ -69,10 +70,10 @@ impl MountLimits {
     }
 
     /// Counts a connection of the client that sent `request`. If the client's address exceeds its rate limit, returns
-    /// the time after which the client may try again.
-    pub(crate) fn take_connect(&self, request: &Request) -> Result<(), Duration> {
+    /// the time after which the client may try again. `started_at` is the start of the mount.
+    pub(crate) fn take_connect(&self, request: &Request, started_at: Instant) -> Result<(), Duration> {
         match (&self.connects, request.peer_addr) {
-            (Some(connects), Some(address)) => connects.take(address.ip(), rate::now()),
+            (Some(connects), Some(address)) => connects.take(address.ip(), rate::now(started_at)),
             _ => Ok(()),
         }
     }

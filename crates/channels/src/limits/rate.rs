@@ -3,7 +3,6 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::OnceLock;
 
 use tokio::time::Instant;
 use wingbeat_base::bucket::{Refill, nanos};
@@ -92,11 +91,9 @@ impl FromStr for Rate {
     }
 }
 
-/// The clock of the token buckets: nanoseconds since the first call of this function.
-pub(crate) fn now() -> u64 {
-    static EPOCH: OnceLock<Instant> = OnceLock::new();
-    let now = Instant::now();
-    nanos(now.saturating_duration_since(*EPOCH.get_or_init(|| now)))
+/// The clock of the token buckets: nanoseconds since their mount has started. So a bucket need not store an instant.
+pub(crate) fn now(started_at: Instant) -> u64 {
+    nanos(started_at.elapsed())
 }
 
 #[cfg(test)]

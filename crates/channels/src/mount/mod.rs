@@ -191,7 +191,7 @@ impl MountState {
 
     /// Checks the rate limit for connections, before the application's `connect` runs.
     fn admit(&self, request: &Request) -> Result<(), Refusal> {
-        let Err(retry_after) = self.limits.take_connect(request) else { return Ok(()) };
+        let Err(retry_after) = self.limits.take_connect(request, self.started_at) else { return Ok(()) };
         if self.note_limit(Limit::Connects, None) { Ok(()) } else { Err(Refusal::rate_limited(retry_after)) }
     }
 

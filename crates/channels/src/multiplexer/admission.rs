@@ -80,7 +80,7 @@ impl OpenSocket<'_> {
             return Admission::Admitted;
         }
         if let Some(most) = limits.rates.refusals
-            && self.buckets().refusals.take(most.refill(), 1, rate::now()).is_err()
+            && self.buckets().refusals.take(most.refill(), 1, rate::now(client.mounted.started_at)).is_err()
         {
             let limit = Limit::Refusals;
             limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
@@ -102,17 +102,17 @@ impl OpenSocket<'_> {
         let most = mounted.limits.rates.messages;
         if event == Some(events::LEAVE) {
             // A leave counts towards the rate limit of messages, but is handled even if it exceeds that limit.
-            let _ = most.map(|most| self.buckets().messages.take(most.refill(), 1, rate::now()));
+            let _ = most.map(|most| self.buckets().messages.take(most.refill(), 1, rate::now(mounted.started_at)));
             return None;
         }
         if let Some(most) = most
-            && let Err(after) = self.buckets().messages.check(most.refill(), 1, rate::now())
+            && let Err(after) = self.buckets().messages.check(most.refill(), 1, rate::now(mounted.started_at))
         {
             return Some((Limit::Messages, after));
         }
         let over = match event {
             Some(events::JOIN) => mounted.limits.rates.joins.and_then(|most| {
-                let taken = self.joins.take(most.refill(), 1, rate::now());
+                let taken = self.joins.take(most.refill(), 1, rate::now(mounted.started_at));
                 taken.err().map(|after| (Limit::Joins, after))
             }),
             Some(event) => topic.and_then(|topic| self.exceeded_route_limit(topic, event)),
@@ -121,7 +121,7 @@ impl OpenSocket<'_> {
         if over.is_none()
             && let Some(most) = most
         {
-            let _ = self.buckets().messages.take(most.refill(), 1, rate::now());
+            let _ = self.buckets().messages.take(most.refill(), 1, rate::now(mounted.started_at));
         }
         over
     }
@@ -137,7 +137,7 @@ impl OpenSocket<'_> {
             return None;
         }
         self.find_slot(topic)?;
-        let (now, buckets) = (rate::now(), self.buckets());
+        let (now, buckets) = (rate::now(mounted.started_at), self.buckets());
         let rates = [of_event, of_topic].map(|rate| {
             let (limit, event, rate) = rate?;
             Some((limit, BucketKey::new(topic, event), rate))

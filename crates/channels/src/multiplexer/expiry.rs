@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use wingbeat_base::bucket::{Bucket, nanos};
+use wingbeat_base::bucket::Bucket;
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport as transport;
 
@@ -16,7 +16,7 @@ use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::TopicSlot;
 use crate::channel::{ChannelCommand, FiredAlarm, RenewalResult, notice_pause};
-use crate::limits::Rate;
+use crate::limits::{Rate, rate};
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::{KeptRequest, MountState};
 use crate::telemetry::{enabled, log_at};
@@ -35,7 +35,6 @@ pub(super) struct Expiry {
     /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
     alarm: ExpiryAlarm,
     request: KeptRequest,
-    /// Counts its time from the start of the mount, so that a socket need not store an instant for it.
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
@@ -59,7 +58,7 @@ impl Expiry {
         if self.check.is_some() {
             return Err(Refusal::reason("busy"));
         }
-        self.renewals.take(RENEWALS.refill(), 1, nanos(mounted.started_at.elapsed())).map_err(Refusal::rate_limited)
+        self.renewals.take(RENEWALS.refill(), 1, rate::now(mounted.started_at)).map_err(Refusal::rate_limited)
     }
 
     fn remaining(&self) -> Option<Payload> {
