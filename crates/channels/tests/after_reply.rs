@@ -11,7 +11,7 @@ use wingbeat_channels::{
     PresenceOptions, Presences, RawEvent, Refusal, Routes, Socket, Topic, TrackError, not_found,
 };
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -97,7 +97,8 @@ async fn join(endpoint: &TestEndpoint, steps: &[&str]) -> Result<TestChannel, Va
 #[test]
 fn ch_a8_what_join_sends_follows_its_reply_in_order_and_precedes_the_next_callback() {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let running = Endpoint::new(config).socket::<User>("/socket").start(not_found()).expect("a loopback port");
+    let running =
+        Started::of(Endpoint::new(config).socket::<User>("/socket").start(not_found()).expect("a loopback port"));
     for (topic, first) in [("room:at_once", "push"), ("room:as_task", "yield")] {
         let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
         let steps = [first, "broadcast", "broadcast_from", "try_push", "ann"];

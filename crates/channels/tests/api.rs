@@ -17,14 +17,14 @@ use axum::Router;
 use axum::routing::get;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
-use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, RateLimits, Running, not_found};
-use wingbeat_testkit::{ask, dial};
+use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, RateLimits, not_found};
+use wingbeat_testkit::{Background, ask, dial};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::broker::Broker;
 use crate::support::poller::Answer;
 use crate::support::room::RoomSocket;
-use crate::support::{App, Client, SECRET};
+use crate::support::{App, Client, SECRET, Started};
 
 const KEY: &str = "the-key-of-the-tests";
 const AUTHORIZATION: &str = "authorization: Bearer the-key-of-the-tests\r\n";
@@ -32,7 +32,8 @@ const AUTHORIZATION: &str = "authorization: Bearer the-key-of-the-tests\r\n";
 struct Node {
     address: SocketAddr,
     handle: EndpointHandle,
-    running: Running,
+    running: Started,
+    _axum: Background,
 }
 
 fn config() -> Config {
@@ -74,11 +75,10 @@ impl Node {
     fn start_in(endpoint: Endpoint<App>, app: impl FnOnce(Router) -> Router) -> Self {
         let handle = endpoint.handle();
         let (router, running) = endpoint.router().expect("workers");
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
-        let (address, app) = (listener.local_addr().expect("an address"), app(router));
-        std::thread::spawn(move || runtime.block_on(async { axum::serve(listener, app).await }));
-        Self { address, handle, running }
+        let app = app(router);
+        let (address, axum) =
+            Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") });
+        Self { address, handle, running: Started::in_real_time(running), _axum: axum }
     }
 
     fn ask(&self, request: &str) -> Answer {
@@ -279,7 +279,7 @@ fn the_first_slash_of_the_path_is_optional() {
 #[test]
 fn on_the_servers_own_listener_other_paths_go_to_the_application() {
     let app = Router::new().route("/api/{*rest}", get(async || "[7]"));
-    let running = endpoint(config()).start(app).expect("a loopback port");
+    let running = Started::in_real_time(endpoint(config()).start(app).expect("a loopback port"));
     let answer_to = |request: &str| Answer::of(&ask(running.local_addr(), request)).body;
     assert_eq!(answer_to("GET /api/users HTTP/1.1\r\nhost: h\r\n\r\n"), json!([7]));
     assert_eq!(

@@ -9,11 +9,11 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, RawEvent,
-    Reason, Refusal, Routes, Running, Socket, Topic, not_found,
+    Reason, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_transport::{ConnectionId, Direction, Frame, Observer};
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 #[derive(Default)]
 struct App {
@@ -104,7 +104,7 @@ impl Channel for Awaiting {
 struct Server {
     handle: EndpointHandle,
     app: Arc<App>,
-    _running: Running,
+    _running: Started,
 }
 
 /// Joins, and pushes all `events` in one write. Their refs count from 0.
@@ -115,7 +115,7 @@ fn push(events: &[&str]) -> (Client, Server) {
         .socket::<Anybody>("/socket")
         .with_server(|server| server.with_observer(app.clone()));
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "t");
     send(&mut client, events);

@@ -10,11 +10,14 @@ use tokio::time::{Instant, sleep};
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, MountOptions, Outcome, Params, Payload,
-    Refusal, Routes, Running, Socket, Topic, not_found,
+    Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{Peer, eventually};
 use wingbeat_transport::{CloseCode, Drain};
+
+use crate::support::Started;
+use crate::support::clock::PRECISION;
 
 const SECOND: Duration = Duration::from_secs(1);
 const KB: usize = 1000;
@@ -263,17 +266,17 @@ async fn pushes_that_outlive_their_connection_still_count() {
 /// Connects a client that asks for 100 large replies and reads none of them. Only the callback for the first request
 /// awaits. The messages `behind` follow the requests. The client needs a real TCP socket, because a client of the test
 /// kit accepts all output.
-fn ask_without_reading(topic: &str, options: MountOptions, behind: &[Value]) -> (Running, EndpointHandle, Peer) {
+fn ask_without_reading(topic: &str, options: MountOptions, behind: &[Value]) -> (Started, EndpointHandle, Peer) {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let endpoint = Endpoint::new(config).socket_with::<Anyone>("/socket", options);
-    let (handle, running) = (endpoint.handle(), endpoint.start(not_found()).unwrap());
+    let (handle, running) = (endpoint.handle(), Started::of(endpoint.start(not_found()).unwrap()));
     let mut peer = Peer::open(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     peer.send_text(&json!(["1", "1", topic, "phx_join", {}]).to_string());
     peer.recv_text();
     let load = |n: u32| json!(["1", "2", topic, "load", { "n": n, "ms": u64::from(n == 0) }]);
     let messages = (0..100).map(load).chain(behind.iter().cloned());
     peer.write(&messages.flat_map(|message| masked(FIN | TEXT, message.to_string().as_bytes())).collect::<Vec<_>>());
-    eventually("the output is congested", || running.workers().stats().output_bytes > 0);
+    running.clock().advance_until("the output is congested", || running.workers().stats().output_bytes > 0);
     (running, handle, peer)
 }
 
@@ -288,9 +291,10 @@ fn a_join_replaces_a_channel_that_hangs_after_it_has_waited_for_its_client() {
     let hang = json!(["1", "3", "work:hangs", "work", { "n": 0, "ms": 3_600_000 }]);
     let behind = [hang.clone(), hang, json!(["1", "4", "work:hangs", "phx_leave", {}])];
     let options = MountOptions::new().with_shutdown_grace(Duration::ZERO);
-    let (_running, _, mut peer) = ask_without_reading("work:hangs", options, &behind);
+    let (running, _, mut peer) = ask_without_reading("work:hangs", options, &behind);
     (0..100).for_each(|_| drop(peer.recv_binary()));
     peer.send_text(&json!(["5", "5", "work:hangs", "phx_join", {}]).to_string());
+    running.clock().advance(PRECISION);
     while !peer.recv_text().starts_with(r#"["5","5","work:hangs","phx_reply""#) {}
 }
 

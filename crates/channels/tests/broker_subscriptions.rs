@@ -8,11 +8,12 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound};
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, Running, not_found};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, not_found};
 use wingbeat_testkit::PATIENCE;
 
+use crate::support::clock::PRECISION;
 use crate::support::room::RoomSocket;
-use crate::support::{App, Client};
+use crate::support::{App, Client, Started};
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
 
@@ -70,7 +71,7 @@ impl Adapter for Reporting {
 }
 
 struct Node {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
     gate: Arc<Semaphore>,
     calls: Receiver<String>,
@@ -87,7 +88,7 @@ impl Node {
         let ((sender, calls), gate) = (channel(), Arc::new(Semaphore::new(0)));
         let endpoint = endpoint.with_adapter(Reporting { calls: sender, gate: gate.clone() });
         let handle = endpoint.handle();
-        Self { running: endpoint.start(not_found()).expect("a loopback port"), handle, gate, calls }
+        Self { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, gate, calls }
     }
 
     fn connect(&self) -> Client {
@@ -172,10 +173,9 @@ fn a_join_is_refused_if_the_broker_refuses_its_subscription() {
 fn the_join_timeout_also_limits_the_wait_for_the_broker() {
     let node = Node::start(endpoint(MountOptions::default().with_join_timeout(Duration::from_millis(20))));
     let mut client = node.connect();
-    client.check(
-        r#"["1","1","room:a","phx_join",{}]"#,
-        &[r#"["1","1","room:a","phx_reply",{"response":{"reason":"join timeout"},"status":"error"}]"#],
-    );
+    client.check(r#"["1","1","room:a","phx_join",{}]"#, &[]);
+    node.running.clock().advance(Duration::from_millis(20) + PRECISION);
+    client.expect(&[r#"["1","1","room:a","phx_reply",{"response":{"reason":"join timeout"},"status":"error"}]"#]);
     node.expect(&["subscribe room:a", "unsubscribe room:a"]);
 }
 

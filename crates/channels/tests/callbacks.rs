@@ -5,7 +5,7 @@
 use wingbeat_channels::MountOptions;
 use wingbeat_testkit::PATIENCE;
 
-use crate::support::clock::{Clock, PRECISION};
+use crate::support::clock::PRECISION;
 use crate::support::stay::serve_stays;
 use crate::support::{self, serve, serve_with};
 
@@ -214,7 +214,7 @@ fn ch_r7_r8_slow_joins_may_be_refused_and_crash() {
 fn a_join_that_takes_too_long_is_refused() {
     let timeout = std::time::Duration::from_millis(50);
     let server = serve_with(1, MountOptions::default().with_join_timeout(timeout));
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     client.check(r#"["1","1","room:slow","phx_join",{}]"#, &[]);
     clock.advance(timeout + PRECISION);
@@ -292,6 +292,7 @@ fn ch_a25_callbacks_that_outlast_their_grace_are_dropped() {
     client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);
     // The old channel waits at the gate forever, but the new one joins after the grace period.
     client.send(r#"["3","3","room:a","phx_join",{}]"#);
+    server.running.clock().advance(std::time::Duration::from_millis(20) + PRECISION);
     client.expect(&[&format!(r#"["3","3","room:a","phx_reply",{OK}]"#), r#"["1","1","room:a","phx_close",{}]"#]);
 }
 
@@ -308,15 +309,12 @@ fn ch_a20_terminate_gets_the_reason_draining() {
     client.join("1", "room:a");
     let support::TestServer { running, .. } = &server;
     let address = running.local_addr();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let log = server.into_log(|running| {
-        let closing = std::thread::spawn(move || {
-            assert_eq!(client.recv(), "close 1012");
-            drop(client);
-        });
-        let code = wingbeat_websocket::CloseCode::SERVICE_RESTART;
-        runtime.block_on(running.shutdown(code, "restart", PATIENCE));
-        closing.join().unwrap();
+        let clock = running.clock();
+        let stopping = running.shutdown(wingbeat_websocket::CloseCode::SERVICE_RESTART, PATIENCE);
+        assert_eq!(client.recv(), "close 1012");
+        drop(client);
+        clock.finish(stopping);
     });
     assert_eq!(log.recv_timeout(PATIENCE).unwrap(), "room:a draining");
     assert!(std::net::TcpStream::connect(address).is_err());

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use wingbeat_channels::{CallError, MountOptions};
 
+use crate::support::clock::PRECISION;
 use crate::support::stay::{Count, serve_stays};
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
@@ -35,7 +36,9 @@ fn ch_a18_a_call_waits_for_a_callback_and_for_its_limit() {
     let handle = server.joined();
     client.check(r#"["1","2","stay:a","slow",{}]"#, &[]);
     let limit = Duration::from_millis(20);
-    assert_eq!(block_on(handle.call_within(limit, Count)), Err(CallError::TimedOut(limit)));
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
+    assert_eq!(runtime.block_on(handle.call_within(limit, Count)), Err(CallError::TimedOut(limit)));
     let calling = std::thread::spawn(move || block_on(handle.call(Count)));
     server.open_gate(1);
     assert_eq!(calling.join().expect("no panic"), Ok(0));
@@ -82,13 +85,16 @@ fn ch_a19_silence_calls_handle_timeout_once() {
     let mut client = server.connect();
     client.join("1", "stay:a");
     client.send(r#"["1","2","stay:a","timeout",1]"#);
+    server.running.clock().advance(Duration::from_millis(1) + PRECISION);
     client.expect(&[r#"["1",null,"stay:a","timeout",{}]"#]);
     client.join("3", "stay:b");
     client.send(r#"["3","4","stay:b","timeout",40]"#);
+    server.running.clock().advance(Duration::from_millis(40) + PRECISION);
     // The timeout of `stay:a` runs only once: a second run would arrive before the timeout of `stay:b`.
     client.expect(&[r#"["3",null,"stay:b","timeout",{}]"#]);
     // `join` can set a timeout, too. It always runs after the reply.
     client.send(r#"["5","5","stay:c","phx_join",{"timeout":0}]"#);
+    server.running.clock().advance(PRECISION);
     client.expect(&[&format!(r#"["5","5","stay:c","phx_reply",{OK}]"#), r#"["5",null,"stay:c","timeout",{}]"#]);
 }
 
@@ -105,6 +111,7 @@ fn ch_a19_any_message_cancels_a_timeout() {
         r#"["2","6","stay:info","inform",{"timeout":20}]"#,
         r#"["3","7","stay:other","timeout",150]"#,
     ]);
+    server.running.clock().advance(Duration::from_millis(150) + PRECISION);
     client.expect(&[
         r#"["1","5","stay:event","phx_reply",{"response":1,"status":"ok"}]"#,
         r#"["2",null,"stay:info","informed",{"timeout":20}]"#,
@@ -125,6 +132,7 @@ fn ch_a19_a_timeout_waits_for_a_callback_and_for_earlier_messages() {
     client.send_all(&[r#"["2","5","stay:b","slow_timeout",1]"#, r#"["2","6","stay:b","count",{}]"#]);
     // When the timeout of `stay:c` runs, the timeouts of `stay:a` and `stay:b` are overdue.
     client.send(r#"["3","7","stay:c","timeout",60]"#);
+    server.running.clock().advance(Duration::from_millis(60) + PRECISION);
     client.expect(&[r#"["3",null,"stay:c","timeout",{}]"#]);
     server.open_gate(1);
     client.expect(&[&format!(r#"["1","4","stay:a","phx_reply",{OK}]"#), r#"["1",null,"stay:a","timeout",{}]"#]);

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use serde_json::json;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, HubNode, Inbound, InboundError};
 use wingbeat_channels::testing::{TestEndpoint, adapter_suite};
-use wingbeat_channels::{BroadcastError, Config, Endpoint, EndpointHandle, Error, Payload, Running, not_found};
+use wingbeat_channels::{BroadcastError, Config, Endpoint, EndpointHandle, Error, Payload, not_found};
 use wingbeat_testkit::{PATIENCE, eventually};
 
 use crate::support::room::RoomSocket;
-use crate::support::{App, Client};
+use crate::support::{App, Client, Started};
 
 #[tokio::test]
 async fn ch_p7_p8_p9_p15_p16_a11_a31_r23_the_hub_passes_the_suite_for_adapters() {
@@ -75,7 +75,7 @@ async fn a_node_does_not_deliver_its_own_broadcasts_twice() {
 }
 
 struct Node {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
 }
 
@@ -90,7 +90,7 @@ fn endpoint(config: Config, adapter: impl Adapter) -> Endpoint<App> {
 fn try_start(threads: usize, adapter: impl Adapter) -> Result<Node, Error> {
     let endpoint = endpoint(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(threads), adapter);
     let handle = endpoint.handle();
-    Ok(Node { running: endpoint.start(not_found())?, handle })
+    Ok(Node { running: Started::of(endpoint.start(not_found())?), handle })
 }
 
 fn start(threads: usize, adapter: impl Adapter) -> Node {
@@ -135,9 +135,8 @@ fn ch_p10_p11_p12_nodes_of_any_size_get_a_channels_messages_in_order_and_lose_no
         sender.expect_silence();
         // The node leaves when its endpoint is dropped, so that its name is free again.
         drop(members);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let code = wingbeat_websocket::CloseCode::GOING_AWAY;
-        runtime.block_on(other.running.shutdown(code, "", PATIENCE));
+        other.running.clock().finish(other.running.shutdown(code, PATIENCE));
         drop(other.handle);
         // The node leaves when its last handle is dropped, and a worker may keep one a little longer.
         eventually("the node has left", || !format!("{hub:?}").contains(r#""other""#));

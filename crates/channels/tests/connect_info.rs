@@ -8,11 +8,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use wingbeat_channels::{
     Channel, CheckOrigin, Config, ConnectInfo, Context, Endpoint, Error, Joined, LongPollOptions, MountOptions,
-    Outcome, Params, RawEvent, Refusal, Routes, Running, SessionRequest, Socket, Topic, not_found,
+    Outcome, Params, RawEvent, Refusal, Routes, SessionRequest, Socket, Topic, not_found,
 };
 use wingbeat_testkit::ask;
 
 use crate::support;
+use crate::support::Started;
 use crate::support::client::{Client, upgrade};
 
 /// A socket that stores what `connect` got of the request, or refuses the client.
@@ -96,8 +97,8 @@ fn endpoint(options: MountOptions) -> Endpoint {
     Endpoint::new(config.with_secret_key_base(support::SECRET)).socket_with::<Told>("/told", options)
 }
 
-fn serve(options: MountOptions) -> (Running, SocketAddr) {
-    let running = endpoint(options).start(not_found()).expect("a loopback port");
+fn serve(options: MountOptions) -> (Started, SocketAddr) {
+    let running = Started::of(endpoint(options).start(not_found()).expect("a loopback port"));
     let address = running.local_addr();
     (running, address)
 }
@@ -229,6 +230,7 @@ fn ch_c21_c22_c23_c24_c25_c26_c27_origins() {
     let running = endpoint(MountOptions::new().with_check_origin(list(&["//one"])))
         .socket_with::<Told>("/two", MountOptions::new().with_check_origin(list(&["//other"])))
         .start(not_found())
+        .map(Started::of)
         .expect("a loopback port");
     let address = running.local_addr();
     assert_eq!((status(address, TARGET, foreign), status(address, TARGET, "origin: http://one\r\n")), (403, 101));
@@ -280,7 +282,7 @@ fn ch_c28_a_session_without_origin_and_csrf_checks_does_not_start() {
         open().with_session(find_user).with_check_csrf(true),
         open().with_session(find_user).with_check_origin(CheckOrigin::SameHost),
     ] {
-        endpoint(options).start(not_found()).expect("guarded, or nothing to guard");
+        Started::of(endpoint(options).start(not_found()).expect("guarded, or nothing to guard"));
     }
 }
 
@@ -289,6 +291,7 @@ fn ch_c31_values_of_a_mount() {
     let running = endpoint(MountOptions::new().with_value(Tenant("one")).with_value(5_u32))
         .socket_with::<Told>("/two", MountOptions::new().with_value(Tenant("two")))
         .start(not_found())
+        .map(Started::of)
         .expect("a loopback port");
     let (one, _) = told(running.local_addr(), TARGET, "");
     assert_eq!((&one["tenant"], &one["limit"]), (&json!("one"), &json!(5)));

@@ -9,7 +9,6 @@ use wingbeat_channels::{CheckOrigin, DeflateConfig, MountOptions};
 use wingbeat_testkit::ask;
 
 use crate::support::client::upgrade;
-use crate::support::clock::Clock;
 use crate::support::{Client, SECRET, TestServer, serve, serve_with};
 
 /// Sends a request, and returns the status and body of the response.
@@ -157,7 +156,7 @@ fn ch_c33_frames_over_the_limit() {
 #[test]
 fn ch_c34_idle_clients_are_closed() {
     let server = serve_with(1, MountOptions::default().with_timeout(Some(Duration::from_secs(1))));
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     client.join("1", "room:a");
     // Advance by more than the timeout. The timeout restarts as long as the kernel still acknowledges the reply, and

@@ -6,11 +6,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Msgpack, Outcome, Params,
-    Payload, Refusal, Routes, Running, Socket, Topic, not_found,
+    Payload, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::ask;
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 const CUT: &str = "hi \u{FFFD}";
 
@@ -75,10 +75,12 @@ impl Channel for Room {
     }
 }
 
-fn serve() -> Running {
+fn serve() -> Started {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let options = MountOptions::new().with_serializer(Msgpack, "~> 3.0.0").with_longpoll(LongPollOptions::new());
-    Endpoint::new(config).socket_with::<User>("/socket", options).start(not_found()).expect("a loopback port")
+    Started::of(
+        Endpoint::new(config).socket_with::<User>("/socket", options).start(not_found()).expect("a loopback port"),
+    )
 }
 
 /// Messages of the client: event, payload, and the expected reply.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use wingbeat_channels::MountOptions;
 
-use crate::support::clock::{Clock, PRECISION};
+use crate::support::clock::PRECISION;
 use crate::support::stay::serve_stays;
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
@@ -37,6 +37,7 @@ fn ch_a25_terminate_is_dropped_after_its_grace_period() {
         client.expect(&[&format!(r#"["1","1","stay:a","phx_reply",{OK}]"#)]);
         // The callback waits at the gate forever.
         client.send(&format!(r#"["1","2","stay:a","{event}",{{}}]"#));
+        server.running.clock().advance(Duration::from_millis(20) + PRECISION);
         match event {
             "phx_join" => client
                 .expect(&[&format!(r#"["1","2","stay:a","phx_reply",{OK}]"#), r#"["1","1","stay:a","phx_close",{}]"#]),
@@ -48,7 +49,7 @@ fn ch_a25_terminate_is_dropped_after_its_grace_period() {
 #[test]
 fn an_expired_channel_ends_with_an_error() {
     let server = serve_stays(MountOptions::default());
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     client.join("1", "stay:other");
     client
@@ -66,7 +67,7 @@ fn an_expired_channel_ends_with_an_error() {
 #[test]
 fn reauth_changes_the_expiry() {
     let server = serve_stays(MountOptions::default());
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     client.send_all(&[
         r#"["1","1","stay:a","phx_join",{"expires":50}]"#,
@@ -113,7 +114,7 @@ fn without_an_expiry_reauth_is_a_normal_event() {
 fn an_expiry_does_not_wait_for_a_callback() {
     let options = MountOptions::default().with_shutdown_grace(Duration::from_millis(20));
     let server = serve_stays(options);
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     // The callback waits forever, so it is dropped after its grace period.
     client.send_all(&[
@@ -130,7 +131,7 @@ fn an_expiry_does_not_wait_for_a_callback() {
     ]);
     // A callback that ends within its grace period is followed by `terminate`.
     let server = serve_stays(MountOptions::default());
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     client.check(r#"["1","1","stay:a","phx_join",{"expires":1,"panic":"wait"}]"#, &[]);
     clock.advance(PRECISION);

@@ -7,6 +7,8 @@ use tokio::time::{Instant, sleep, timeout};
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
 use wingbeat_channels::{Config, ConnectInfo, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
 
+use crate::support::clock::PRECISION;
+
 const HOUR: u64 = 3600;
 
 struct User {
@@ -67,11 +69,14 @@ fn ada(seconds: u64) -> Value {
     json!({ "name": "ada", "for": seconds })
 }
 
-/// The seconds until the server closes the connection.
-async fn lifetime(socket: &TestSocket) -> u64 {
+/// Checks that the server closes the connection after `seconds`. An expiry is a time of the real clock, which goes on
+/// while the server converts it. So the result may differ by the real time since `test_start`.
+async fn expect_lifetime(socket: &TestSocket, seconds: u64, test_start: std::time::Instant) {
     let begun = Instant::now();
     assert_eq!(socket.closed().await.value(), 1001);
-    begun.elapsed().as_secs_f64().round() as u64
+    let lifetime = begun.elapsed();
+    let difference = lifetime.abs_diff(Duration::from_secs(seconds));
+    assert!(difference <= test_start.elapsed() + PRECISION, "expected {seconds} s, got {lifetime:?}");
 }
 
 async fn refusal(socket: &TestSocket, params: Value) -> Value {
@@ -93,19 +98,21 @@ async fn next(socket: &TestSocket) -> Option<Value> {
 
 #[tokio::test(start_paused = true)]
 async fn a_socket_ends_at_its_expiry_unless_it_is_renewed() {
+    let test_start = std::time::Instant::now();
     let socket = connect(ada(HOUR)).await;
-    assert_eq!(lifetime(&socket).await, HOUR);
+    expect_lifetime(&socket, HOUR, test_start).await;
     assert_eq!(socket.__memory_client().closed().expect("a Close").reason(), "token_expired");
     for renewed in [2 * HOUR, 60] {
         let socket = connect(ada(HOUR)).await;
-        assert!(timeout(Duration::from_secs(HOUR - 1), socket.closed()).await.is_err());
+        assert!(timeout(Duration::from_secs(HOUR - 30), socket.closed()).await.is_err());
         socket.reauth(ada(renewed), None).await.expect("renewed");
-        assert_eq!(lifetime(&socket).await, renewed);
+        expect_lifetime(&socket, renewed, test_start).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn sockets_of_one_worker_expire_each_at_its_own_time() {
+    let test_start = std::time::Instant::now();
     let endpoint = start(MountOptions::new());
     let mut sockets = Vec::new();
     for seconds in [3 * HOUR, HOUR, 2 * HOUR, 2 * HOUR, 600] {
@@ -114,31 +121,35 @@ async fn sockets_of_one_worker_expire_each_at_its_own_time() {
     // This socket expires first, so its renewal cancels the timer that the worker is waiting for.
     sockets[4].reauth(ada(4 * HOUR), None).await.expect("renewed");
     for (index, after_previous) in [(1, HOUR), (2, HOUR), (3, 0), (0, HOUR), (4, HOUR)] {
-        assert_eq!(lifetime(&sockets[index]).await, after_previous, "socket {index}");
+        expect_lifetime(&sockets[index], after_previous, test_start).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_client_is_asked_each_time_the_rest_has_halved() {
-    for (params, expected) in [
-        (ada(600), &[150, 75, 38, 19, 9, 5, 2, 1, 1, 0][..]),
-        (ada(8), &[4, 2, 1, 0]),
-        // A socket without an id cannot be renewed, so the server does not ask its client.
-        (json!({ "for": 8 }), &[]),
-    ] {
-        let (socket, mut seconds) = (connect(params).await, Vec::new());
+    // A socket without an id cannot be renewed, so the server does not ask its client.
+    assert_eq!(next(&connect(json!({ "for": 60 })).await).await, None);
+    for (lifetime, first_notice) in [(600, 150), (60, 30)] {
+        let test_start = std::time::Instant::now();
+        let socket = connect(ada(lifetime)).await;
+        let mut expected = Duration::from_secs(first_notice);
+        // As in `expect_lifetime`, only the first time depends on the real clock.
+        let mut tolerance = test_start.elapsed() + PRECISION;
         while let Some(mut notice) = next(&socket).await {
-            let ms = notice[4]["expires_in_ms"].take().as_u64().expect("a number");
+            let rest = Duration::from_millis(notice[4]["expires_in_ms"].take().as_u64().expect("a number"));
             assert_eq!(notice, json!([null, null, "phoenix", "phx_expiring", { "expires_in_ms": null }]));
-            seconds.push(ms / 1000);
+            assert!(rest.abs_diff(expected) <= tolerance, "expected {expected:?}, got {rest:?}");
+            // Two notices are at least 500 ms apart.
+            expected = (rest / 2).min(rest.saturating_sub(Duration::from_millis(500)));
+            tolerance = PRECISION;
         }
-        assert_eq!(seconds.len(), expected.len(), "{seconds:?}");
-        assert!(seconds.iter().zip(expected).all(|(got, expected)| got.abs_diff(*expected) <= 1), "{seconds:?}");
+        assert!(expected <= PRECISION, "no notice {expected:?} before the expiry");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn after_a_refusal_the_old_expiry_holds() {
+    let test_start = std::time::Instant::now();
     let other_id = "reauth needs credentials with the id of this socket";
     for (first, then, reason) in [
         (ada(60), json!({ "name": "bob", "for": HOUR }), other_id),
@@ -152,7 +163,7 @@ async fn after_a_refusal_the_old_expiry_holds() {
     ] {
         let socket = connect(first).await;
         assert_eq!(refusal(&socket, then).await["reason"], reason);
-        assert_eq!(lifetime(&socket).await, 60, "{reason}");
+        expect_lifetime(&socket, 60, test_start).await;
     }
 }
 
@@ -173,13 +184,14 @@ async fn a_malformed_renewal_is_refused_and_not_quoted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_check_may_wait_but_not_beyond_its_limit_or_the_expiry() {
+    let test_start = std::time::Instant::now();
     let socket = connect(ada(60)).await;
     socket.reauth(json!({ "name": "ada", "for": 15, "wait": 9 }), None).await.expect("renewed");
     assert_eq!(refusal(&socket, json!({ "name": "ada", "for": HOUR, "wait": 11 })).await["reason"], "reauth timeout");
     socket.send_text(r#"[null,"a","phoenix","reauth",{"auth_query":"name=ada&for=3600&wait=9"}]"#);
     socket.heartbeat().await;
     assert_eq!(refusal(&socket, ada(HOUR)).await["reason"], "busy");
-    assert_eq!(lifetime(&socket).await, 5);
+    expect_lifetime(&socket, 5, test_start).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,10 +6,12 @@ use std::sync::mpsc;
 use serde_json::{Value, json};
 use wingbeat_channels::{
     ApiOptions, Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, LongPollOptions, MountOptions,
-    Outcome, Params, Payload, RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
+    Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::{Peer, eventually};
 use wingbeat_transport::Listener;
+
+use crate::support::Started;
 
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 const KEY: &str = "0123456789abcdef0123456789abcdef";
@@ -50,14 +52,14 @@ fn listener() -> Listener {
     Listener::tcp(([127, 0, 0, 1], 0).into())
 }
 
-fn start(change: impl FnOnce(&mut wingbeat_transport::Config)) -> (Running, EndpointHandle) {
+fn start(change: impl FnOnce(&mut wingbeat_transport::Config)) -> (Started, EndpointHandle) {
     let mut config = Config::new().with_listener(listener()).with_threads(1);
     change(&mut config.transport);
     let options = MountOptions::new().with_longpoll(LongPollOptions::new());
     let endpoint =
         Endpoint::new(config).socket_with::<Anyone>("/socket", options).with_api(ApiOptions::new().with_key(KEY));
     let handle = endpoint.handle();
-    (endpoint.start(not_found()).expect("it starts"), handle)
+    (Started::of(endpoint.start(not_found()).expect("it starts")), handle)
 }
 
 /// Returns the payload of the reply.
@@ -129,7 +131,7 @@ fn the_backend_has_a_reserve_of_connections_at_a_shared_port_and_at_its_own() {
         join(&mut member, "news");
         running.local_addrs().iter().copied().for_each(expect_refusals);
         expect_broadcast(running.local_addrs()[usize::from(has_own_port)], &mut member);
-        eventually("the refusals are counted", || {
+        running.clock().advance_until("the refusals are counted", || {
             running.stats().turned_away == 2 * running.local_addrs().len() as u64
         });
     }

@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 use wingbeat_channels::pubsub::{Adapter, Hub, LogLimits};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, Outcome, Params, Payload,
-    RawEvent, Refusal, Routes, Running, Socket, Topic, WhenSlow, not_found,
+    RawEvent, Refusal, Routes, Socket, Topic, WhenSlow, not_found,
 };
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 struct User;
 
@@ -72,7 +72,7 @@ impl Channel for Seen {
 }
 
 struct TestServer {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
 }
 
@@ -84,7 +84,7 @@ fn endpoint() -> Endpoint {
 fn serve(history: History) -> TestServer {
     let endpoint = endpoint().with_history("chat:*", history);
     let handle = endpoint.handle();
-    TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle }
+    TestServer { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle }
 }
 
 impl TestServer {
@@ -307,7 +307,10 @@ fn an_invalid_history_request_is_refused_with_what_is_expected() {
 #[test]
 fn a_client_is_told_if_its_topic_has_no_history() {
     for endpoint in [endpoint(), endpoint().with_history("plain:*", History::new())] {
-        let server = TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a port") };
+        let server = TestServer {
+            handle: endpoint.handle(),
+            running: Started::of(endpoint.start(not_found()).expect("a port")),
+        };
         for (request, state) in [(json!({ "last": 5 }), "new"), (json!({ "at": "@1.2.3" }), "gap")] {
             let mut client = server.connect("2.0.0");
             assert_eq!(
@@ -352,7 +355,7 @@ fn a_refused_rejoin_closes_the_old_join() {
 fn node(adapter: impl Adapter) -> TestServer {
     let endpoint = endpoint().with_adapter(adapter).with_history("chat:*", History::new());
     let handle = endpoint.handle();
-    TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle }
+    TestServer { running: Started::in_real_time(endpoint.start(not_found()).expect("a loopback port")), handle }
 }
 
 #[test]

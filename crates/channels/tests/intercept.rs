@@ -9,11 +9,11 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{
     Broadcast, Channel, Config, ConnectInfo, Context, Delivery, Endpoint, EndpointHandle, Info, Intercepted, Joined,
-    MountOptions, Outcome, Params, Payload, RawEvent, Reason, Refusal, Routes, Running, Socket, Topic, View, not_found,
+    MountOptions, Outcome, Params, Payload, RawEvent, Reason, Refusal, Routes, Socket, Topic, View, not_found,
 };
 use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Serializer, V2Json};
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 /// Panics when it encodes the event `bomb`.
 #[derive(Debug)]
@@ -175,7 +175,7 @@ impl Channel for Plain {
 }
 
 struct Server {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
     app: App,
 }
@@ -185,7 +185,7 @@ fn serve(threads: usize, options: MountOptions) -> Server {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(threads);
     let endpoint = Endpoint::new(config).with_state(app.clone()).socket_with::<ViewerSocket>("/socket", options);
     let handle = endpoint.handle();
-    Server { running: endpoint.start(not_found()).expect("a loopback port"), handle, app }
+    Server { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, app }
 }
 
 impl Server {
@@ -278,7 +278,7 @@ fn ch_a12_channels_that_do_not_intercept_keep_the_fastlane() {
     let endpoint =
         Endpoint::new(config).with_state(app.clone()).socket::<ViewerSocket>("/socket").socket::<Other>("/other");
     let handle = endpoint.handle();
-    let server = Server { running: endpoint.start(not_found()).expect("a loopback port"), handle, app };
+    let server = Server { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, app };
     let mut other = Client::connect(server.running.local_addr(), "/other/websocket?vsn=2.0.0");
     server.join_again(&mut other, "view:a", "");
     let mut viewer = server.join("view:a", "user");

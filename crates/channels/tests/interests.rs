@@ -11,12 +11,12 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use serde_json::{Value, json};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, Outcome, Params, Payload,
-    RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
+    RawEvent, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::block_on;
 use wingbeat_websocket::CloseCode;
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 const TOPICS: [&str; 4] = ["plain:0", "plain:1", "kept:2", "kept:3"];
 
@@ -67,7 +67,7 @@ impl Channel for Counting {
 }
 
 struct TestServer {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
     counts: Counts,
 }
@@ -79,7 +79,7 @@ fn serve(config: Config) -> TestServer {
         .with_history("kept:*", History::new())
         .socket::<User>("/socket");
     let handle = endpoint.handle();
-    TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle, counts }
+    TestServer { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, counts }
 }
 
 impl TestServer {
@@ -154,7 +154,7 @@ fn a_broadcast_wakes_a_worker_only_while_its_topic_has_a_member() {
 #[test]
 fn a_broadcast_without_members_fails_after_the_end() {
     let TestServer { running, handle, .. } = serve(Config::new().with_threads(2));
-    block_on(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+    block_on(running.shutdown(CloseCode::GOING_AWAY, Duration::ZERO));
     for topic in TOPICS {
         assert!(handle.broadcast(topic, "late", json!({})).is_err(), "{topic}");
     }

@@ -159,7 +159,7 @@ async fn ch_x1_channels_without_a_socket() {
 
 /// The test kit also works without a paused clock.
 #[tokio::test]
-async fn ch_x1_without_a_paused_clock() {
+async fn ch_x1_the_kit_works_in_real_time() {
     let socket = client().await;
     let room = room(&socket, "room:1").await;
     let ping = room.push("ping", json!({}));

@@ -13,7 +13,7 @@ use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Hub, HubNode, 
 use wingbeat_channels::testing::TestEndpoint;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Reason, Refusal,
-    Routes, Running, Socket, Subscription, Topic, not_found,
+    ReplicationOptions, Routes, Running, Socket, Subscription, Topic, not_found,
 };
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Drain;
@@ -105,7 +105,8 @@ impl Channel for Leaver {
 
 fn endpoint(adapter: impl Adapter) -> Endpoint {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
-    Endpoint::new(config).with_adapter(adapter).socket::<User>("/socket")
+    let patient = ReplicationOptions::new().with_down_period(100 * PATIENCE, 200 * PATIENCE);
+    Endpoint::new(config).with_adapter(adapter).with_presence_replication(patient).socket::<User>("/socket")
 }
 
 /// Returns an endpoint whose broker holds envelopes back, another node, and that node's subscription to the topic.
@@ -200,8 +201,8 @@ async fn other_nodes_learn_that_the_presences_are_gone() {
         if let Some(mut running) = running {
             running.drain(Drain::default()).await;
         }
-        // The draining node announces its end. Otherwise the other node would keep its presences for 30 s.
-        timeout(Duration::from_secs(15), other.run(diffs.recv())).await.expect("in time").expect("the leave");
+        // The draining node announces its end. Otherwise the other node would keep its presences for the down period.
+        timeout(PATIENCE, other.run(diffs.recv())).await.expect("in time").expect("the leave");
         assert_eq!(other.handle().presence_count(TOPIC).keys, 0);
     }
 }

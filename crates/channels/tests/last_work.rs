@@ -14,8 +14,7 @@ use wingbeat_channels::{
 };
 use wingbeat_transport::{CloseCode, Drain};
 
-use crate::support::Client;
-use crate::support::clock::Clock;
+use crate::support::{Client, Started};
 
 /// A mock database in which each write takes time.
 #[derive(Clone, Default)]
@@ -235,13 +234,12 @@ fn terminate_has_time_even_if_the_client_never_answers_the_close() {
     // Each worker has its own paused clock, so rows have an order only within one worker.
     let endpoint = endpoint_with(Config::new().with_threads(1), &database);
     let (handle, of_task) = (endpoint.handle(), database.clone());
-    let running = endpoint.start(not_found()).expect("a loopback port");
-    let clock = Clock::pause(running.workers());
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
+    let clock = running.clock();
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "room");
     handle.spawn(async move { of_task.write("task", 100).await });
-    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    let shutdown = running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(4));
-    runtime.block_on(async { tokio::join!(biased; shutdown, async { clock.advance(Duration::from_secs(60)) }) });
+    let shutdown = running.shutdown(CloseCode::SERVICE_RESTART, Duration::from_secs(4));
+    clock.finish(shutdown);
     assert_eq!(database.rows(), ["task", "draining"]);
 }

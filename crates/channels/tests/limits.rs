@@ -2,18 +2,18 @@
 //! test.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use serde_json::Value;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, LongPollOptions, MountOptions,
-    ObservedLimit, Observer, Outcome, Params, Payload, Rate, RateLimits, RawEvent, Refusal, Routes, Running, Socket,
-    Topic, not_found,
+    ObservedLimit, Observer, Outcome, Params, Payload, Rate, RateLimits, RawEvent, Refusal, Routes, Socket, Topic,
+    not_found,
 };
 use wingbeat_testkit::ask;
 
 use crate::support::client::upgrade;
-use crate::support::clock::Clock;
-use crate::support::{Client, serve_with};
+use crate::support::{Client, Started, serve_with};
 
 struct User;
 
@@ -64,7 +64,7 @@ impl Observer for Notes {
 }
 
 struct Server {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
     notes: Arc<Notes>,
 }
@@ -79,7 +79,7 @@ fn serve_mount(options: MountOptions) -> Server {
     let options = options.with_longpoll(LongPollOptions::new());
     let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_observer(notes.clone());
     let handle = endpoint.handle();
-    Server { running: endpoint.start(not_found()).expect("a loopback port"), handle, notes }
+    Server { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, notes }
 }
 
 impl Server {
@@ -107,7 +107,7 @@ fn expect_refusal(client: &mut Client, text: &str) {
     let response = &answer[4]["response"];
     let retry_after = response["retry_after_ms"].as_u64().expect("a number");
     assert_eq!(response["reason"], "rate_limited");
-    assert!((1..=60_000).contains(&retry_after), "{retry_after}");
+    assert_eq!(retry_after, 60_000);
 }
 
 fn echo(topic: &str, event: &str) -> (String, String) {
@@ -142,6 +142,20 @@ fn joins_of_a_socket_are_limited() {
     server.connect().join("1", "plain:3");
     assert_eq!(server.noted(), ["joins plain:3 phx_join false", "joins plain:2 phx_join false"]);
     assert_eq!(server.handle.stats().rate_limited, 2);
+}
+
+#[test]
+fn a_bucket_refills_by_the_clock_of_its_own_endpoint() {
+    // The clock of the first endpoint is ahead of that of the second.
+    for head_start in [Duration::from_secs(30), Duration::ZERO] {
+        let server = serve(RateLimits::none().with_joins(Rate::per_second(1)));
+        let clock = server.running.clock();
+        clock.advance(head_start);
+        let mut client = server.connect();
+        client.join("1", "plain:1");
+        clock.advance(Duration::from_secs(1));
+        client.join("2", "plain:2");
+    }
 }
 
 #[test]
@@ -305,7 +319,7 @@ fn a_mount_without_limits_has_those_of_the_endpoint() {
         .with_threads(1)
         .with_rate_limits(RateLimits::none().with_joins(Rate::per_minute(1)));
     let endpoint = Endpoint::new(config).socket::<User>("/socket");
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "plain:1");
     expect_refusal(&mut client, r#"["3","3","plain:3","phx_join",{}]"#);
@@ -330,8 +344,6 @@ fn the_defaults_allow_what_applications_need() {
 #[test]
 fn the_default_limit_of_joins_stops_a_flood() {
     let server = serve(RateLimits::default().with_refusals(Rate::per_minute(100)));
-    // Pause the clock, so that the token bucket is not refilled.
-    Clock::pause(server.running.workers());
     let mut client = server.connect();
     let joins: Vec<String> = (0..3000).map(|n| format!(r#"["{n}","{n}","nowhere:{n}","phx_join",{{}}]"#)).collect();
     client.send_all(&joins.iter().map(String::as_str).collect::<Vec<_>>());

@@ -16,14 +16,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
-use wingbeat_channels::{CheckOrigin, Config, Endpoint, History, LongPollOptions, MountOptions, Running, not_found};
+use wingbeat_channels::{CheckOrigin, Config, Endpoint, History, LongPollOptions, MountOptions, not_found};
 use wingbeat_testkit::{PATIENCE, ask, block_on, eventually};
 use wingbeat_transport::{Context, Drain, Handler, Message, SocketOptions};
 
 use crate::support::clock::{Clock, PRECISION};
 use crate::support::poller::{Answer, Poller, get, ok};
 use crate::support::room::RoomSocket;
-use crate::support::{self, App, Client, TestServer, serve_with};
+use crate::support::{self, App, Client, Started, TestServer, serve_with};
 
 /// Longer than any test, so no poll ends because of the window.
 const LONG: Duration = Duration::from_secs(60);
@@ -32,11 +32,11 @@ fn serve(window: Duration) -> TestServer {
     serve_with(2, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)))
 }
 
-/// A server whose clock is paused. It has one worker, so no request is handled while the worker is in the middle of a
+/// A server and its paused clock. It has one worker, so no request is handled while the worker is in the middle of a
 /// session's work.
 fn serve_paused(window: Duration) -> (TestServer, Clock) {
     let server = serve_with(1, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)));
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     (server, clock)
 }
 
@@ -307,10 +307,8 @@ fn ch_l17_a_drain_ends_sessions() {
     let held = poller.hold();
     // One connection is the session, the other one is the waiting poll.
     wait_for_connections(&server, 2);
-    let log = server.into_log(|mut running: Running| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(running.drain(Drain::default().with_within(PATIENCE)));
-    });
+    let log =
+        server.into_log(|mut running| running.clock().finish(running.drain(Drain::default().with_within(PATIENCE))));
     assert_eq!(log.recv_timeout(PATIENCE).as_deref(), Ok("room:a draining"));
     let held = finish(held).status();
     assert!(held == 204 || held == 410, "{held}: it is answered before the server is gone");
@@ -630,7 +628,7 @@ fn messages_that_nobody_polls_for_are_limited() {
 }
 
 #[test]
-fn session_tokens_are_valid_for_one_mount_and_a_limited_time() {
+fn session_tokens_are_valid_for_one_mount_and_expire_in_real_time() {
     let server = serve_with(
         1,
         MountOptions::default().with_longpoll(LongPollOptions::new().with_max_age(Duration::from_millis(1))),
@@ -655,8 +653,8 @@ fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
         // There is no space for any message, and the server remembers only the last topic that has lost one.
         .with_history("room:*", History::new().with_max_bytes(1));
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
-    let clock = Clock::pause(running.workers());
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
+    let clock = running.clock();
     let poller = Poller::open(running.local_addr(), SOCKET);
     let position = || {
         let held = poller.hold();
@@ -689,14 +687,14 @@ impl Handler for Echo {
     }
 }
 
-fn raw(config: Config, longpoll: LongPollOptions) -> Running {
+fn raw(config: Config, longpoll: LongPollOptions) -> Started {
     let options = SocketOptions::default().with_check_origin(CheckOrigin::Any);
     let endpoint = Endpoint::new(config.with_listen(([127, 0, 0, 1], 0).into()).with_threads(1));
     let endpoint = endpoint.handler("/raw", options, Some(longpoll), |request| match request.query() {
         Some(query) if query.contains("reject") => Err(http::Response::default()),
         _ => Ok(Echo),
     });
-    endpoint.start(not_found()).expect("a loopback port")
+    Started::of(endpoint.start(not_found()).expect("a loopback port"))
 }
 
 /// The formats that phoenix.js sends and expects since 1.8.17.
@@ -725,7 +723,7 @@ fn bodies_and_sessions_have_limits() {
     config.transport = config.transport.with_max_connections(3);
     let body_timeout = Duration::from_millis(100);
     let running = raw(config, LongPollOptions::new().with_body_limits(10, body_timeout).with_max_lines(2));
-    let clock = Clock::pause(running.workers());
+    let clock = running.clock();
     let address = running.local_addr();
     let poller = Poller::open(address, "/raw/longpoll?a=1");
     assert_eq!(poller.post("[1]\n[2]\n[3"), 408, "ten bytes, of which two lines count");

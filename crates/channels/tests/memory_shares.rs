@@ -7,11 +7,11 @@ use serde_json::json;
 use wingbeat_channels::presence::TrackError;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, History, Joined, Outcome, Params, Payload, RawEvent, Refusal,
-    Routes, Running, Socket, Topic, hooks, not_found,
+    Routes, Socket, Topic, hooks, not_found,
 };
 
-use crate::support::Client;
 use crate::support::broker::Broker;
+use crate::support::{Client, Started};
 
 /// Exactly four pushes of this size fit into half of the share, even while other queues make the share a little smaller.
 const LARGE: usize = 110_000;
@@ -63,7 +63,7 @@ fn endpoint() -> Endpoint {
 struct Sender(Client, &'static str);
 
 impl Sender {
-    fn join(running: &Running, topic: &'static str) -> Self {
+    fn join(running: &Started, topic: &'static str) -> Self {
         let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
         client.join("1", topic);
         Self(client, topic)
@@ -97,7 +97,7 @@ fn a_slow_broker_refuses_only_the_heavy_sender_until_it_has_caught_up() {
     let history = History::new().without_events(&["plain"]);
     let endpoint = endpoint().with_adapter(broker.clone()).with_history("doc:*", history);
     let backend = endpoint.handle();
-    let running = endpoint.start(not_found()).unwrap();
+    let running = Started::in_real_time(endpoint.start(not_found()).unwrap());
     let [mut heavy, mut light] = ["doc:1", "doc:2"].map(|topic| Sender::join(&running, topic));
     broker.change(|state| (state.hangs, state.is_full) = (true, true));
     for event in ["plain", "kept"] {
@@ -116,7 +116,7 @@ fn a_slow_broker_refuses_only_the_heavy_sender_until_it_has_caught_up() {
 fn relayed_pushes_cannot_fill_the_inbox_of_a_busy_worker() {
     let endpoint = endpoint();
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).unwrap();
+    let running = Started::of(endpoint.start(not_found()).unwrap());
     let mut heavy = Sender::join(&running, "doc:1");
     heavy.0.send(r#"["1","2","doc:1","thread",{}]"#);
     let reply = heavy.0.recv();

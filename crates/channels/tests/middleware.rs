@@ -13,6 +13,7 @@ use wingbeat_channels::{
 };
 use wingbeat_testkit::{PATIENCE, ask};
 
+use crate::support::Started;
 use crate::support::client::upgrade;
 use crate::support::peer::Transport;
 use crate::support::poller::get;
@@ -75,12 +76,13 @@ fn middleware_passes_the_user_to_connect() {
         let endpoint = Endpoint::new(Config::new().with_threads(1))
             .with_state(report)
             .socket_with::<Reporter>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()));
-        let (app, _running) = if is_service {
+        let (app, running) = if is_service {
             let (service, running) = endpoint.into_service().expect("workers");
             (Router::new().fallback_service(service), running)
         } else {
             endpoint.router().expect("workers")
         };
+        let _running = Started::of(running);
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
         let address = listener.local_addr().expect("an address");
         runtime.spawn(axum::serve(listener, app.layer(from_fn(find_user))).into_future());
@@ -112,7 +114,8 @@ fn a_logout_closes_a_login_that_middleware_has_checked_before_it() {
         }
         next.run(request)
     };
-    let (app, _running): (Router, _) = endpoint.router().expect("workers");
+    let (app, running): (Router, _) = endpoint.router().expect("workers");
+    let _running = Started::of(running);
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
     let address = listener.local_addr().expect("an address");
     runtime.spawn(axum::serve(listener, app.layer(from_fn(log_in))).into_future());

@@ -4,22 +4,21 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, LongPollOptions, MountOptions, Running};
-use wingbeat_testkit::{PATIENCE, ask};
-use wingbeat_websocket::{CloseCode, Connection, Limits, Received, Role};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, LongPollOptions, MountOptions};
+use wingbeat_testkit::{Background, PATIENCE, ask};
+use wingbeat_websocket::{Connection, Limits, Received, Role};
 
 use crate::support::client::upgrade;
 use crate::support::room::RoomSocket;
-use crate::support::{App, Client, SECRET, serve};
+use crate::support::{App, Client, SECRET, Started, serve};
 
 /// The endpoint's routes, in an axum server made by `app`.
-fn axum_server(app: impl FnOnce(Router) -> Router) -> (SocketAddr, EndpointHandle, Running) {
+fn axum_server(app: impl FnOnce(Router) -> Router) -> (SocketAddr, EndpointHandle, (Started, Background)) {
     let app_state = App { gate: Arc::new(Semaphore::new(0)), log: channel().0 };
     let config = Config::new().with_threads(2).with_secret_key_base(SECRET);
     let endpoint = Endpoint::new(config).with_state(app_state);
@@ -28,21 +27,13 @@ fn axum_server(app: impl FnOnce(Router) -> Router) -> (SocketAddr, EndpointHandl
     let handle = endpoint.handle();
     let (sockets, running) = endpoint.router().expect("workers");
     let app = app(sockets);
-    let (told, addr) = channel();
-    std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(async {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
-            told.send(listener.local_addr().expect("an address")).expect("the test waits");
-            axum::serve(listener, app).await.expect("it serves");
-        });
-    });
-    (addr.recv().expect("it listens"), handle, running)
+    let (addr, axum) = Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") });
+    (addr, handle, (Started::of(running), axum))
 }
 
 #[test]
 fn channels_merged_into_an_axum_app() {
-    let (addr, handle, running) = axum_server(|sockets| sockets.route("/", get(|| async { "a page" })));
+    let (addr, handle, _servers) = axum_server(|sockets| sockets.route("/", get(|| async { "a page" })));
     let mut client = Client::connect(addr, "/socket/websocket?vsn=2.0.0");
     client.join("1", "room:lobby");
     let mut other = Client::connect(addr, "/socket/websocket?vsn=2.0.0");
@@ -58,8 +49,6 @@ fn channels_merged_into_an_axum_app() {
     assert!(ask(addr, "GET /wingbeat.js HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").starts_with("HTTP/1.1 200"));
     let refused = upgrade("/socket/websocket?vsn=9", "connection: close\r\n");
     assert!(ask(addr, &refused).starts_with("HTTP/1.1 403"));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use wingbeat_channels::{
 };
 use wingbeat_testkit::ask;
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 const MEMBERS: usize = 8;
 /// In each round, a member causes 8 broadcasts from its channel and makes 2 from its own thread. In every fourth round,
@@ -129,7 +129,9 @@ fn a_hundred_thousand_broadcasts_of_channels_routes_and_threads_arrive_in_order_
         (0..10).for_each(|_| of_route());
         std::future::ready(())
     };
-    let running = endpoint.start(axum::Router::new().route("/", axum::routing::get(route))).expect("a loopback port");
+    let running = Started::of(
+        endpoint.start(axum::Router::new().route("/", axum::routing::get(route))).expect("a loopback port"),
+    );
     let address = running.local_addr();
     std::thread::scope(|scope| {
         let members = [(); MEMBERS].map(|()| scope.spawn(|| take_part(address, &in_step, &broadcast)));

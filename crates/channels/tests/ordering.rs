@@ -14,7 +14,7 @@ use wingbeat_channels::{Config, Endpoint, MountOptions, PresenceOptions, Tracked
 
 use crate::support::client::upgrade;
 use crate::support::room::RoomSocket;
-use crate::support::{App, Client, serve, serve_with};
+use crate::support::{App, Client, Started, serve, serve_with};
 
 const SENDERS: usize = 8;
 const MEMBERS: usize = 100;
@@ -221,7 +221,7 @@ fn a_presence_does_not_leave_before_it_has_joined() {
         .socket::<RoomSocket>("/socket")
         .with_presence("room:*", PresenceOptions::new().with_window(Duration::ZERO));
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "room:a");
     let ((begun, has_begun), (give, take)) = (channel(), channel::<Tracked>());
@@ -231,6 +231,9 @@ fn a_presence_does_not_leave_before_it_has_joined() {
     };
     running.workers().run(running.workers().ids().next().expect("one worker"), untrack).expect("it takes the job");
     has_begun.recv().expect("the job runs");
+    // A diff is due by the clock of the thread that makes the change.
+    let clock = running.clock();
+    let _runtime = clock.enter();
     give.send(handle.track("room:a", "bot", json!({})).expect("it may")).expect("the job waits");
     for side in ["joins", "leaves"] {
         let diff = client.recv();

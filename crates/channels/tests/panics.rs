@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use wingbeat_channels::MountOptions;
 
+use crate::support::clock::PRECISION;
 use crate::support::stay::{StayServer, serve_stays};
 use crate::support::{Client, client};
 
@@ -95,6 +96,7 @@ fn ch_a21_r21_panics_in_callbacks() {
             scene.join_well(&format!(r#"{{"panic":"{place}","slow":{slow},"expires":3600000}}"#));
             scene.client.send(&format!(r#"["1","2","stay:a",{event}]"#));
             scene.server.open_gate(1);
+            scene.server.running.clock().advance(PRECISION);
             scene.client.expect(&[CRASH]);
             // Row A21: `terminate` runs even if a callback has panicked.
             assert_eq!(scene.server.logged(), "stay:a crashed", "{place} {slow}");
@@ -158,6 +160,7 @@ fn ch_r21_futures_that_panic_when_they_are_dropped() {
     // A join that takes too long.
     let mut scene = Scene::begin(MountOptions::default().with_join_timeout(Duration::from_millis(20)));
     scene.join(r#"{"panic":"join_future"}"#);
+    scene.server.running.clock().advance(Duration::from_millis(20) + PRECISION);
     scene.client.expect(&[r#"["1","1","stay:a","phx_reply",{"response":{"reason":"join timeout"},"status":"error"}]"#]);
     scene.end();
 
@@ -166,6 +169,7 @@ fn ch_r21_futures_that_panic_when_they_are_dropped() {
     scene.join_well(r#"{"panic":"future"}"#);
     scene.client.check(r#"["1","2","stay:a","wait",{}]"#, &[]);
     scene.client.send(r#"["3","3","stay:a","phx_join",{}]"#);
+    scene.server.running.clock().advance(Duration::from_millis(20) + PRECISION);
     scene.client.expect(&[&format!(r#"["3","3","stay:a","phx_reply",{OK}]"#), r#"["1","1","stay:a","phx_close",{}]"#]);
 
     // A callback that takes longer than its grace period, and whose client is kicked.
@@ -173,6 +177,7 @@ fn ch_r21_futures_that_panic_when_they_are_dropped() {
     scene.join_well(r#"{"panic":"future"}"#);
     scene.client.check(r#"["1","2","stay:a","wait",{}]"#, &[]);
     scene.server.endpoint.kick("users:0", "stay:a").expect("the workers take it");
+    scene.server.running.clock().advance(Duration::from_millis(20) + PRECISION);
     scene.client.expect(&[r#"["1","1","stay:a","phx_close",{}]"#]);
     scene.end();
 }

@@ -17,7 +17,7 @@ use wingbeat_channels::{
 };
 
 use crate::support::poller::Poller;
-use crate::support::{Client, SECRET};
+use crate::support::{Client, SECRET, Started};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -215,7 +215,7 @@ async fn a_large_list_counts_once_towards_the_budget_whatever_the_join_refs() {
     let presence = PresenceOptions::new().with_window(Duration::MAX);
     let endpoint = Endpoint::new(config).with_presence("*", presence).socket_with::<User>("/socket", options);
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
     let (address, path, meta) = (running.local_addr(), "/socket/websocket?vsn=2.0.0", json!({ "m": "x".repeat(4000) }));
     let _users: Vec<_> = (0..200).map(|user| handle.track("hall", user, &meta).expect("space")).collect();
     let list = serde_json::to_string(&handle.presences("hall").await).expect("JSON");

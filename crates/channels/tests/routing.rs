@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use wingbeat_channels::MountOptions;
 
-use crate::support::clock::Clock;
 use crate::support::{serve, serve_with};
 
 #[test]
@@ -217,7 +216,7 @@ fn a_join_behind_a_leave_waits_for_the_pushes_before_that_leave() {
 fn a_join_replaces_a_channel_that_hangs_long_after_its_leave() {
     let grace = MountOptions::default().shutdown_grace;
     let server = serve();
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let mut client = server.connect();
     client.join("1", "room:a");
     client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);
@@ -240,7 +239,7 @@ fn a_join_replaces_a_channel_that_hangs_long_after_its_leave() {
 fn a_running_push_before_a_leave_and_a_join_has_the_grace_period_for_its_reply() {
     for is_in_time in [true, false] {
         let server = serve();
-        let clock = Clock::pause(server.running.workers());
+        let clock = server.running.clock();
         let mut client = server.connect();
         client.join("1", "room:a");
         client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);

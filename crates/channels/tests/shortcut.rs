@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, MountOptions, Outcome, Params, Payload, Refusal, Routes,
-    Running, Socket, Topic, not_found,
+    Socket, Topic, not_found,
 };
 use wingbeat_phoenix::{FromEvent, Name, PayloadError, PayloadRef};
 
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 struct User;
 
@@ -68,17 +68,18 @@ impl<E: FromEvent + Serialize + Send + 'static> Channel for Echo<E> {
     }
 }
 
-fn serve() -> Running {
+fn serve() -> Started {
     let options = || MountOptions::new().with_payload_errors(true).with_max_malformed(10_000);
-    Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1))
+    let running = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1))
         .socket_with::<User>("/shortcut", options())
         .socket_with::<User>("/usual", options().with_max_waiting_bytes(1 << 30))
         .start(not_found())
-        .unwrap()
+        .unwrap();
+    Started::of(running)
 }
 
 /// Everything that a new member of `topic` gets for `frame`.
-fn answers(running: &Running, way: &str, topic: &str, frame: &str) -> Vec<String> {
+fn answers(running: &Started, way: &str, topic: &str, frame: &str) -> Vec<String> {
     let mut client = Client::connect(running.local_addr(), &format!("/{way}/websocket?vsn=2.0.0"));
     client.send_all(&[
         &format!(r#"["1","1","{topic}","phx_join",{{}}]"#),

@@ -11,15 +11,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, ConnectionId, Context, Delivery, Endpoint, EndpointHandle, Intercepted, Joined,
-    MountOptions, Observer, Outcome, Params, Payload, RawEvent, Refusal, Routes, Running, Socket, Topic, WhenSlow,
-    not_found,
+    MountOptions, Observer, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, WhenSlow, not_found,
 };
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_testkit::{PATIENCE, block_on, eventually};
 use wingbeat_transport::{Cause, Closed};
 
-use crate::support::Client;
-use crate::support::clock::Clock;
+use crate::support::{Client, Started};
 
 /// How many broadcasts of a topic may wait for one client. This is below the limit at which the server stops reading
 /// from the client, so that the client still gets replies.
@@ -138,7 +136,7 @@ impl Observer for Notes {
 }
 
 struct Server {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
     notes: Arc<Notes>,
     closed: Receiver<u16>,
@@ -153,7 +151,7 @@ fn serve() -> Server {
     let options = MountOptions::new().with_timeout(None);
     let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_observer(notes.clone());
     let handle = endpoint.handle();
-    Server { running: endpoint.start(not_found()).expect("a loopback port"), handle, notes, closed }
+    Server { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, notes, closed }
 }
 
 impl Server {
@@ -270,8 +268,10 @@ fn check(topic: &str) -> Vec<Got> {
     let server = serve();
     let mut stuck = flood(&server, topic);
     let bound = stuck.len() as u64 * (MAX_BYTES as u64 + (40 << 10));
-    let waiting =
-        eventually("output waits", || Some(server.running.workers().stats().output_bytes).filter(|bytes| *bytes > 0));
+    let waiting = server
+        .running
+        .clock()
+        .advance_to("output waits", || Some(server.running.workers().stats().output_bytes).filter(|bytes| *bytes > 0));
     assert!(waiting <= bound, "{waiting} bytes wait, {bound} may");
     let all: Vec<_> = stuck.iter_mut().map(|client| read_to_the_end(client, topic, COUNT)).collect();
     let answered: Vec<String> =
@@ -324,7 +324,7 @@ fn latest_by_key_delivers_the_newest_of_each_key() {
 #[test]
 fn slow_clients_are_disconnected_by_default() {
     let server = serve();
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
     // Every 30 s, the server closes the connections that have read nothing. It drops such a connection after twice the
     // close timeout at the latest, which is 10 s.

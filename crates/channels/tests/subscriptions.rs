@@ -165,11 +165,10 @@ fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
     assert!(subscription.try_recv().unwrap().is_none());
     // A broadcast after the server has stopped returns an error.
     let server = serve();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let handle = server.handle.clone();
     server.into_log(|running| {
         let code = wingbeat_websocket::CloseCode::GOING_AWAY;
-        runtime.block_on(running.shutdown(code, "", PATIENCE));
+        running.clock().finish(running.shutdown(code, PATIENCE));
     });
     let sent = handle.broadcast("room:a", "news", json!({}));
     assert!(matches!(sent, Err(BroadcastError::Workers(_))), "{sent:?}");

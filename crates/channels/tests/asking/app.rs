@@ -16,6 +16,9 @@ use wingbeat_phoenix::{Message, Outgoing};
 
 /// Longer than any test.
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+/// The time after which a socket or a channel expires. A socket's expiry is a time of the real clock, so this must be longer
+/// than any delay of a thread.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(30);
 
 /// The state that the channels share with the test.
 pub(crate) struct App {
@@ -78,7 +81,7 @@ impl Socket for User {
     }
 
     fn expires_at(&self) -> Option<SystemTime> {
-        self.expires.then(|| SystemTime::now() + Duration::from_millis(500))
+        self.expires.then(|| SystemTime::now() + LIFETIME)
     }
 }
 
@@ -106,7 +109,7 @@ impl Channel for Asking {
             *app.recipient.lock() = hooks::recipient(cx).filter(Recipient::begin);
         }
         if does("expires") {
-            cx.expire_in(Duration::from_millis(500));
+            cx.expire_in(LIFETIME);
         }
         if does("waits") {
             app.gate.acquire().await.expect("the gate stays").forget();

@@ -33,7 +33,7 @@ impl Scene {
             "logout" => handle.disconnect("user").unwrap(),
             "drain" => drop(tokio::join!(self.endpoint.drain(Drain::default()), self.socket.closed())),
             "close" => self.socket.__memory_client().close(CloseCode::NORMAL, ""),
-            _ => self.endpoint.run(tokio::time::sleep(Duration::from_millis(500))).await,
+            _ => return self.endpoint.run(tokio::time::sleep(super::app::LIFETIME)).await,
         }
         assert!(begun.elapsed() < Duration::from_secs(1), "{ending} took {:?}", begun.elapsed());
     }

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
-use wingbeat_channels::{Config, EndpointHandle, MountOptions, Msgpack, Running, not_found};
+use wingbeat_channels::{Config, EndpointHandle, MountOptions, Msgpack, not_found};
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
 use wingbeat_websocket::{CloseCode, Received};
 
 use super::app::App;
 use super::{ENDED, ok};
-use crate::support::Client;
+use crate::support::{Client, Started};
 
 struct Server {
-    running: Running,
+    running: Started,
     handle: EndpointHandle,
     app: Arc<App>,
     runtime: Runtime,
@@ -26,7 +26,7 @@ impl Server {
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
         let (endpoint, app) = App::endpoint(config, MountOptions::new().with_serializer(Msgpack, "~> 3.0.0"));
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        Self { handle: endpoint.handle(), running: endpoint.start(not_found()).unwrap(), app, runtime }
+        Self { handle: endpoint.handle(), running: Started::of(endpoint.start(not_found()).unwrap()), app, runtime }
     }
 
     fn join(&self, topic: &str) -> Client {
@@ -97,7 +97,7 @@ fn a_lost_connection_fails_its_questions() {
     assert!(client.recv().contains("phx_ask") && client.recv().contains("phx_ask"));
     drop(client);
     assert_eq!(server.result(asking), ENDED);
-    server.runtime.block_on(server.running.shutdown(CloseCode::GOING_AWAY, "", PATIENCE));
+    server.running.clock().finish(server.running.shutdown(CloseCode::GOING_AWAY, PATIENCE));
     assert_eq!(server.app.take_notes(), [ENDED; 2]);
 }
 

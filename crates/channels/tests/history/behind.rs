@@ -55,7 +55,7 @@ fn start() -> (Broker, TestServer) {
         .socket::<SlowLogin>("/slow")
         .with_adapter(broker.clone());
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::in_real_time(endpoint.start(not_found()).expect("a loopback port"));
     block_on(handle.ready());
     (broker, TestServer { running, handle })
 }
@@ -122,7 +122,8 @@ fn a_missed_revocation_closes_the_users_and_gives_anonymous_clients_a_gap() {
     let endpoint = endpoint().socket::<Known>("/known").with_history("chat:*", History::new());
     let endpoint = endpoint.with_api(api).with_adapter(broker.clone());
     let handle = endpoint.handle();
-    let server = TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle };
+    let server =
+        TestServer { running: Started::in_real_time(endpoint.start(not_found()).expect("a loopback port")), handle };
     block_on(server.handle.ready());
     let mut anonymous = server.connect("2.0.0");
     join(&mut anonymous, &json!({}));

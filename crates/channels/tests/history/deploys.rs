@@ -18,7 +18,10 @@ fn start(hub: &Hub, name: &str, histories: &[(&str, History)]) -> TestServer {
 fn start_with(adapter: impl Adapter, histories: &[(&str, History)]) -> TestServer {
     let add = |endpoint: Endpoint, (pattern, history): &(&str, History)| endpoint.with_history(pattern, *history);
     let endpoint = histories.iter().fold(endpoint().with_adapter(adapter), add);
-    let server = TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a port") };
+    let server = TestServer {
+        handle: endpoint.handle(),
+        running: Started::in_real_time(endpoint.start(not_found()).expect("a port")),
+    };
     eventually("the node is ready", || server.handle.is_ready().then_some(()));
     server
 }
@@ -99,7 +102,9 @@ fn a_broadcast_while_no_node_with_the_history_runs_is_a_gap() {
     let (at, other) = (position(&old), start(&hub, "other", &[("chat:vip", SMALL)]));
     drop(old);
     other.say(1);
-    assert_eq!(recover(&start(&hub, "new", &[("chat:*", SMALL)]), &at).0, "gap");
+    let new = start(&hub, "new", &[("chat:*", SMALL)]);
+    until_it_knows(&new, 2);
+    assert_eq!(recover(&new, &at).0, "gap");
 }
 
 /// A node's adapter that a test can make drop its broadcasts, or report a reconnect.
@@ -167,6 +172,7 @@ fn an_event_that_a_node_leaves_out_is_no_gap_on_that_node() {
     let hub = Hub::new();
     let mut old = start(&hub, "old", &[("chat:*", SMALL)]);
     let new = start(&hub, "new", &[("chat:*", SMALL.without_events(&["typing"]))]);
+    until_it_knows(&new, 2);
     let at = position(&old);
     new.handle.broadcast("chat:1", "typing", json!({})).expect("a broadcast");
     assert_eq!(recover(&old, &at).0, "gap");

@@ -5,7 +5,6 @@ use wingbeat_websocket::CloseCode;
 
 use super::*;
 use crate::support::broker::Broker;
-use crate::support::clock::Clock;
 
 pub(super) fn ready_node(broker: &Broker) -> TestServer {
     let server = node(broker.clone());
@@ -75,7 +74,7 @@ fn a_position_from_before_the_first_message_fits_no_other_log() {
 fn the_thread_of_the_log_ends_with_the_endpoint() {
     let broker = Broker::default();
     let TestServer { running, handle } = ready_node(&broker);
-    block_on(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+    block_on(running.shutdown(CloseCode::GOING_AWAY, Duration::ZERO));
     drop(handle);
     eventually("nothing refers to the log any more", || broker.is_unused());
 }
@@ -113,17 +112,21 @@ fn a_node_that_was_ready_stays_so_while_the_broker_is_away_or_has_lost_the_log()
 #[test]
 fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
     let hub = Hub::new();
+    let node = |adapter| {
+        let endpoint = endpoint().with_adapter(adapter).with_history("chat:*", History::new());
+        TestServer { handle: endpoint.handle(), running: Started::of(endpoint.start(not_found()).expect("a port")) }
+    };
     let old = node(hub.node("old"));
-    block_on(old.handle.ready());
+    old.running.clock().finish(old.handle.ready());
     let _tracked = old.handle.track("plain:1", "ann", json!({})).expect("space");
-    // A new node waits a short time for the answers of the other nodes. Pause all clocks and advance them together, so
+    // A new node waits a short time for the answers of the other nodes. Advance all clocks together, so
     // that this time passes only while the other nodes run, too.
-    let mut clocks = vec![Clock::pause(old.running.workers())];
+    let mut nodes = vec![old];
     for name in ["new", "newer", "newest"] {
-        let new = node(hub.node(name));
-        clocks.push(Clock::pause(new.running.workers()));
+        nodes.push(node(hub.node(name)));
+        let new = nodes.last().expect("a node");
         eventually("the node is ready", || {
-            clocks.iter().for_each(|clock| clock.advance(Duration::from_millis(10)));
+            nodes.iter().for_each(|node| node.running.clock().advance(Duration::from_millis(10)));
             new.handle.is_ready()
         });
         assert!(block_on(new.handle.presence("plain:1", "ann")).is_some());

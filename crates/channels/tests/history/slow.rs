@@ -57,8 +57,10 @@ fn a_client_is_told_of_a_gap_if_the_log_is_lost_during_its_replay() {
     let broker = Broker::default();
     let endpoint =
         endpoint().with_adapter(broker.clone()).with_history("chat:*", History::new().with_max_messages(COUNT));
-    let server =
-        TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a loopback port") };
+    let server = TestServer {
+        handle: endpoint.handle(),
+        running: Started::in_real_time(endpoint.start(not_found()).expect("a loopback port")),
+    };
     say_much(&server, "chat:1");
     eventually("the node has read all", || server.handle.history("chat:1").len() == COUNT);
     let (mut slow, mut other) = (server.connect("2.0.0"), server.connect("2.0.0"));

@@ -7,7 +7,7 @@ fn joined(count: usize) -> (TestServer, Clock, Vec<Poller>) {
     let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     config.transport.memory_bytes = 8 << 20;
     let server = support::serve_config(config, MountOptions::default().with_longpoll(LongPollOptions::new()));
-    let clock = Clock::pause(server.running.workers());
+    let clock = server.running.clock();
     let pollers: Vec<_> = (0..count).map(|_| Poller::open(server.running.local_addr(), SOCKET)).collect();
     pollers.iter().for_each(|poller| poller.join("room:a"));
     (server, clock, pollers)

@@ -8,6 +8,7 @@ use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, LongPollOptions
 use wingbeat_testkit::eventually;
 
 use super::world::{Caller, User, World};
+use crate::support::Started;
 use crate::support::peer::Transport;
 
 #[tokio::test(start_paused = true)]
@@ -33,7 +34,7 @@ fn sockets_of_both_transports_count_until_their_logout() {
     let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2))
         .socket_with::<User>("/socket", options)
         .with_online(Duration::ZERO, caller.clone());
-    let (handle, running) = (endpoint.handle(), endpoint.start(not_found()).unwrap());
+    let (handle, running) = (endpoint.handle(), Started::in_real_time(endpoint.start(not_found()).unwrap()));
     let next = || eventually("a report", || caller.backend.lock().accepted.pop());
     for (transport, id) in [(Transport::WebSocket, "ann"), (Transport::LongPoll, "bob")] {
         let _peer = transport.connect(running.local_addr(), &format!("id={id}"));

@@ -2,9 +2,9 @@
 //! in a callback. The callbacks count these moments and make the removal themselves, so any callback that starts
 //! afterwards is certainly an error.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
@@ -19,12 +19,16 @@ use wingbeat_channels::{
 use wingbeat_testkit::{block_on, eventually};
 use wingbeat_transport::CloseCode;
 
+use crate::support::Started;
+use crate::support::clock::{PRECISION, block_for};
 use crate::support::peer::{Peer, Transport};
 
 /// The moments of a login at which a removal can happen: one in the session hook, and two in `connect`.
 const LOGIN_MOMENTS: u64 = 3;
 /// The number of pushes during which a removal can happen. `join` and each push have two moments for it.
 const PUSHES: u64 = 3;
+/// The time after which a socket expires. It passes only at the moment of the removal.
+const LIFETIME: Duration = Duration::from_secs(30);
 const LONG: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +59,6 @@ struct Trial {
     /// The node that makes the removal.
     remover: EndpointHandle,
     moments: AtomicU64,
-    expires_at: OnceLock<SystemTime>,
     is_removed: AtomicBool,
     has_closed: watch::Sender<bool>,
     late_starts: AtomicU64,
@@ -82,6 +85,9 @@ impl Trial {
 
     fn count_moment(&self) {
         if self.moments.fetch_add(1, SeqCst) == self.plan.moment {
+            if self.plan.way == Way::SocketExpiry {
+                block_for(LIFETIME + PRECISION);
+            }
             // Remove from another thread, so that the removal waits in the inbox while the worker continues.
             thread::scope(|scope| drop(scope.spawn(|| self.remove())));
         }
@@ -92,11 +98,7 @@ impl Trial {
         match self.plan.way {
             Way::Disconnect => remover.disconnect(name).expect("the nodes run"),
             Way::Kick => remover.kick(name, name.as_str()).expect("the nodes run"),
-            Way::SocketExpiry => {
-                let at = *self.expires_at.get().expect("connect has run") + Duration::from_millis(1);
-                eventually("the login expires", || SystemTime::now() > at);
-            }
-            Way::ChannelExpiry => {}
+            Way::SocketExpiry | Way::ChannelExpiry => {}
         }
         (0..self.plan.crowd).for_each(|other| remover.disconnect(&other.to_string()).expect("the nodes run"));
         // The removed client must not get this broadcast. Skip it for an expiry after the join: a node notices an
@@ -148,8 +150,7 @@ impl Socket for User {
     }
 
     fn expires_at(&self) -> Option<SystemTime> {
-        let trial = self.0.as_ref().filter(|trial| trial.plan.way == Way::SocketExpiry)?;
-        Some(*trial.expires_at.get_or_init(|| SystemTime::now() + Duration::from_millis(400)))
+        self.0.as_ref().filter(|trial| trial.plan.way == Way::SocketExpiry).map(|_| SystemTime::now() + LIFETIME)
     }
 }
 
@@ -160,6 +161,8 @@ impl Feed {
         let has_waited = self.0.work().await;
         if self.0.plan.way == Way::ChannelExpiry && self.0.is_removed() {
             cx.expire_in(Duration::ZERO);
+            // Even this timer fires only when some time passes.
+            tokio::spawn(tokio::time::advance(PRECISION));
         }
         has_waited
     }
@@ -198,31 +201,35 @@ fn run(has_second_node: bool, plans: impl Iterator<Item = Plan>) {
     let (hub, next) = (Hub::new(), Arc::new(parking_lot::Mutex::new(None::<Arc<Trial>>)));
     let start = |name| {
         let next = next.clone();
-        let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_shutdown_grace(LONG);
+        let options = MountOptions::new()
+            .with_longpoll(LongPollOptions::new().with_window(LONG))
+            .with_timeout(None)
+            .with_shutdown_grace(LONG);
         let mut options = options.with_session(move |_| next.lock().take().inspect(|trial| trial.count_moment()));
         let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
-        // Use long timeouts, because a callback that logs out many users blocks its worker for seconds.
+        // Use long timeouts, because a callback lets the lifetime of a socket pass.
         (config.transport.handshake_timeout, options.join_timeout) = (LONG, LONG);
         let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_history("*", History::new());
         let endpoint = if has_second_node { endpoint.with_adapter(hub.node(name)) } else { endpoint };
-        (endpoint.handle(), endpoint.start(not_found()).expect("a loopback port"))
+        (endpoint.handle(), Started::of(endpoint.start(not_found()).expect("a loopback port")))
     };
     let ((node, running), second) = (start("one"), has_second_node.then(|| start("two")));
-    block_on(node.ready());
+    let clock = running.clock();
+    clock.finish(node.ready());
     let mut bystander = Transport::WebSocket.connect(running.local_addr(), "bystander=1");
     for (index, plan) in plans.enumerate() {
         println!("{index}: {plan:?}");
         let (name, remover) = (format!("ada:{index}"), second.as_ref().map_or(&node, |(node, _)| node).clone());
-        let (moments, expires_at, is_removed, has_closed, late_starts) = Default::default();
-        let trial = Arc::new(Trial { plan, name, remover, moments, expires_at, is_removed, has_closed, late_starts });
+        let (moments, is_removed, has_closed, late_starts) = Default::default();
+        let trial = Arc::new(Trial { plan, name, remover, moments, is_removed, has_closed, late_starts });
         *next.lock() = Some(trial.clone());
         let received = act(&trial, plan.transport.connect(running.local_addr(), "_csrf_token=t"), &node);
         eventually("all work of the client has ended", || Arc::strong_count(&trial) == 1);
-        // On a busy machine, a login can expire before the moment that the plan has chosen.
-        assert!(trial.is_removed() || plan.way == Way::SocketExpiry, "the moment has not come");
+        assert!(trial.is_removed(), "the moment has not come");
         assert_eq!(trial.late_starts.load(SeqCst), 0, "callbacks have started after the removal");
         assert!(!received.contains("secret"), "{received}");
-        eventually("the presence has ended", || node.presence_count(trial.name.as_str()).metas == 0);
+        clock.align();
+        clock.advance_until("the presence has ended", || node.presence_count(trial.name.as_str()).metas == 0);
         assert_eq!(bystander.rest(), [""; 0]);
     }
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use wingbeat_testkit::block_on;
 use wingbeat_transport::Drain;
 
 use crate::site::{HOUR, Site, WAYS, Way};
@@ -30,7 +29,7 @@ fn the_last_event_says_why_a_stream_ends_and_its_other_channels_end_with_it() {
     for way in [Way::Http11, Way::Http2, Way::Axum] {
         for (query, action, last) in cases {
             let site = Site::with(way, |_| {});
-            let clock = Clock::pause(site.running.workers());
+            let clock = site.running.clock();
             let mut reader = site.follow(&format!("topic=other&{query}"));
             action(&site, &clock);
             assert_eq!(reader.rest(), [last], "{way:?}");
@@ -61,7 +60,7 @@ fn a_drain_ends_streams_after_their_messages_and_does_not_wait_for_its_time() {
         let mut site = Site::with(way, |_| {});
         let readers = [(); 3].map(|()| site.follow("topic=log:1"));
         site.say("log:1", 1);
-        block_on(site.running.drain(Drain::default().with_within(HOUR)));
+        site.running.clock().finish(site.running.drain(Drain::default().with_within(HOUR)));
         for mut reader in readers {
             assert_eq!(reader.rest(), [r#"log:1 said {"n":1}"#], "{way:?}");
             assert!(reader.parser.retry_ms.is_some());
@@ -79,6 +78,6 @@ fn a_drain_makes_a_client_try_again_whose_join_still_waits() {
     let (address, request) = (site.address, crate::reader::get("/socket/sse?topic=slow", ""));
     let opening = std::thread::spawn(move || crate::reader::Reader::http1(address, &request));
     assert_eq!(site.noted(), "waits");
-    block_on(site.running.drain(Drain::default().with_within(HOUR)));
+    site.running.clock().finish(site.running.drain(Drain::default().with_within(HOUR)));
     opening.join().unwrap().expect_retry();
 }

@@ -8,7 +8,6 @@ use wingbeat_channels::Payload;
 use wingbeat_testkit::ask;
 
 use crate::site::{Site, WAYS};
-use crate::support::clock::Clock;
 
 #[test]
 fn a_client_gets_its_replies_and_then_the_broadcasts_in_every_way() {
@@ -90,7 +89,7 @@ fn no_topic_event_or_payload_can_forge_a_field() {
 #[test]
 fn a_quiet_stream_gets_keep_alives_and_the_newest_position_and_outlasts_the_timeout_of_its_mount() {
     let site = Site::start();
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
     let mut reader = site.follow("topic=log:quiet&topic=news");
     let before = reader.parser.last_id.clone();
     site.say("log:other", 1);
@@ -111,8 +110,7 @@ fn a_client_that_goes_away_ends_its_channels_and_its_presence_at_once() {
         ann.until("presence_state");
         let mut bob = site.open("topic=hall&name=bob");
         assert!(bob.until("presence_state").payload["ann"].is_object(), "{way:?}");
-        // Pause the clock, so that the server must notice the closed connection without a timer.
-        let _clock = Clock::pause(site.running.workers());
+        // The clock is paused, so the server must notice the closed connection without a timer.
         drop(bob);
         assert_eq!(site.noted(), "hall closed", "{way:?}");
         while !ann.until("presence_diff").payload["leaves"]["bob"].is_object() {}
@@ -124,7 +122,7 @@ fn a_user_whose_token_expires_stays_listed_for_the_linger_time() {
     // In the second topic, `terminate` waits, so the channel outlives its token.
     for topic in ["lounge:1", "lounge:tidy"] {
         let site = Site::start();
-        let clock = Clock::pause(site.running.workers());
+        let clock = site.running.clock();
         let mut ann = site.open(&format!("topic={topic}&name=ann"));
         ann.until("presence_state");
         let expiring = ["bob", "cy"].map(|name| site.follow(&format!("topic={topic}&name={name}&expires")));

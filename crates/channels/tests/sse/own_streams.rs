@@ -19,6 +19,7 @@ use wingbeat_transport::Drain;
 
 use crate::reader::{self, Reader};
 use crate::site::HOUR;
+use crate::support::Started;
 
 /// A body with an event for each name that the function returns.
 struct Events<F>(F);
@@ -58,7 +59,7 @@ fn a_drain_ends_a_response_from_a_subscription_but_neither_other_responses_nor_t
         Body::new(Events(move |cx: &mut Context<'_>| names.poll_recv(cx)))
     };
     let app: Router = Router::new().route("/endless", get(endless)).route("/finite", get(finite));
-    let mut running = endpoint.start(app).unwrap();
+    let mut running = Started::of(endpoint.start(app).unwrap());
     let address = running.local_addr();
     let readers = [Reader::http1(address, &reader::get("/endless", "")), Reader::http2(address, "/endless")];
     let (mut finite, sender) = (Reader::http1(address, &reader::get("/finite", "")), sender.recv().unwrap());
@@ -67,13 +68,13 @@ fn a_drain_ends_a_response_from_a_subscription_but_neither_other_responses_nor_t
     handle.spawn(async move { sender.send(subscription.recv().await.unwrap().event().to_owned()).unwrap() });
     handle.broadcast("t", "before", json!({})).unwrap();
 
-    let draining = std::thread::spawn(move || block_on(running.drain(Drain::default().with_within(HOUR))));
+    let draining = running.drain(Drain::default().with_within(HOUR));
     for mut reader in readers {
         assert_eq!(until_cut(&mut reader), ["before"]);
     }
     handle.broadcast("last", "during", json!({})).unwrap();
     assert_eq!(finite.rest(), ["t during {}"]);
-    draining.join().unwrap();
+    running.clock().finish(draining);
 }
 
 #[test]
@@ -87,14 +88,14 @@ fn a_drain_cuts_off_a_response_from_several_subscriptions() {
         }));
         Body::new(Events(move |cx: &mut Context<'_>| all.poll_next_unpin(cx)))
     };
-    let mut running = endpoint.start(Router::new().route("/", get(all))).unwrap();
+    let mut running = Started::of(endpoint.start(Router::new().route("/", get(all))).unwrap());
     let readers =
         [Reader::http1(running.local_addr(), &reader::get("/", "")), Reader::http2(running.local_addr(), "/")];
-    let draining = std::thread::spawn(move || block_on(running.drain(Drain::default().with_within(HOUR))));
+    let draining = running.drain(Drain::default().with_within(HOUR));
     for mut reader in readers {
         assert_eq!(until_cut(&mut reader), [""; 0]);
     }
-    draining.join().unwrap();
+    running.clock().finish(draining);
 }
 
 #[test]
@@ -107,15 +108,15 @@ fn a_response_is_cut_off_only_after_its_data_is_written() {
         let mut subscription = of_route.subscribe("t");
         Body::new(Events(move |cx: &mut Context<'_>| subscription.poll_recv(cx).map(|_| Some("x".repeat(BYTES)))))
     };
-    let mut running = endpoint.start(Router::new().route("/", get(job))).unwrap();
+    let mut running = Started::of(endpoint.start(Router::new().route("/", get(job))).unwrap());
     let readers =
         [Reader::http1(running.local_addr(), &reader::get("/", "")), Reader::http2(running.local_addr(), "/")];
     handle.broadcast("t", "step", json!({})).unwrap();
     let workers = running.workers().clone();
-    let draining = std::thread::spawn(move || block_on(running.drain(Drain::default().with_within(HOUR))));
+    let draining = running.drain(Drain::default().with_within(HOUR));
     block_on(workers.closed());
     for mut reader in readers {
         assert_eq!(Vec::from_iter(until_cut(&mut reader).iter().map(String::len)), [BYTES]);
     }
-    draining.join().unwrap();
+    running.clock().finish(draining);
 }

@@ -9,7 +9,6 @@ use wingbeat_testkit::eventually;
 use crate::reader::{Reader, get};
 use crate::site::{Site, WAYS, Way};
 use crate::support::broker::Broker;
-use crate::support::clock::Clock;
 
 #[test]
 fn a_refusal_of_connect_or_of_a_join_has_its_status_and_its_reason() {
@@ -111,7 +110,7 @@ fn limits_count_streams_and_make_the_client_try_again() {
 #[test]
 fn the_status_waits_for_a_slow_join_but_not_beyond_the_first_comment() {
     let site = Site::start();
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
     let open = |query: &str| {
         let (address, request) = (site.address, get(&format!("/socket/sse?{query}"), ""));
         let opening = std::thread::spawn(move || Reader::http1(address, &request));

@@ -14,6 +14,7 @@ use wingbeat_testkit::{Identity, PATIENCE, dial};
 use wingbeat_transport::{Listener, TlsConfig};
 
 use crate::reader::{Reader, get};
+use crate::support::Started;
 
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 const LINGER: Duration = Duration::from_secs(5);
@@ -31,7 +32,7 @@ pub(crate) enum Way {
 pub(crate) const WAYS: [Way; 5] = [Way::Http10, Way::Http11, Way::Tls, Way::Http2, Way::Axum];
 
 pub(crate) struct Site {
-    pub(crate) running: Running,
+    pub(crate) running: Started,
     pub(crate) handle: EndpointHandle,
     pub(crate) address: SocketAddr,
     pub(crate) gate: Arc<Semaphore>,
@@ -70,6 +71,7 @@ impl Site {
             .with_presence("hall", PresenceOptions::new().with_window(Duration::ZERO))
             .with_presence("lounge:*", PresenceOptions::new().with_window(Duration::ZERO).with_linger(LINGER))
             .with_api(ApiOptions::new().with_key("k".repeat(32)));
+        let start = if setup.broker.is_some() { Started::in_real_time } else { Started::of };
         if let Some(broker) = setup.broker {
             endpoint = endpoint.with_adapter(broker);
         }
@@ -86,7 +88,7 @@ impl Site {
             let address = running.local_addr();
             (running, address, None)
         };
-        Self { running, handle, address, gate, way, identity, notes, _axum: axum }
+        Self { running: start(running), handle, address, gate, way, identity, notes, _axum: axum }
     }
 
     pub(crate) fn open(&self, query: &str) -> Reader {

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use serde_json::json;
-use wingbeat_testkit::{block_on, eventually};
+use wingbeat_testkit::eventually;
 use wingbeat_transport::Drain;
 
 use crate::site::{HOUR, Site, Way};
-use crate::support::clock::Clock;
+use crate::support::clock::{Clock, poll_once};
 
 fn start(way: Way) -> (Site, Clock) {
     let site = Site::with(way, |setup| setup.config.transport.memory_bytes = 16 << 20);
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
     (site, clock)
 }
 
@@ -36,7 +36,7 @@ fn streams_that_are_not_read_stay_within_the_budget_and_end_while_another_gets_e
         clock.advance(Duration::from_secs(100));
         assert!([(); 3].iter().all(|()| site.noted().starts_with("t:")));
         if way != Way::Http2 {
-            eventually("the server has cut off the clients", || site.running.stats().http_connections == 1);
+            clock.advance_until("the server has cut off the clients", || site.running.stats().http_connections == 1);
         }
         for mut reader in stalled {
             let error = std::iter::repeat_with(|| reader.read()).find(|read| !matches!(read, Ok(true))).unwrap();
@@ -89,7 +89,7 @@ fn a_fast_client_misses_nothing_of_a_burst_that_a_slow_one_may_miss() {
 #[test]
 fn a_client_that_reads_steadily_gets_messages_that_take_long() {
     let site = Site::start();
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
     let mut reader = site.follow("topic=a");
     (0..3).for_each(|n| broadcast(&site, "a", n, 4_000_000));
     // Each read takes at most 16 KiB, so a message takes at least 24 s.
@@ -105,12 +105,10 @@ fn a_client_that_reads_nothing_does_not_hold_up_a_drain() {
         let (mut site, clock) = start(way);
         let _stalled = site.follow("topic=a");
         (0..25).for_each(|n| broadcast(&site, "a", n, 30_000));
-        std::thread::scope(|scope| {
-            let draining = scope.spawn(|| block_on(site.running.drain(Drain::default().with_within(HOUR))));
-            eventually("the drain ends", || {
-                clock.advance(Duration::from_secs(1));
-                draining.is_finished()
-            });
+        let mut draining = std::pin::pin!(site.running.drain(Drain::default().with_within(HOUR)));
+        eventually("the drain ends", || {
+            clock.advance(Duration::from_secs(1));
+            poll_once(draining.as_mut())
         });
     }
 }

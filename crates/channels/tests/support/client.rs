@@ -38,7 +38,6 @@ impl Client {
     /// Connects with more header fields. Also returns the head of the response.
     #[track_caller]
     pub fn connect_with(address: SocketAddr, target: &str, more: &str) -> (Self, String) {
-        super::allow_many_files();
         let (peer, response) = Peer::request(address, &upgrade(target, more)).expect("a response");
         assert_eq!(response.status, 101, "{response:?}");
         (Self(peer), response.head)

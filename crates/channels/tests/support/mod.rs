@@ -1,6 +1,9 @@
 //! A server with channels, and a client on a loopback socket. Tests do not sleep: callbacks that have to wait do so at
 //! a gate, a semaphore that the test opens. To show that the server sends nothing more, a test sends a heartbeat: its
 //! reply must be the next message.
+//!
+//! A server's clock is paused, and the server stops with its test. Only servers that share their work with a thread on
+//! the real clock stay on that clock: those with a shared log, with online reports, or with the HTTP API in axum.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
 pub mod broker;
@@ -10,6 +13,8 @@ pub mod clock;
 pub mod peer;
 pub mod poller;
 pub mod room;
+#[path = "../../../transport/tests/support/server.rs"]
+mod server;
 pub mod stay;
 
 use std::net::SocketAddr;
@@ -17,8 +22,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 pub use client::Client;
 use room::RoomSocket;
+pub(crate) use server::TestServer as Started;
 use tokio::sync::Semaphore;
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, Running, not_found};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, not_found};
 use wingbeat_testkit::PATIENCE;
 
 pub const SECRET: &str = "a secret of more than twenty bytes";
@@ -30,16 +36,10 @@ pub struct App {
 }
 
 pub struct TestServer {
-    pub running: Running,
+    pub running: Started,
     pub handle: EndpointHandle,
     gate: std::sync::Arc<Semaphore>,
     log: Receiver<String>,
-}
-
-/// Under `cargo test`, all tests share one process, and most leave their servers running. That takes more than the 1,024
-/// open files that many systems allow by default.
-fn allow_many_files() {
-    let _ = wingbeat_transport::raise_open_files_limit();
 }
 
 pub fn serve() -> TestServer {
@@ -52,7 +52,6 @@ pub fn serve_with(threads: usize, options: MountOptions) -> TestServer {
 }
 
 pub fn serve_at(address: SocketAddr, threads: usize, options: MountOptions) -> TestServer {
-    allow_many_files();
     serve_config(Config::new().with_listen(address).with_threads(threads), options)
 }
 
@@ -64,7 +63,7 @@ pub fn serve_config(config: Config, options: MountOptions) -> TestServer {
         .socket_with::<RoomSocket>("/socket", options.clone())
         .socket_with::<RoomSocket>("/ws/:uid", options);
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
     TestServer { running, handle, gate, log: logged }
 }
 
@@ -105,7 +104,7 @@ impl TestServer {
     }
 
     /// Stops the server, and returns the rest of the log.
-    pub fn into_log(self, stop: impl FnOnce(Running)) -> Receiver<String> {
+    pub fn into_log(self, stop: impl FnOnce(Started)) -> Receiver<String> {
         stop(self.running);
         self.log
     }

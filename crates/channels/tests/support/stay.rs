@@ -12,14 +12,14 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{
     Caller, Channel, ChannelHandle, Config, ConnectInfo, Context, Control, Endpoint, EndpointHandle, Info, Joined,
-    MountOptions, Outcome, Params, Payload, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply, Routes, Running,
-    Socket, Topic, not_found,
+    MountOptions, Outcome, Params, Payload, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply, Routes, Socket,
+    Topic, not_found,
 };
 use wingbeat_phoenix::{Message, Outgoing};
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::SendError;
 
-use super::Client;
+use super::{Client, Started};
 
 /// The state that these channels share with the test.
 pub struct StayState {
@@ -29,7 +29,7 @@ pub struct StayState {
 }
 
 pub struct StayServer {
-    pub running: Running,
+    pub running: Started,
     pub endpoint: EndpointHandle,
     gate: Arc<Semaphore>,
     log: Receiver<String>,
@@ -49,7 +49,7 @@ pub fn serve_stays_with(options: MountOptions, config: Config) -> StayServer {
         .with_state(StayState { gate: gate.clone(), log, handles })
         .socket_with::<StaySocket>("/socket", options);
     let handle = endpoint.handle();
-    let running = endpoint.start(not_found()).expect("a loopback port");
+    let running = Started::of(endpoint.start(not_found()).expect("a loopback port"));
     StayServer { running, endpoint: handle, gate, log: logged, handles: handed }
 }
 

@@ -24,7 +24,8 @@ fn end_channel(transport: Transport, event: &str) -> String {
 /// Returns the reason that `terminate` gets, and how the statistics count the connection.
 fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Site, &mut Peer, &Clock)) -> String {
     let mut site = Site::start(change);
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
+    let workers = site.running.workers().clone();
     let mut ada = site.enter(transport, "ada");
     act(&mut site, &mut ada, &clock);
     // Only long poll has a separate reason, `inactive`, for a silent client. Treat it as `closed` to compare the
@@ -32,7 +33,7 @@ fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Sit
     let reason = site.noted().replace("inactive", "closed");
     let (cause, _) = eventually("the end is counted", || {
         clock.advance(PRECISION);
-        site.running.stats().closes.into_keys().next()
+        workers.stats().closes.into_keys().next()
     });
     assert_eq!(site.handle.stats().disconnects, 1);
     if let Peer::LongPoll(poller, _) = &ada
@@ -106,10 +107,7 @@ pub(crate) fn cases() -> Vec<Case> {
             "draining; shutdown",
             |_| {},
             |site, _, clock| {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-                let drain = site.running.drain(Drain::default().with_within(Duration::from_secs(1)));
-                runtime
-                    .block_on(async { tokio::join!(biased; drain, async { clock.advance(Duration::from_secs(60)) }) });
+                clock.finish(site.running.drain(Drain::default().with_within(Duration::from_secs(1))));
             },
         ),
     ]

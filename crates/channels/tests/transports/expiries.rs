@@ -14,7 +14,7 @@ const LIFETIME: Duration = BLOCK.saturating_sub(Duration::from_secs(1));
 
 fn start() -> (Site, Clock) {
     let site = Site::start(|_| {});
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
     (site, clock)
 }
 

@@ -7,7 +7,6 @@ use wingbeat_testkit::eventually;
 
 use crate::Case;
 use crate::site::{Setup, Site};
-use crate::support::clock::Clock;
 use crate::support::peer::{Peer, Transport};
 
 const GRACE: Duration = Duration::from_secs(10);
@@ -21,7 +20,7 @@ fn close_after_pushes(transport: Transport) -> String {
         options.max_connections_per_id = Some(1);
         options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_secs(2)));
     });
-    let clock = Clock::pause(site.running.workers());
+    let clock = site.running.clock();
     let mut ada = site.enter(transport, "ada");
     for _ in 0..PUSHES {
         ada.push("room:1", "store");

@@ -5,6 +5,7 @@ use std::time::Duration;
 use wingbeat_channels::{Rate, RateLimits};
 
 use crate::site::{Setup, Site};
+use crate::support::clock::PRECISION;
 use crate::support::peer::Transport;
 use crate::{Case, log};
 
@@ -29,6 +30,8 @@ fn exceed(transport: Transport, change: fn(&mut Setup), first: &[Push], refused:
         for _ in 0..ATTEMPTS {
             let status = ada.push(refused.0, refused.1);
             assert!(status.is_none_or(|status| status == 200), "the reply has the refusal, not the POST");
+            // Let a join reach its timeout.
+            site.running.clock().advance(PRECISION);
             answers.push(ada.recv());
         }
     });

@@ -1,10 +1,8 @@
-//! Collects the log lines of the level `info` and above. A test case reads only the lines of its own worker: the
-//! servers of earlier cases still run.
+//! Collects the log lines of the level `info` and above. A test case reads only the lines of its own worker.
 
 use std::fmt::Debug;
 use std::sync::Mutex;
 use std::thread::{self, ThreadId};
-use std::time::Instant;
 
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
@@ -17,10 +15,8 @@ struct Log;
 
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        // Ignore the lines that depend on the real time. Those of `limits` have one throttle for the whole process, and
-        // the watchdog reports any worker that a busy machine has delayed.
-        let ignored = ["wingbeat_transport::observer::limits", "wingbeat_transport::worker::watchdog::checks"];
-        *metadata.level() <= Level::INFO && !ignored.contains(&metadata.target())
+        // The lines of `limits` have one throttle for the whole process, so they depend on earlier test cases.
+        *metadata.level() <= Level::INFO && metadata.target() != "wingbeat_transport::observer::limits"
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -51,15 +47,14 @@ pub(crate) fn install() {
 }
 
 /// Runs `act`, and returns the limit that `worker` has logged meanwhile, or `-`. Checks that the worker has logged at
-/// most one such line per second.
+/// most one such line, because `act` lets less than a second pass while a limit is exceeded.
 #[track_caller]
 pub(crate) fn limit_during(worker: ThreadId, act: impl FnOnce()) -> String {
     LINES.lock().expect("no panic").clear();
-    let begun = Instant::now();
     act();
     let mut lines = LINES.lock().expect("no panic").clone();
     lines.retain(|(thread, level, limit)| *thread == worker && *level == Level::WARN && !limit.is_empty());
-    assert!(lines.len() as u64 <= begun.elapsed().as_secs() + 1, "{} lines in {:?}", lines.len(), begun.elapsed());
+    assert!(lines.len() <= 1, "{lines:?}");
     lines.pop().map_or("-".into(), |(.., limit)| limit)
 }
 

@@ -6,6 +6,7 @@ use wingbeat_testkit::eventually;
 
 use crate::Case;
 use crate::site::Site;
+use crate::support::clock::PRECISION;
 use crate::support::peer::{Peer, Transport};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +58,9 @@ fn log_out(transport: Transport, logout: Logout, state: State) -> String {
         Logout::Expiry if state == State::CallbackWaits => {}
         Logout::Expiry => drop(ada.push("room:1", "expire")),
     }
+    if logout == Logout::Expiry {
+        site.running.clock().advance(PRECISION);
+    }
     see_ada_leave(&mut bob);
     site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
     assert_eq!(bob.recv(), "secret");
@@ -105,6 +109,7 @@ fn push_behind_expiry(transport: Transport) -> String {
         Peer::WebSocket(client) => client.send_all(&pushes),
         Peer::LongPoll(poller, _) => assert_eq!(poller.post(&pushes.join("\n")), 200),
     }
+    site.running.clock().advance(PRECISION);
     format!("{}; {}; bob hears {:?}", site.noted(), ada.recv(), bob.rest())
 }
 
@@ -118,6 +123,7 @@ fn reply_late(transport: Transport, logout: Logout) -> String {
         Logout::Expiry => drop(ada.push("room:1", "expire")),
         _ => site.handle.kick("ada", "room:1").expect("the worker takes it"),
     }
+    site.running.clock().advance(PRECISION);
     let reason = site.noted();
     site.open_gate();
     assert_eq!(site.noted(), "has replied");
@@ -148,6 +154,7 @@ fn expire_during_join(transport: Transport) -> String {
     let mut ada = transport.connect(site.address(), "name=ada");
     ada.send(r#"["1","1","room:1","phx_join","expire"]"#);
     assert_eq!(site.noted(), "waits");
+    site.running.clock().advance(PRECISION);
     see_ada_leave(&mut bob);
     site.open_gate();
     format!("{}; {}, {:?}", site.noted(), ada.recv(), ada.rest())

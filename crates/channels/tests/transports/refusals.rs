@@ -7,7 +7,7 @@ use wingbeat_testkit::eventually;
 
 use crate::site::{Setup, Site};
 use crate::support::Client;
-use crate::support::clock::{Clock, PRECISION};
+use crate::support::clock::PRECISION;
 use crate::support::peer::Transport;
 use crate::{Case, log};
 
@@ -22,7 +22,7 @@ const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
 /// While `ada` has one WebSocket, a client tries to connect again and again.
 fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &str) -> String {
     let site = Site::start(change);
-    let (clock, worker, address) = (Clock::pause(site.running.workers()), site.worker(), site.address());
+    let (clock, worker, address) = (site.running.clock(), site.worker(), site.address());
     let (mut ada, _) = Client::connect_with(address, "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
     ada.expect_silence();
     let (mut answers, fields) = (Vec::new(), format!("{FORWARDED}{fields}"));

@@ -10,23 +10,23 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, LongPollOptions, MountOptions, Outcome,
-    Params, Payload, PresenceOptions, Rate, RawEvent, Reason, Refusal, Reply, Routes, Running, Socket, Topic,
-    not_found,
+    Params, Payload, PresenceOptions, Rate, RawEvent, Reason, Refusal, Reply, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Listener;
 
+use crate::support::Started;
 use crate::support::clock::block_for;
 use crate::support::peer::{Peer, Transport};
 
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
 
-/// How long the event `block` blocks the worker, whose clock must be paused.
+/// How long the event `block` blocks the worker, on its paused clock.
 pub(crate) const BLOCK: Duration = Duration::from_secs(6);
 
 pub(crate) struct Site {
-    pub(crate) running: Running,
+    pub(crate) running: Started,
     pub(crate) handle: EndpointHandle,
     gate: Arc<Semaphore>,
     notes: Receiver<String>,
@@ -44,7 +44,6 @@ impl Site {
         let proxies = ["127.0.0.1".parse().expect("an address")];
         let listener = Listener::tcp(([127, 0, 0, 1], 0).into()).with_trusted_proxies(proxies);
         let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_shutdown_grace(LONG);
-        let options = options;
         let mut setup = Setup { config: Config::new().with_listener(listener).with_threads(1), options };
         change(&mut setup);
         let (gate, (note, notes)) = (Arc::new(Semaphore::new(0)), channel());
@@ -53,7 +52,7 @@ impl Site {
             .socket_with::<User>("/socket", setup.options)
             .with_presence("room:*", PresenceOptions::new().with_window(Duration::ZERO).with_linger(LONG));
         let handle = endpoint.handle();
-        Self { running: endpoint.start(not_found()).expect("a loopback port"), handle, gate, notes }
+        Self { running: Started::of(endpoint.start(not_found()).expect("a loopback port")), handle, gate, notes }
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
