@@ -77,6 +77,11 @@ impl Kernel {
 }
 
 impl Counters {
+    /// Whether `peer` has received bytes whose ACK it delays.
+    pub(super) fn awaits_ack_from(self, peer: Self) -> bool {
+        self.acknowledged < peer.received
+    }
+
     /// Whether more bytes will reach `peer` although no program reads or writes.
     pub(super) fn is_sending_to(self, peer: Self) -> bool {
         let has_window = self.acknowledged + self.window >= peer.received + u64::from(SEGMENT_BYTES);

@@ -118,14 +118,16 @@ impl Link {
                 yield_now().await;
             }
             if let Some(stream) = &*self.stream.lock() {
-                // This sends a delayed ACK now.
+                // This sends most delayed ACKs now.
                 SockRef::from(stream).set_tcp_quickack(true).expect("an option");
             }
             let now = kernel.connection(self.client_port, self.server_port);
             if std::mem::replace(&mut before, now) != now {
                 continue;
             }
-            if !now.is_some_and(|[client, server]| client.is_sending_to(server) || server.is_sending_to(client)) {
+            // Only the server judges its peer by ACKs.
+            let [client, server] = now?;
+            if !(client.is_sending_to(server) || server.is_sending_to(client) || server.awaits_ack_from(client)) {
                 return now;
             }
             assert!(waited < PATIENCE, "the kernel does not deliver: {now:?}");

@@ -380,6 +380,9 @@ fn slow_down_client(scenario: &mut Scenario, random: &mut Rng) {
     if scenario.client.style == Callbacks || random.bool() {
         scenario.link = Condition::SlowDown(random.u32(2_500..5_000));
         scenario.has_pings = random.bool();
+    } else if scenario.client.close.is_some() {
+        // After its Close, the client sends no Pings. It reads up to 128 KiB at once, and must do so each minute.
+        scenario.client.work = seconds(random.u64(3..=4));
     } else {
         scenario.client.work = seconds(random.u64(4..15));
     }
