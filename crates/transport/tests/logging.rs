@@ -263,3 +263,11 @@ fn a_stream_that_is_not_read_causes_no_warning_at_the_end_of_a_shutdown() {
     clock.finish(stopping);
     assert_eq!(count(&["the time for the shutdown is over"]), 0);
 }
+
+#[test]
+fn a_path_in_the_syntax_of_axum_gets_a_warning_at_the_start() {
+    LazyLock::force(&SERVER);
+    let _server = TestServer::start(Server::new(config()).http("/voice/{model}", Flood).http("/voice/:id/a", Flood));
+    assert_eq!(count(&["/voice/{model}", "write `:model` instead of `{model}`"]), 1);
+    assert_eq!(count(&["/voice/:id/a"]), 0);
+}

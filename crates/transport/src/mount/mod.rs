@@ -180,6 +180,14 @@ impl MountTable {
     pub(crate) fn insert(&mut self, path: &str, mount: AnyMount) -> Result<(), Error> {
         let fail = |why| Error::Path { path: path.to_owned(), why };
         let Some(tail) = path.strip_prefix('/') else { return Err(fail("it does not begin with '/'")) };
+        for name in tail.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}')) {
+            tracing::warn!(
+                path,
+                "braces in a mount's path match only braces. For a variable of one segment, \
+                 write `:{}` instead of `{{{name}}}`",
+                name.trim_start_matches('*')
+            );
+        }
         if !tail.split('/').any(|segment| segment.starts_with(':')) {
             let twin = self.exact.insert(path.to_owned(), mount);
             return if twin.is_some() { Err(fail("it is mounted already")) } else { Ok(()) };
