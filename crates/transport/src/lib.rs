@@ -77,6 +77,8 @@ pub use crate::error::Error;
 pub use crate::handle::ConnectionHandle;
 pub use crate::handler::{Handler, Info};
 pub use crate::http::config::Http2Config;
+#[cfg(feature = "axum")]
+pub use crate::http::extractor::{WebSocketUpgrade, WebSocketUpgradeRejection};
 pub use crate::http::mounted::Mounted;
 pub use crate::http::{HttpService, NotFound, not_found};
 pub use crate::id::{ConnectionId, WorkerId};

@@ -9,6 +9,7 @@ mod accepting;
 mod answers;
 #[cfg(target_os = "linux")]
 mod as_bsd;
+mod axum_application;
 mod bursts;
 mod commands;
 mod cowboy_callbacks;
@@ -17,6 +18,7 @@ mod cowboy_options;
 mod deciding;
 mod drain;
 mod duplex;
+mod extractor;
 mod flow;
 mod fragments;
 mod http;

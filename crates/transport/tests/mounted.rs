@@ -27,7 +27,7 @@ use wingbeat_websocket::CloseCode;
 
 use crate::support::{self, Event, TestServer, echo, options, probe};
 
-fn axum_server(app: Router) -> (SocketAddr, Background) {
+pub(crate) fn axum_server(app: Router) -> (SocketAddr, Background) {
     Background::listen(|listener| async { axum::serve(listener, app).await.expect("it serves") })
 }
 
@@ -240,7 +240,7 @@ fn axum_over_http2() {
 }
 
 /// Opens a WebSocket at `/ws` over HTTP/2, sends `text`, and returns the first text that it receives.
-async fn over_http2(addr: SocketAddr, text: &str) -> String {
+pub(crate) async fn over_http2(addr: SocketAddr, text: &str) -> String {
     let stream = TcpStream::connect(addr).await.expect("someone listens");
     let (client, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
     tokio::spawn(async move { drop(connection.await) });

@@ -24,6 +24,7 @@ use crate::http::fed_response::FedResponse;
 use crate::http::idle_timer::IdleTimer;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
+use crate::http::routed::RoutedUpgrade;
 use crate::http::upgrade::{self, Placement};
 use crate::http::{HttpContext, log_end, stopped};
 use crate::mount::http_mount::ResponseBody;
@@ -95,12 +96,15 @@ impl Http1Connection {
     /// Passes `request` on at once, so that the future, which hyper moves, need not hold it.
     fn answer(
         self: Arc<Self>,
-        request: http::Request<Incoming>,
+        mut request: http::Request<Incoming>,
     ) -> impl Future<Output = Result<AnyResponse, Infallible>> {
         let server = &self.context.server;
         let version = request.version();
         let answer = match server.find_route(request.uri().path(), self.source.listener) {
-            None => Either::Left(self.context.application.respond(request)),
+            None => {
+                let routed = RoutedUpgrade::begin(&mut request, server, &self.source, false);
+                Either::Left((self.context.application.respond(request), routed))
+            }
             Some((route, params)) => {
                 let connection = self.clone();
                 let place = move |counted_for| connection.place(counted_for);
@@ -109,9 +113,14 @@ impl Http1Connection {
         };
         async move {
             match answer {
-                Either::Left(of_application) => {
+                Either::Left((of_application, routed)) => {
+                    let response = of_application.await;
+                    let place = |counted_for| self.place(counted_for);
+                    if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
+                        return Ok(refusal.map(Either::Right));
+                    }
                     let server = self.context.server.clone();
-                    return Ok(of_application.await.map(|body| Either::Left(MaybeEndless::new(body, server))));
+                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 }
                 Either::Right(of_mount) => {
                     let mut response = of_mount.await;

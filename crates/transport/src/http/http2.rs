@@ -17,6 +17,7 @@ use crate::http::endless::MaybeEndless;
 use crate::http::executor::{Executor, StreamWriter};
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::RewoundStream;
+use crate::http::routed::RoutedUpgrade;
 use crate::http::timer::{HyperTimer, sleep};
 use crate::http::upgrade::{self, Placement};
 use crate::http::{HttpContext, log_end, stopped};
@@ -48,16 +49,20 @@ impl HttpContext {
                 if let Some(response) = upgrade::check_connect(&head)? {
                     return Ok::<_, h2::Error>(response.map(Either::Right));
                 }
-                let request = http::Request::from_parts(head, body);
-                let Some((route, params)) = server.find_route(request.uri().path(), source.listener) else {
-                    let response = application.respond(request).await;
-                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
-                };
+                let mut request = http::Request::from_parts(head, body);
                 let mut open_stream = Some(open_stream);
                 let place = |counted_for| {
                     let permit = server.quota.take_for(counted_for)?;
                     let guard = Box::new((open_stream.take(), StreamWriter::of_request()));
                     Ok(Placement { worker, permit, served: None, guard: Some(guard) })
+                };
+                let Some((route, params)) = server.find_route(request.uri().path(), source.listener) else {
+                    let routed = RoutedUpgrade::begin(&mut request, &server, &source, false);
+                    let response = application.respond(request).await;
+                    if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
+                        return Ok(refusal.map(Either::Right));
+                    }
+                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 };
                 let mut response = upgrade::answer(&server, route, params, request, &source, place).await;
                 if let Some(feed) = &mut response.body_mut().feed {

@@ -4,9 +4,13 @@
 //! A later request on such a connection may still open a WebSocket. The connection then goes back to a worker.
 
 pub(crate) mod application;
+#[cfg(feature = "axum")]
+mod attached;
 pub(crate) mod config;
 pub(crate) mod endless;
 mod executor;
+#[cfg(feature = "axum")]
+pub(crate) mod extractor;
 mod fed_response;
 mod http1;
 pub(crate) mod http2;
@@ -14,6 +18,7 @@ mod idle_timer;
 pub(crate) mod mounted;
 pub(crate) mod permit;
 pub(crate) mod rewound;
+mod routed;
 pub(crate) mod timer;
 pub(crate) mod upgrade;
 

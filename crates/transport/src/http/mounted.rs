@@ -6,7 +6,7 @@
 //! multi-threaded runtime.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ use crate::http::permit::HttpPermit;
 use crate::http::upgrade::{self, MountResponse, Placement};
 use crate::id::WorkerId;
 use crate::mount::http_mount::ResponseBody;
-use crate::mount::refusal::refuse;
+use crate::mount::refusal::{GOING_DOWN, refuse};
 use crate::mount::request::RequestSource;
 use crate::server::Server;
 use crate::server::running::Running;
@@ -38,7 +38,7 @@ use crate::worker::workers::Workers;
 /// path is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::Request::head).
 #[derive(Clone, Debug)]
 pub struct Mounted {
-    server: Arc<ServerState>,
+    pub(super) server: Arc<ServerState>,
     paths: Arc<[String]>,
     next: Arc<AtomicUsize>,
     stopped: watch::Receiver<bool>,
@@ -115,13 +115,27 @@ impl Mounted {
         self.server.workers.ids().nth(at).expect("there is at least one worker")
     }
 
-    fn source_of(&self, head: &http::request::Parts) -> RequestSource {
+    pub(super) fn place(&self, counted_for: Option<IpAddr>) -> Result<Placement, QuotaExceeded> {
+        let permit = self.server.quota.take_for(counted_for)?;
+        let worker = self.next_worker();
+        // Announce the connection to its worker, so that a shutdown waits for it and then closes it like any other
+        // connection.
+        let served =
+            HttpPermit::announce(self.server.workers.inbox(worker).clone()).map_err(|_| QuotaExceeded::Server)?;
+        Ok(Placement { worker, permit, served: Some(served), guard: None })
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        *self.stopped.borrow()
+    }
+
+    pub(super) fn source_of<B>(&self, request: &http::Request<B>) -> RequestSource {
         let mut source = self.source.clone();
         #[cfg(feature = "axum")]
-        if let Some(info) = head.extensions.get::<axum::extract::ConnectInfo<SocketAddr>>() {
+        if let Some(info) = request.extensions().get::<axum::extract::ConnectInfo<SocketAddr>>() {
             source.peer_addr = Some(info.0);
         }
-        if let Some(scheme) = head.uri.scheme() {
+        if let Some(scheme) = request.uri().scheme() {
             source.scheme = scheme.clone();
         }
         source
@@ -131,6 +145,7 @@ impl Mounted {
     where
         B: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
+        let source = self.source_of(&request);
         let (head, body) = request.into_parts();
         let Some((route, params)) = self.server.routes.find(head.uri.path()) else {
             return refuse(StatusCode::NOT_FOUND, "not found").map(ResponseBody::new);
@@ -143,19 +158,11 @@ impl Mounted {
                 return refuse(StatusCode::BAD_REQUEST, "the extended CONNECT is malformed").map(ResponseBody::new);
             }
         }
-        let source = self.source_of(&head);
-        if *self.stopped.borrow() {
-            let refusal = refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down");
+        if self.is_stopped() {
+            let refusal = refuse(StatusCode::SERVICE_UNAVAILABLE, GOING_DOWN);
             return upgrade::turn_away(route, &upgrade::mount_request(&self.server, head, params, &source), refusal);
         }
-        let place = |counted_for| {
-            let (permit, worker) = (self.server.quota.take_for(counted_for)?, self.next_worker());
-            // Announce the connection to its worker, so that a shutdown waits for it and then closes it like any other
-            // connection.
-            let served =
-                HttpPermit::announce(self.server.workers.inbox(worker).clone()).map_err(|_| QuotaExceeded::Server)?;
-            Ok(Placement { worker, permit, served: Some(served), guard: None })
-        };
+        let place = |counted_for| self.place(counted_for);
         upgrade::answer(&self.server, route, params, http::Request::from_parts(head, body), &source, place).await
     }
 }

@@ -27,6 +27,7 @@ use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
 use crate::mount::refusal::{FULL, TOO_MANY, refuse, refuse_for_now};
 use crate::mount::request::RequestSource;
 use crate::mount::{AnyMount, Mount, PathParams, Request, Upgrade};
+use crate::observer::RequestHead;
 use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, PolledStream, Stream};
@@ -128,7 +129,7 @@ where
             let body = RequestBody::new(body, &head, budget.clone());
             answer_http(server.clone(), &**mount, mount_request(server, head, path_params, source), body).left_future()
         }
-        AnyMount::Socket(mount) if !source.is_in_reserve && server.quota.admits(Newcomer::Client) => {
+        AnyMount::Socket(mount) if admits_socket(server, source) => {
             let upgrading = hyper::upgrade::on(&mut request);
             let request = mount_request(server, request.into_parts().0, path_params, source);
             Box::pin(answer_socket(server.clone(), mount.clone(), request, upgrading, place))
@@ -142,9 +143,19 @@ where
     }
 }
 
-fn refuse_as_full(server: &ServerState, route: &AnyMount, request: &Request) -> MountResponse {
+/// Whether the server has space for another WebSocket, so that the application may be asked.
+pub(super) fn admits_socket(server: &ServerState, source: &RequestSource) -> bool {
+    !source.is_in_reserve && server.quota.admits(Newcomer::Client)
+}
+
+/// Counts a request that a full server refuses, and returns the response.
+pub(super) fn count_as_turned_away(server: &ServerState, request: &Request) -> http::Response<Bytes> {
     let _ = server.workers.run(request.worker.unwrap_or(WorkerId(0)), |turn| turn.state.stats.turned_away += 1);
-    let refusal = refuse_for_now(FULL);
+    refuse_for_now(FULL)
+}
+
+fn refuse_as_full(server: &ServerState, route: &AnyMount, request: &Request) -> MountResponse {
+    let refusal = count_as_turned_away(server, request);
     server.note_refusal(server.note_request(request).as_deref(), &refusal);
     turn_away(route, request, refusal)
 }
@@ -156,27 +167,59 @@ async fn answer_socket(
     upgrading: OnUpgrade,
     place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
 ) -> MountResponse {
-    let (peer_addr, counted_for) = (request.peer_addr, request.counted_for);
+    let handshake = PendingHandshake::new(&server, &request);
     let within = server.config.handshake_timeout;
-    let request_head = server.note_request(&request);
     let decision = crate::clock::timeout(within, decide(ask(&mount, request, &server.config.redaction)));
-    let respond = |response: http::Response<Bytes>| {
-        server.note_refusal(request_head.as_deref(), &response);
-        response.map(ResponseBody::new)
-    };
     match decision.await {
-        Err(_) => respond(refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time")),
-        Ok(Err(response)) => respond(response),
-        Ok(Ok(mut upgrade)) => {
-            let placement = match place(counted_for) {
-                Ok(placement) => placement,
-                Err(QuotaExceeded::Server) => return respond(refuse_for_now(FULL)),
-                Err(QuotaExceeded::Address) => return respond(refuse(StatusCode::TOO_MANY_REQUESTS, TOO_MANY)),
-            };
-            upgrade.request_head = request_head;
+        Err(_) => {
+            handshake.refuse(&server, refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time"))
+        }
+        Ok(Err(response)) => handshake.refuse(&server, response),
+        Ok(Ok(upgrade)) => {
             let response = upgrade.response.clone().map(|()| ResponseBody::default());
-            tokio::spawn(pass_to_worker(upgrading, upgrade, server, placement, peer_addr));
-            response
+            handshake.open(&server, upgrade, upgrading, place).unwrap_or(response)
+        }
+    }
+}
+
+/// What the server keeps of a request for a WebSocket while the application decides.
+pub(super) struct PendingHandshake {
+    peer_addr: Option<SocketAddr>,
+    counted_for: Option<IpAddr>,
+    request_head: Option<Box<RequestHead>>,
+}
+
+impl PendingHandshake {
+    pub(super) fn new(server: &ServerState, request: &Request) -> Self {
+        Self {
+            peer_addr: request.peer_addr,
+            counted_for: request.counted_for,
+            request_head: server.note_request(request),
+        }
+    }
+
+    /// Reports `refusal` to the log, the statistics and the observer, and returns it.
+    pub(super) fn refuse(self, server: &ServerState, refusal: http::Response<Bytes>) -> MountResponse {
+        server.note_refusal(self.request_head.as_deref(), &refusal);
+        refusal.map(ResponseBody::new)
+    }
+
+    /// Lets a worker take over the connection after the response. If `place` fails, this returns the refusal to send.
+    pub(super) fn open(
+        self,
+        server: &Arc<ServerState>,
+        mut upgrade: Upgrade,
+        upgrading: OnUpgrade,
+        place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
+    ) -> Option<MountResponse> {
+        match place(self.counted_for) {
+            Ok(placement) => {
+                upgrade.request_head = self.request_head;
+                tokio::spawn(pass_to_worker(upgrading, upgrade, server.clone(), placement, self.peer_addr));
+                None
+            }
+            Err(QuotaExceeded::Server) => Some(self.refuse(server, refuse_for_now(FULL))),
+            Err(QuotaExceeded::Address) => Some(self.refuse(server, refuse(StatusCode::TOO_MANY_REQUESTS, TOO_MANY))),
         }
     }
 }

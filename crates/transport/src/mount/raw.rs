@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::mount::accept::{Accept, AcceptDecision, OpenAnswer};
 use crate::mount::handshake::Handshake;
 use crate::mount::refusal::refuse;
@@ -23,8 +25,8 @@ where
             Ok(handshake) => handshake,
             Err(error) => return Answer::Respond(error.response()),
         };
-        if !self.options.check_origin.allows(&request) {
-            return Answer::Respond(refuse(http::StatusCode::FORBIDDEN, "this origin may not connect"));
+        if let Err(refusal) = check_origin(&request, &self.options) {
+            return Answer::Respond(refusal);
         }
         let options = self.options.clone();
         match (self.open)(request) {
@@ -37,18 +39,32 @@ where
 }
 
 fn answer(decision: AcceptDecision, handshake: Handshake, options: Arc<SocketOptions>) -> Answer {
-    let Accept { handler, subprotocol, headers, options: own } = match decision {
-        Ok(accept) => accept,
-        Err(response) => return Answer::Respond(response),
-    };
+    decision.and_then(|accept| upgrade(accept, handshake, options)).map_or_else(Answer::Respond, Answer::Upgrade)
+}
+
+pub(crate) fn check_origin(request: &Request, options: &SocketOptions) -> Result<(), http::Response<Bytes>> {
+    if options.check_origin.allows(request) {
+        Ok(())
+    } else {
+        Err(refuse(http::StatusCode::FORBIDDEN, "this origin may not connect"))
+    }
+}
+
+/// Completes a handshake that the application has accepted.
+pub(crate) fn upgrade(
+    accept: Accept,
+    handshake: Handshake,
+    options: Arc<SocketOptions>,
+) -> Result<Upgrade, http::Response<Bytes>> {
+    let Accept { handler, subprotocol, headers, options: own } = accept;
     match Upgrade::accept(handshake, subprotocol.as_deref(), handler, own.unwrap_or(options)) {
         Ok(mut upgrade) => {
             upgrade.response.headers_mut().extend(headers);
-            Answer::Upgrade(upgrade)
+            Ok(upgrade)
         }
         Err(error) => {
             tracing::error!(%error, "cannot accept a WebSocket with the response of the application");
-            Answer::Respond(error.response())
+            Err(error.response())
         }
     }
 }

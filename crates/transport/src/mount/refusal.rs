@@ -11,6 +11,9 @@ pub(crate) const FULL: &str = "the server cannot take another connection";
 /// The response body for a client with too many connections.
 pub(crate) const TOO_MANY: &str = "too many connections from this address";
 
+/// The response body for a client that arrives after the server has stopped.
+pub(crate) const GOING_DOWN: &str = "the server is going down";
+
 /// An HTTP response that refuses a request, with `why` as its body.
 #[must_use]
 pub fn refuse(status: StatusCode, why: &str) -> http::Response<Bytes> {

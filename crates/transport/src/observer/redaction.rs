@@ -1,6 +1,7 @@
 //! Masks tokens, passwords and cookies in logs and in what an observer gets.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 use http::header::{self, HeaderName};
 use http::{HeaderMap, HeaderValue, Uri};
@@ -104,8 +105,9 @@ impl Redaction {
     }
 
     fn path(&self, path: &str, path_params: &[(String, String)]) -> String {
-        let secrets: Vec<_> = path_params.iter().filter(|(name, _)| self.is_secret(name)).collect();
-        let shown = |segment| if secrets.iter().any(|(_, value)| value == segment) { MASK } else { segment };
+        let secrets: HashSet<_> =
+            path_params.iter().filter(|(name, _)| self.is_secret(name)).map(|(_, value)| &**value).collect();
+        let shown = |segment| if secrets.contains(segment) { MASK } else { segment };
         path.split('/').map(shown).collect::<Vec<_>>().join("/")
     }
 

@@ -1,0 +1,182 @@
+//! The axum extractor that opens a WebSocket. It checks and accepts a request with the functions of the mounts, and
+//! leaves the rest to `routed.rs`.
+
+use std::collections::HashSet;
+use std::fmt;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use http::StatusCode;
+use http::request::Parts;
+use hyper::upgrade::OnUpgrade;
+use wingbeat_base::warn_throttled;
+
+use crate::http::routed::RoutedUpgrade;
+use crate::http::upgrade::{self, PendingHandshake};
+use crate::mount::accept::Accept;
+use crate::mount::handshake::Handshake;
+use crate::mount::refusal::{GOING_DOWN, refuse};
+use crate::mount::{PathParams, Request, raw};
+use crate::options::SocketOptions;
+use crate::websocket::WebSocket;
+
+const NOT_ATTACHED: &str = "WebSocketUpgrade found no Wingbeat server for this route. After you have added the route, \
+    call `let app = mounted.attach(app);` with the `mounted` of `Server::into_service`, or serve the router with \
+    `Server::start`";
+
+const NOT_UPGRADABLE: &str = "WebSocketUpgrade expected a request from a connection that hyper can upgrade. In a test, \
+    listen on a port instead of calling the router";
+
+/// An axum extractor that opens a [`WebSocket`], beside other extractors and behind layers.
+///
+/// ```no_run
+/// use axum::{Router, extract::Path, response::Response, routing::any};
+/// use wingbeat_transport::{Message, Server, WebSocketUpgrade};
+///
+/// async fn greet(upgrade: WebSocketUpgrade, Path(name): Path<String>) -> Response {
+///     upgrade.on_upgrade(async move |socket| {
+///         let _ = socket.send(Message::Text(&format!("hello, {name}"))).await;
+///     })
+/// }
+///
+/// let running = Server::default().start(Router::new().route("/greet/{name}", any(greet)))?;
+/// # Ok::<(), wingbeat_transport::Error>(())
+/// ```
+///
+/// If Wingbeat listens, as here, the extractor needs no setup. If axum listens, pass the router to
+/// [`Mounted::attach`](crate::Mounted::attach). Route with `any`, because a handshake over HTTP/2 is not a GET.
+///
+/// The server's connection limits, drain, statistics and observer apply as they do to a mount.
+/// [`Config::handshake_timeout`](crate::Config::handshake_timeout) does not limit your axum handler.
+#[must_use = "call `on_upgrade`, and return its response"]
+pub struct WebSocketUpgrade {
+    routed: Arc<RoutedUpgrade>,
+    request: Request,
+    handshake: Handshake,
+    options: Arc<SocketOptions>,
+    subprotocol: Option<String>,
+}
+
+/// Why a request cannot become a [`WebSocketUpgrade`]: it is not a valid handshake (4xx), the server is full or has
+/// stopped (503), or the setup is missing (500).
+///
+/// To answer such requests yourself, extract `Result<WebSocketUpgrade, WebSocketUpgradeRejection>`.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", String::from_utf8_lossy(.0.body()))]
+pub struct WebSocketUpgradeRejection(Box<http::Response<Bytes>>);
+
+impl WebSocketUpgrade {
+    /// Sets the options of the connection, including the allowed origins. Default: [`SocketOptions::default`]. Pass an
+    /// `Arc` to let all connections share one copy.
+    pub fn with_options(self, options: impl Into<Arc<SocketOptions>>) -> Self {
+        Self { options: options.into(), ..self }
+    }
+
+    /// Chooses the first of these subprotocols that the client offers; [`WebSocket::subprotocol`] returns it. If the
+    /// client offers none of them, the connection opens without a subprotocol.
+    pub fn protocols(self, ours: impl IntoIterator<Item: AsRef<str>>) -> Self {
+        let subprotocol =
+            ours.into_iter().find_map(|name| self.request.choose_subprotocol(&[name.as_ref()]).map(str::to_owned));
+        Self { subprotocol, ..self }
+    }
+
+    /// Returns the response that your handler must return. Once the connection is open, `serve` runs as a task on the
+    /// connection's worker, whose thread it must not block.
+    ///
+    /// This method checks the origin, and returns 403 if the options do not allow it. So the code before this call also
+    /// runs for the pages of other sites: act in the user's name only inside `serve`.
+    ///
+    /// At a connection limit, the server replaces the response with 429 or 503, after your layers have seen it. If the
+    /// connection does not open, `serve` is dropped without a call.
+    #[must_use = "the connection opens only if the handler returns this response"]
+    pub fn on_upgrade<F, Fut>(self, serve: F) -> Response
+    where
+        F: FnOnce(WebSocket) -> Fut + Send + 'static,
+        Fut: Future<Output = ()> + Send + 'static,
+    {
+        self.accept(Accept::new(WebSocket::handler(serve)))
+    }
+
+    fn accept(self, accept: Accept) -> Response {
+        let Self { routed, request, handshake, options, subprotocol } = self;
+        let accept = Accept { subprotocol, ..accept };
+        let decision = raw::check_origin(&request, &options).and_then(|()| raw::upgrade(accept, handshake, options));
+        let response = match &decision {
+            Ok(upgrade) => upgrade.response.clone().map(|()| Body::empty()),
+            Err(refusal) => refusal.clone().map(Body::from),
+        };
+        *routed.decision.lock() = Some(decision);
+        response
+    }
+
+    fn extract(head: &Parts, variables: Option<&RawPathParams>) -> Result<Self, http::Response<Bytes>> {
+        let handshake = Handshake::parse(head).map_err(|error| error.response());
+        let Some(routed) = head.extensions.get::<Arc<RoutedUpgrade>>().cloned() else {
+            handshake?;
+            let why = if head.extensions.get::<OnUpgrade>().is_some() { NOT_ATTACHED } else { NOT_UPGRADABLE };
+            warn_throttled!("{why}");
+            return Err(refuse(StatusCode::INTERNAL_SERVER_ERROR, why));
+        };
+        let RoutedUpgrade { server, source, .. } = &*routed;
+        let params = variables.map(|variables| segments_of(variables, head.uri.path())).unwrap_or_default();
+        let request = upgrade::mount_request(server, head.clone(), params, source);
+        *routed.handshake.lock() = Some(PendingHandshake::new(server, &request));
+        let admitted = handshake.and_then(|handshake| {
+            if routed.is_stopped {
+                Err(refuse(StatusCode::SERVICE_UNAVAILABLE, GOING_DOWN))
+            } else if upgrade::admits_socket(server, source) {
+                Ok(handshake)
+            } else {
+                Err(upgrade::count_as_turned_away(server, &request))
+            }
+        });
+        let handshake = admitted.inspect_err(|refusal| *routed.decision.lock() = Some(Err(refusal.clone())))?;
+        let options = server.default_options.clone();
+        Ok(Self { routed, request, handshake, options, subprotocol: None })
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for WebSocketUpgrade {
+    type Rejection = WebSocketUpgradeRejection;
+
+    async fn from_request_parts(head: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
+        let variables = RawPathParams::from_request_parts(head, &()).await.ok();
+        Self::extract(head, variables.as_ref()).map_err(|refusal| WebSocketUpgradeRejection(Box::new(refusal)))
+    }
+}
+
+impl fmt::Debug for WebSocketUpgrade {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WebSocketUpgrade").field("request", &self.request).finish_non_exhaustive()
+    }
+}
+
+impl WebSocketUpgradeRejection {
+    /// The status of the response.
+    #[must_use]
+    pub fn status(&self) -> StatusCode {
+        self.0.status()
+    }
+}
+
+impl IntoResponse for WebSocketUpgradeRejection {
+    fn into_response(self) -> Response {
+        self.0.map(Body::from)
+    }
+}
+
+/// The segments of `path` that may belong to each variable of the route, so that the log and the observer can mask a
+/// variable such as `{token}`. axum has decoded the values, so a segment with an escape counts for every variable.
+fn segments_of(variables: &RawPathParams, path: &str) -> PathParams {
+    let mut params = PathParams::new();
+    for (name, value) in variables {
+        let parts: HashSet<_> = value.split('/').collect();
+        let may_belong = |segment: &&str| segment.contains('%') || segment.ends_with(value) || parts.contains(segment);
+        let segments = path.split('/').filter(|segment| !segment.is_empty()).filter(may_belong);
+        params.extend(segments.map(|segment| (name.to_owned(), segment.to_owned())));
+    }
+    params
+}

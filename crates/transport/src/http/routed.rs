@@ -1,0 +1,84 @@
+//! Handshakes that the application's router answers, with the extractor `WebSocketUpgrade`.
+//!
+//! The extractor only records its decision. The WebSocket opens when the response has come back out of the router,
+//! because the handler or a layer may still replace the response, and hyper would hand over the stream even then.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::CONTENT_LENGTH;
+use hyper::upgrade::OnUpgrade;
+use parking_lot::Mutex;
+
+use crate::connection::quota::QuotaExceeded;
+use crate::http::upgrade::{MountResponse, PendingHandshake, Placement};
+use crate::mount::Upgrade;
+use crate::mount::request::RequestSource;
+use crate::server::state::ServerState;
+
+/// Connects the extractor with the server. It passes through the router in the extensions of the request.
+#[cfg_attr(not(feature = "axum"), allow(dead_code, reason = "only the extractor reads some fields"))]
+pub(super) struct RoutedUpgrade {
+    pub(super) server: Arc<ServerState>,
+    pub(super) source: RequestSource,
+    /// The server had stopped when another server passed it this request.
+    pub(super) is_stopped: bool,
+    upgrading: OnUpgrade,
+    /// `None` until the extractor runs. The application may also upgrade the connection without Wingbeat.
+    pub(super) handshake: Mutex<Option<PendingHandshake>>,
+    /// `None` until the extractor accepts or refuses the request.
+    pub(super) decision: Mutex<Option<Result<Upgrade, http::Response<Bytes>>>>,
+}
+
+impl RoutedUpgrade {
+    /// Adds a new value to `request` if the request asks for an upgrade. Other requests cost only one lookup.
+    pub(super) fn begin<B>(
+        request: &mut http::Request<B>,
+        server: &Arc<ServerState>,
+        source: &RequestSource,
+        is_stopped: bool,
+    ) -> Option<Arc<Self>> {
+        let upgrading = request.extensions().get::<OnUpgrade>()?.clone();
+        let routed = Arc::new(Self {
+            server: server.clone(),
+            source: source.clone(),
+            is_stopped,
+            upgrading,
+            handshake: Mutex::default(),
+            decision: Mutex::default(),
+        });
+        request.extensions_mut().insert(routed.clone());
+        Some(routed)
+    }
+
+    /// Opens the WebSocket if the router's `response` accepts it, and reports a refusal otherwise. If `place` fails,
+    /// this returns the refusal that must replace `response`.
+    pub(super) fn finish<B>(
+        &self,
+        response: &http::Response<B>,
+        place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
+    ) -> Option<MountResponse> {
+        let handshake = self.handshake.lock().take()?;
+        let decision = self.decision.lock().take();
+        let status = response.status();
+        let body = match decision {
+            Some(Ok(mut upgrade)) if upgrade.response.status() == status => {
+                let headers = upgrade.response.headers_mut();
+                headers.clone_from(response.headers());
+                // axum adds this field, but hyper does not send it.
+                headers.remove(CONTENT_LENGTH);
+                return handshake.open(&self.server, upgrade, self.upgrading.clone(), place);
+            }
+            Some(Err(refusal)) if refusal.status() == status => refusal.into_body(),
+            // The application has served the request in another way, for example with a page.
+            _ if status.is_success() || status.is_informational() => return None,
+            _ => Bytes::new(),
+        };
+        let mut refusal = http::Response::new(body);
+        *refusal.status_mut() = status;
+        refusal.headers_mut().clone_from(response.headers());
+        handshake.refuse(&self.server, refusal);
+        None
+    }
+}
