@@ -3,6 +3,7 @@
 mod board;
 mod example_axum;
 mod examples;
+mod gateway;
 mod gossip;
 #[cfg(unix)]
 mod process;

@@ -25,6 +25,8 @@ mod pages {
     struct Channels;
     #[doc = include_str!("../../guide/clients.md")]
     struct Clients;
+    #[doc = include_str!("../../guide/coming-from-axum.md")]
+    struct ComingFromAxum;
     #[doc = include_str!("../../guide/coming-from-phoenix.md")]
     struct ComingFromPhoenix;
     #[doc = include_str!("../../guide/deploy.md")]
