@@ -88,8 +88,13 @@ fn count(words: &[&str]) -> usize {
 }
 
 /// Warnings that other tests of this file cause.
-const IN_OTHER_TESTS: [&str; 4] =
-    ["exceeded a limit", "client_log client:", "refused a page of another origin", "but the handler has no"];
+const IN_OTHER_TESTS: [&str; 5] = [
+    "exceeded a limit",
+    "client_log client:",
+    "refused a page of another origin",
+    "but the handler has no",
+    "braces in a mount",
+];
 
 #[test]
 fn the_log_advises_listing_an_origin_only_if_a_list_can_allow_it() {
