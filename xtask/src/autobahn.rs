@@ -24,6 +24,9 @@ pub(crate) struct CaseSelection {
     /// Run the cases over TLS.
     #[arg(long, conflicts_with = "url")]
     tls: bool,
+    /// Test only the server, with a loop that the axum extractor opens instead of callbacks.
+    #[arg(long, conflicts_with_all = ["role", "url"])]
+    extractor: bool,
     /// Test the server at this URL (ws://HOST:PORT/PATH) instead of our echo server.
     #[arg(long, conflicts_with = "role")]
     url: Option<String>,
@@ -65,13 +68,14 @@ fn deflate_cases() -> impl Iterator<Item = String> {
 }
 
 /// Runs the short set without compression. A thorough run has every case instead, without and with TLS, and repeats the
-/// server's short set through the inspector's proxy.
+/// server's short set through the axum extractor and through the inspector's proxy.
 pub(crate) fn core(workspace: &Workspace) -> Result<Tally, Failure> {
     if !workspace.is_thorough {
         return CaseSelection { cases: core_cases().collect(), ..CaseSelection::default() }.run(workspace);
     }
     let mut tally = CaseSelection { all: true, ..CaseSelection::default() }.run(workspace)?;
     tally += CaseSelection { all: true, tls: true, ..CaseSelection::default() }.run(workspace)?;
+    tally += CaseSelection { extractor: true, ..CaseSelection::default() }.run(workspace)?;
     let server = Server::start_with(&workspace.build(REFERENCE_APP)?, &["--through-proxy"], workspace.is_verbose)?;
     tally += CaseSelection::of_server(format!("ws://{}/echo", server.address)).run(workspace)?;
     Ok(tally)
@@ -112,7 +116,7 @@ impl CaseSelection {
     fn has(&self, role: Role) -> bool {
         match self.role {
             Some(only) => only == role,
-            None => role == Role::Server || self.url.is_none(),
+            None => role == Role::Server || (self.url.is_none() && !self.extractor),
         }
     }
 
@@ -148,7 +152,8 @@ impl CaseSelection {
         }
         let arguments: &[&str] = if self.tls { &["--tls"] } else { &[] };
         let server = Server::start_with(&self.build(workspace, REFERENCE_APP)?, arguments, workspace.is_verbose)?;
-        run(&format!("{}://{}/echo", self.scheme(), server.address))
+        let path = if self.extractor { "extractor" } else { "echo" };
+        run(&format!("{}://{}/{path}", self.scheme(), server.address))
     }
 
     fn scheme(&self) -> &'static str {

@@ -1,6 +1,11 @@
-//! `GET /echo`: a raw WebSocket that sends each message back, for suites that test frames.
+//! `GET /echo`: a raw WebSocket that sends each message back, for suites that test frames. `/extractor` does the same
+//! with a loop that an axum handler opens.
 
-use wingbeat_transport::{CheckOrigin, Context, DeflateConfig, Handler, Message, Server, SocketOptions};
+use axum::Router;
+use axum::routing::any;
+use wingbeat_transport::{
+    CheckOrigin, Context, DeflateConfig, Handler, Message, Server, SocketOptions, WebSocket, WebSocketUpgrade,
+};
 use wingbeat_websocket::Limits;
 
 /// The largest message, and the largest frame. Suites send 16 MiB.
@@ -21,16 +26,30 @@ impl Handler for Echo {
     }
 }
 
+async fn echo(mut socket: WebSocket) {
+    while let Some(message) = socket.recv().await {
+        let _ = socket.send(message.as_message()).await;
+    }
+}
+
 pub(super) fn mount(server: Server) -> Server {
+    server.handler("/echo", options(), |_| Ok(Echo))
+}
+
+pub(super) fn routes() -> Router {
+    let open = async |upgrade: WebSocketUpgrade| upgrade.with_options(options()).on_upgrade(echo);
+    Router::new().route("/extractor", any(open))
+}
+
+fn options() -> SocketOptions {
     let limits = Limits::DEFAULT
         .with_max_frame_bytes(MAX_BYTES)
         .with_max_message_bytes(MAX_BYTES)
         .with_max_fragments(MAX_FRAGMENTS);
-    let options = SocketOptions::default()
+    SocketOptions::default()
         .with_limits(limits)
         .with_idle_timeout(None)
         .with_deflate(DeflateConfig::DEFAULT.with_server_takeover(true).with_client_takeover(true))
         .with_max_output(2 * MAX_BYTES, MAX_WAITING)
-        .with_check_origin(CheckOrigin::Any);
-    server.handler("/echo", options, |_| Ok(Echo))
+        .with_check_origin(CheckOrigin::Any)
 }

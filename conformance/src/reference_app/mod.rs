@@ -92,7 +92,7 @@ pub fn start_at(
         .with_server(echo::mount);
     let endpoint = change(endpoint);
     let handle = endpoint.handle();
-    Ok((endpoint.start(admin::routes(handle.clone()))?, handle))
+    Ok((endpoint.start(admin::routes(handle.clone()).merge(echo::routes()))?, handle))
 }
 
 /// Builds the response to a refused connection, with the reason.
