@@ -56,6 +56,10 @@ const SMALL_MESSAGES: &[u8] = &[1, 2, 3, 4, 5, 6, 7, 11, 12];
 /// fragments.
 const FEW_MESSAGES: &[u8] = &[1, 4, 11];
 
+/// All sections but 3 to 5. Those send an invalid frame right after a message, and the server may fail the connection
+/// (RFC 6455 §7.1.7) before the loop has echoed the message. Autobahn accepts that as NON-STRICT.
+const STRICT_FOR_LOOPS: &str = "[!345]*";
+
 fn core_cases() -> impl Iterator<Item = String> {
     SHORT_SECTIONS.iter().map(ToString::to_string)
 }
@@ -146,7 +150,11 @@ impl CaseSelection {
     }
 
     fn server(&self, workspace: &Workspace) -> Result<(bool, String), Failure> {
-        let run = |url: &str| workspace.try_run(script(workspace, "fuzz-server.sh").arg(url).args(self.cases()));
+        let run = |url: &str| {
+            let mut script = script(workspace, "fuzz-server.sh");
+            script.envs(self.extractor.then_some(("STRICT", STRICT_FOR_LOOPS)));
+            workspace.try_run(script.arg(url).args(self.cases()))
+        };
         if let Some(url) = &self.url {
             return run(url);
         }
