@@ -88,8 +88,13 @@ fn count(words: &[&str]) -> usize {
 }
 
 /// Warnings that other tests of this file cause.
-const IN_OTHER_TESTS: [&str; 4] =
-    ["exceeded a limit", "client_log client:", "refused a page of another origin", "but the handler has no"];
+const IN_OTHER_TESTS: [&str; 5] = [
+    "exceeded a limit",
+    "client_log client:",
+    "refused a page of another origin",
+    "but the handler has no",
+    "braces in a mount",
+];
 
 #[test]
 fn the_log_advises_listing_an_origin_only_if_a_list_can_allow_it() {
@@ -262,4 +267,12 @@ fn a_stream_that_is_not_read_causes_no_warning_at_the_end_of_a_shutdown() {
     let stopping = server.shutdown(code, Duration::from_secs(3));
     clock.finish(stopping);
     assert_eq!(count(&["the time for the shutdown is over"]), 0);
+}
+
+#[test]
+fn a_path_in_the_syntax_of_axum_gets_a_warning_at_the_start() {
+    LazyLock::force(&SERVER);
+    let _server = TestServer::start(Server::new(config()).http("/voice/{model}", Flood).http("/voice/:id/a", Flood));
+    assert_eq!(count(&["/voice/{model}", "write `:model` instead of `{model}`"]), 1);
+    assert_eq!(count(&["/voice/:id/a"]), 0);
 }
