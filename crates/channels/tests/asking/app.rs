@@ -16,8 +16,8 @@ use wingbeat_phoenix::{Message, Outgoing};
 
 /// Longer than any test.
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
-/// The time after which a socket or a channel expires. A socket's expiry is a time of the real clock, so this must be longer
-/// than any delay of a thread.
+/// The time after which a socket or a channel expires. A socket's expiry is a time of the real clock, so this must be
+/// longer than any delay of a thread.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(30);
 
 /// The state that the channels share with the test.
