@@ -12,6 +12,7 @@ use crate::websocket::{WebSocket, WebSocketState};
 
 /// Like [`WebSocket::recv`]: returns complete messages, and ends when the connection is closed. There are no errors;
 /// [`WebSocket::closed`] says how the connection ended. For `forward`, turn the messages into results with `map(Ok)`.
+/// `forward` closes with 1000, however the stream has ended, so a gateway must pass the code on itself.
 ///
 /// ```
 /// use futures_util::StreamExt;
