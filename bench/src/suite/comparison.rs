@@ -183,7 +183,8 @@ impl Comparison {
     }
 }
 
-/// Gives each crate one result for CPU time: that with its default buffers or that with small ones, whichever is better.
+/// Gives each crate one result for CPU time: that with its default buffers or that with small ones, whichever is
+/// better.
 fn keep_cheaper_buffers(measured: &mut Vec<ServerResult>) {
     let cpu_ns = |result: &ServerResult| CellResult::median(result, |round| round.cpu_ns);
     let lean: Vec<_> =

@@ -323,8 +323,8 @@ fn ws_sec5_a_head_without_end_is_cut_at_the_cap() {
     writer.join().expect("no panic");
 }
 
-/// tungstenite parsed the whole head again after each read (CVE-2023-43669). The tests of `wingbeat-websocket` count how
-/// often the parser looks at such a head.
+/// tungstenite parsed the whole head again after each read (CVE-2023-43669). The tests of `wingbeat-websocket` count
+/// how often the parser looks at such a head.
 #[test]
 fn ws_sec17_a_long_head_may_come_byte_by_byte() {
     let server = Server::new(config()).handler("/", options(), |_| Ok(Silent));

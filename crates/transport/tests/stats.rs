@@ -116,8 +116,8 @@ fn what_waits_for_peers_that_do_not_read_is_counted() {
 /// A handler that sleeps in its callbacks.
 struct Sleeper;
 
-/// Blocks a worker for 250 ms of real time. The thread that watches it gets a chance to run with each of the short sleeps,
-/// even if the process is stopped during one.
+/// Blocks a worker for 250 ms of real time. The thread that watches it gets a chance to run with each of the short
+/// sleeps, even if the process is stopped during one.
 fn block() {
     (0..25).for_each(|_| std::thread::sleep(Duration::from_millis(10)));
 }

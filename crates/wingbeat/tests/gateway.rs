@@ -1,4 +1,5 @@
-//! Tests the example `gateway`, which the manual shows: each side gets the other's messages, and learns how it has ended.
+//! Tests the example `gateway`, which the manual shows: each side gets the other's messages, and learns how it has
+//! ended.
 
 #[allow(dead_code, reason = "its main is not called")]
 #[path = "../examples/gateway.rs"]

@@ -2,7 +2,8 @@
 //! sockets. Both run on the thread of the server's worker, so they share one paused clock.
 //!
 //! Each test in `promises.rs` runs with every transport and every pair of its styles. A seed determines these, and all
-//! sizes and times. `NETWORK_SEED=n` runs only this seed. Each 2,000 `NETWORK_SCHEDULES` give each combination one seed.
+//! sizes and times. `NETWORK_SEED=n` runs only this seed. Each 2,000 `NETWORK_SCHEDULES` give each combination one
+//! seed.
 
 mod application;
 mod kernel;

@@ -14,8 +14,8 @@ use crate::system::SentBytes;
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(DEFAULT_IDLE_TIMEOUT.as_secs() / 2);
 
 /// The time between Pings to a peer whose input waits for the application. That peer gets no Pongs, and needs another
-/// sign of life. But a Ping resets the connection of a peer that has sent everything and left, and so destroys the input
-/// that is still on its way. So the time is as long as Wingbeat's clients allow.
+/// sign of life. But a Ping resets the connection of a peer that has sent everything and left, and so destroys the
+/// input that is still on its way. So the time is as long as Wingbeat's clients allow.
 const BUSY_PING_INTERVAL: Duration = Duration::from_secs(210);
 
 /// The payload of these Pings. Handlers do not get the Pongs.

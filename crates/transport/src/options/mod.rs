@@ -51,8 +51,8 @@ pub struct SocketOptions {
     /// Beyond it the server drops the socket. The time starts again whenever the peer reads some of the data before the
     /// Close. A peer that reads nothing is dropped after twice the time at the latest.
     ///
-    /// Unless you set this option, the server waits longer after a close with 1000 and after the peer's own Close: until
-    /// the peer has sent nothing and read nothing for 60 s. So a slow reader gets all data before the Close.
+    /// Unless you set this option, the server waits longer after a close with 1000 and after the peer's own Close:
+    /// until the peer has sent nothing and read nothing for 60 s. So a slow reader gets all data before the Close.
     ///
     /// After your own close with any code, the handler gets the peer's messages for at most this time.
     pub close_timeout: Duration,

@@ -1,5 +1,6 @@
 //! Lets the task of a [`WebSocket`](crate::WebSocket) send without a command. A task on a worker's thread runs between
-//! two turns, when nothing else uses the worker's connections. So it can add a message to the output as a callback does.
+//! two turns, when nothing else uses the worker's connections. So it can add a message to the output as a callback
+//! does.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -54,8 +55,8 @@ fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Opti
     act(&mut *worker.try_borrow_mut().ok()?)
 }
 
-/// Call this when a loop has probably just dropped a large message. The worker takes that memory for the next one, before
-/// the allocator returns it to the system. Otherwise page faults would double the cost of each message.
+/// Call this when a loop has probably just dropped a large message. The worker takes that memory for the next one,
+/// before the allocator returns it to the system. Otherwise page faults would double the cost of each message.
 pub(crate) fn replace_buffer(bytes: usize) {
     with_worker(|worker| {
         let state = &mut worker.turn().state;

@@ -49,8 +49,8 @@ impl Clock {
         clock
     }
 
-    /// Sets the clocks of all workers to the latest of their times, because the workers share deadlines, such as that of a
-    /// shutdown.
+    /// Sets the clocks of all workers to the latest of their times, because the workers share deadlines, such as that
+    /// of a shutdown.
     pub(crate) fn align(&self) {
         let now = |runtime: &Handle| {
             let _runtime = runtime.enter();

@@ -11,8 +11,8 @@ use super::clock::{Clock, begin};
 
 /// A running server with a paused clock, which is shut down at the end of the test.
 ///
-/// No timeout of the server ends unless the test advances the [clock](Self::clock). So a test that sees an event without
-/// doing so has also shown that the event waits for no timer.
+/// No timeout of the server ends unless the test advances the [clock](Self::clock). So a test that sees an event
+/// without doing so has also shown that the event waits for no timer.
 pub(crate) struct TestServer {
     running: Option<Running>,
     clock: Option<Clock>,
