@@ -217,3 +217,20 @@ fn without_the_setup_the_error_names_the_missing_line() {
     assert_eq!(response.status, 500);
     assert!(response.body.contains("`let app = mounted.attach(app);`"), "{}", response.body);
 }
+
+#[test]
+fn a_callback_that_owns_the_extensions_is_dropped_when_the_client_leaves() {
+    let (sender, callbacks) = mpsc::channel();
+    let hang = move |upgrade: WebSocketUpgrade, extensions: http::Extensions| async move {
+        let (alive, dropped) = mpsc::channel::<()>();
+        let _response = upgrade.on_upgrade(async move |_| drop((alive, extensions)));
+        sender.send(dropped).expect("the test waits");
+        std::future::pending::<()>().await;
+    };
+    let server = TestServer::of(Server::new(config()).start(Router::new().route("/", any(hang))).expect("a port"));
+    let mut peer = server.connect();
+    peer.write(upgrade("/", server.addr(), "").as_bytes());
+    let dropped = callbacks.recv_timeout(PATIENCE).expect("the handler runs");
+    peer.reset();
+    assert_eq!(dropped.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
+}

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams};
@@ -114,12 +114,14 @@ impl WebSocketUpgrade {
 
     fn extract(head: &Parts, variables: Option<&RawPathParams>) -> Result<Self, http::Response<Bytes>> {
         let handshake = Handshake::parse(head).map_err(|error| error.response());
-        let Some(routed) = head.extensions.get::<Arc<RoutedUpgrade>>().cloned() else {
+        let Some(routed) = head.extensions.get::<Weak<RoutedUpgrade>>() else {
             handshake?;
             let why = if head.extensions.get::<OnUpgrade>().is_some() { NOT_ATTACHED } else { NOT_UPGRADABLE };
             warn_throttled!("{why}");
             return Err(refuse(StatusCode::INTERNAL_SERVER_ERROR, why));
         };
+        let routed =
+            routed.upgrade().ok_or_else(|| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request has ended"))?;
         let RoutedUpgrade { server, source, .. } = &*routed;
         let params = variables.map(|variables| segments_of(variables, head.uri.path())).unwrap_or_default();
         let request = upgrade::mount_request(server, head.clone(), params, source);

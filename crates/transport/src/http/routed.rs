@@ -48,7 +48,8 @@ impl RoutedUpgrade {
             handshake: Mutex::default(),
             decision: Mutex::default(),
         });
-        request.extensions_mut().insert(routed.clone());
+        // The callback in `decision` may own these extensions, so a strong reference would be a cycle.
+        request.extensions_mut().insert(Arc::downgrade(&routed));
         Some(routed)
     }
 
