@@ -4,46 +4,51 @@
 //! Start the example `echo`, run `cargo run -p wingbeat --example gateway --features client`, and connect a client to
 //! `ws://127.0.0.1:4001/gateway`.
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::extract::State;
 use axum::response::Response;
 use axum::routing::any;
-use wingbeat::transport::{CloseCode, Config, Drain, Error, Server, WebSocket, WebSocketUpgrade};
+use futures_util::{Sink, SinkExt, Stream, StreamExt};
+use wingbeat::client::{EndCause, connect};
+use wingbeat::transport::{Cause, CloseCode, Config, Drain, Error, Server, SocketOptions, WebSocket, WebSocketUpgrade};
 
 async fn gateway(upgrade: WebSocketUpgrade, State(url): State<String>) -> Response {
-    upgrade.on_upgrade(async move |client| match wingbeat::client::connect(&url).await {
+    // By default, a slow client gets the last messages only before a close with 1000.
+    let options = SocketOptions::default().with_close_timeout(Duration::from_secs(120));
+    upgrade.with_options(options).on_upgrade(async move |client| match connect(&url).await {
         Ok(upstream) => bridge(client, upstream).await,
         Err(_) => client.close(CloseCode::BAD_GATEWAY, "cannot reach the upstream server"),
     })
 }
 
-async fn bridge(mut client: WebSocket, mut upstream: wingbeat::client::WebSocket) {
-    // If a send fails, go on: `recv` returns that side's last messages, and then `None`.
-    loop {
-        tokio::select! {
-            message = client.recv() => match message {
-                Some(message) => _ = upstream.send(message.as_message()).await,
-                None => {
-                    let end = client.closed().await;
-                    upstream.close(unless_lost(end.code, CloseCode::GOING_AWAY), &end.reason);
-                    upstream.closed().await; // writes the Close, and waits for the answer
-                    return;
-                }
-            },
-            message = upstream.recv() => match message {
-                Some(message) => _ = client.send(message.as_message()).await,
-                None => {
-                    let end = upstream.closed().await;
-                    client.close(unless_lost(end.code, CloseCode::BAD_GATEWAY), &end.reason);
-                    return;
-                }
-            },
-        }
+async fn bridge(client: WebSocket, upstream: wingbeat::client::WebSocket) {
+    let (mut to_client, mut from_client) = client.split();
+    let (mut to_upstream, mut from_upstream) = upstream.split();
+    let has_client_ended = tokio::select! {
+        () = pass_on(&mut from_client, &mut to_upstream) => true,
+        () = pass_on(&mut from_upstream, &mut to_client) => false,
+    };
+    let mut client = to_client.reunite(from_client).expect("halves of one socket");
+    let mut upstream = to_upstream.reunite(from_upstream).expect("halves of one socket");
+    if has_client_ended {
+        let end = client.closed().await;
+        let code = if end.cause == Cause::Peer { end.code } else { CloseCode::GOING_AWAY };
+        upstream.close(code, &end.reason);
+        upstream.closed().await; // writes the Close, and waits for the answer
+    } else {
+        let end = upstream.closed().await;
+        let code = if end.cause == EndCause::Peer { end.code } else { CloseCode::BAD_GATEWAY };
+        client.close(code, &end.reason);
     }
 }
 
-fn unless_lost(code: CloseCode, instead: CloseCode) -> CloseCode {
-    if code == CloseCode::ABNORMAL { instead } else { code }
+/// Goes on after a failed send, because the other direction may still have messages.
+async fn pass_on<T>(mut from: impl Stream<Item = T> + Unpin, mut to: impl Sink<T> + Unpin) {
+    while let Some(message) = from.next().await {
+        let _ = to.send(message).await;
+    }
 }
 
 pub(crate) fn application(upstream_url: String) -> Router {

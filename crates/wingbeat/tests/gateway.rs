@@ -106,6 +106,16 @@ fn a_lost_upstream_server_becomes_1014() {
 }
 
 #[test]
+fn a_protocol_error_of_the_upstream_server_becomes_1014() {
+    let (mut client, mut upstream) = connect();
+    upstream.accept();
+    upstream.send(FIN | 3, b"");
+    assert_eq!(upstream.frame().0, FIN | CLOSE);
+    drop(upstream);
+    client.expect_close(1014);
+}
+
+#[test]
 fn the_manual_shows_the_tested_code() {
     let page = include_str!("../../../docs/guide/coming-from-axum.md");
     let (_, code) = page.split_once("async fn gateway").expect("a gateway");
