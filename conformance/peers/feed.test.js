@@ -15,7 +15,7 @@ const SECONDS = Number(process.env.FEED_SECONDS ?? 10);
 const READERS = 100;
 /** Longer than a connection must last for the delays to start again. */
 const TOKEN_MS = 6000;
-/** A reader needs 50 s to notice a stalled connection. Its memory needs a few connections to reach its level. */
+/** A reader needs 300 s to notice a stalled connection. Its memory needs a few connections to reach its level. */
 const IS_LONG = SECONDS >= 120;
 /** How much the memory may grow after the first quarter. In ten minutes, this is about 100 bytes per connection. */
 const MAX_GROWTH_KIB = 256;
@@ -112,6 +112,6 @@ test("the reader is the one of the guide, which has 15 lines", () => {
 
 describe("a reader misses no connection", { concurrency: true }, () => {
   for (const [name, command] of Object.entries(SERVERS)) {
-    test(name, { timeout: (SECONDS + 120) * 1000 }, (t) => readFeed(t, command));
+    test(name, { timeout: (SECONDS + (IS_LONG ? 420 : 120)) * 1000 }, (t) => readFeed(t, command));
   }
 });

@@ -174,7 +174,11 @@ async function leaveUnsent({ servers, plain, history, room }, node) {
 async function excuseUnsaved({ servers }, room, { since, deadAt }) {
   const saved = new Set(await servers.saved(room));
   for (const change of room.sent.filter(({ n, at }) => at < deadAt && !saved.has(n))) {
-    change.mayBeLost = isWithin(spareTime(change.confirmedAt ?? since, since), WITHIN.save);
+    const { confirmedAt = Infinity } = change;
+    const isBeforeSave = room.sent.some(({ n, confirmedAt: until = Infinity, at }) => {
+      return saved.has(n) && at > confirmedAt && until < since;
+    });
+    change.mayBeLost = !isBeforeSave && isWithin(spareTime(change.confirmedAt ?? since, since), WITHIN.save);
   }
 }
 

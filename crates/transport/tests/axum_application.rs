@@ -57,8 +57,9 @@ async fn chat(socket: WebSocket, lines: broadcast::Sender<String>, author: Strin
 
 async fn serve(listener: TcpListener) -> Result<(), Box<dyn Error>> {
     let app = Router::new().route("/chat/{group}", any(enter)).with_state(broadcast::Sender::new(16));
-    let (mounted, _running) = Server::default().into_service()?;
+    let (mounted, running) = Server::default().into_service()?;
     let app = mounted.attach(app);
+    let _stops_with_the_test = crate::support::TestServer::of(running);
     Ok(axum::serve(listener, app).await?)
 }
 

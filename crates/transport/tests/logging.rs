@@ -5,7 +5,7 @@
 mod support;
 
 use std::fmt::{Debug, Write as _};
-use std::sync::{LazyLock, Mutex};
+use std::sync::{Mutex, Once};
 
 use proptest::prelude::*;
 use support::{TestServer, config, options, probe};
@@ -61,9 +61,13 @@ impl Subscriber for Everything {
     fn exit(&self, _: &Id) {}
 }
 
-/// One server for all tests of this file, because they share one log.
-static SERVER: LazyLock<TestServer> = LazyLock::new(|| {
-    tracing::subscriber::set_global_default(Everything).expect("the first");
+fn start_log() {
+    static START: Once = Once::new();
+    START.call_once(|| tracing::subscriber::set_global_default(Everything).expect("the first"));
+}
+
+fn serve() -> TestServer {
+    start_log();
     let (open, events) = probe(support::echo);
     // The tests do not read the events of this probe.
     std::mem::forget(events);
@@ -77,7 +81,7 @@ static SERVER: LazyLock<TestServer> = LazyLock::new(|| {
     let (open, events) = probe(support::echo);
     std::mem::forget(events);
     TestServer::start(server.handler("/own", SocketOptions::default(), open))
-});
+}
 
 fn lines() -> Vec<(Level, String)> {
     LOG.lock().expect("no panic").clone()
@@ -98,16 +102,17 @@ const IN_OTHER_TESTS: [&str; 5] = [
 
 #[test]
 fn the_log_advises_listing_an_origin_only_if_a_list_can_allow_it() {
+    let server = serve();
     for (origin, advice) in [("file://", "CheckOrigin::List"), ("null", "no list can allow it")] {
-        let request = upgrade("/own", SERVER.addr(), &format!("Origin: {origin}\r\n"));
-        assert_eq!(SERVER.connect().ask(&request).status, 403);
+        let request = upgrade("/own", server.addr(), &format!("Origin: {origin}\r\n"));
+        assert_eq!(server.connect().ask(&request).status, 403);
         assert_eq!(count(&[&format!("another origin, {origin:?}"), advice]), 1, "{origin}");
     }
 }
 
 /// Runs a session with `secret` in all places where a secret may be. A worker or hyper reads the requests.
 fn say(secret: &str, through_hyper: bool) {
-    let server = &*SERVER;
+    let server = serve();
     let closed = count(&["a connection closed"]);
     let more = format!(
         "Authorization: Bearer {secret}\r\nCookie: a=b; session={secret}\r\nX-Api-Key: {secret}\r\n\
@@ -154,7 +159,7 @@ proptest! {
 fn ws_s7_a_refused_origin_is_logged_with_the_host_it_was_compared_with() {
     let request = "GET /own HTTP/1.1\r\nHost: chat.example\r\nOrigin: http://chat.example:8080\r\nUpgrade: websocket\r\n\
                    Connection: Upgrade\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n";
-    assert_eq!(SERVER.connect().ask(request).status, 403);
+    assert_eq!(serve().connect().ask(request).status, 403);
     let words = ["refused a page", "http://chat.example:8080", "host=\"chat.example\"", "with_check_origin"];
     eventually("it is logged", || count(&words) == 1);
 }
@@ -169,7 +174,7 @@ fn a_handler_that_drops_messages_for_want_of_a_callback_is_named() {
     }
 
     // Starting the shared server also installs the log's subscriber.
-    LazyLock::force(&SERVER);
+    start_log();
     let (parts, unchecked) = (options().with_fragments(true), options().with_checked_text(false));
     let server = Server::new(config())
         .handler("/parts/1", parts.clone(), |_| Ok(Whole::<1>))
@@ -195,7 +200,7 @@ fn a_handler_that_drops_messages_for_want_of_a_callback_is_named() {
 
 #[test]
 fn moments_are_logged_with_what_one_looks_for() {
-    let server = &*SERVER;
+    let server = serve();
     let mut peer = server.connect();
     let addr = peer.stream.local_addr().expect("connected");
     let request = upgrade("/ws?vsn=2.0.0&token=abc", server.addr(), "User-Agent: moments\r\n");
@@ -227,7 +232,7 @@ fn moments_are_logged_with_what_one_looks_for() {
 
 #[test]
 fn a_limit_is_logged_at_most_once_a_second() {
-    LazyLock::force(&SERVER);
+    start_log();
     let limits = wingbeat_transport::Limits::DEFAULT.with_max_message_bytes(4);
     let (server, _events) = support::probe_server(options().with_limits(limits), support::silent);
     let clock = server.clock();
@@ -258,7 +263,7 @@ fn a_stream_that_is_not_read_causes_no_warning_at_the_end_of_a_shutdown() {
     use std::io::{Read as _, Write as _};
     use std::time::Duration;
 
-    LazyLock::force(&SERVER);
+    start_log();
     let server = TestServer::start(Server::new(config()).http("/", Flood));
     let (clock, mut stalled) = (server.clock(), wingbeat_testkit::dial(server.addr()));
     stalled.write_all(b"GET / HTTP/1.1\r\nHost: h\r\n\r\n").expect("the server reads");
@@ -271,7 +276,7 @@ fn a_stream_that_is_not_read_causes_no_warning_at_the_end_of_a_shutdown() {
 
 #[test]
 fn a_path_in_the_syntax_of_axum_gets_a_warning_at_the_start() {
-    LazyLock::force(&SERVER);
+    start_log();
     let _server = TestServer::start(Server::new(config()).http("/voice/{model}", Flood).http("/voice/:id/a", Flood));
     assert_eq!(count(&["/voice/{model}", "write `:model` instead of `{model}`"]), 1);
     assert_eq!(count(&["/voice/:id/a"]), 0);
