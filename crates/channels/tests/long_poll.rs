@@ -617,12 +617,13 @@ fn messages_that_nobody_polls_for_are_limited() {
     let (server, clock) = serve_paused(LONG);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
-    let payload = "x".repeat(60_000);
+    // More than a burst may have.
+    let payload = "x".repeat(600_000);
     for _ in 0..50 {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
     }
-    // Advance by the 30 s in which a client must read some of a burst, plus the close timeout of 5 s.
-    clock.advance(Duration::from_secs(30 + 5) + 2 * PRECISION);
+    // Advance by the close timeout.
+    clock.advance(Duration::from_secs(5) + 2 * PRECISION);
     assert_eq!(server.logged(), "room:a closed", "a slow consumer");
     assert_eq!(poller.post(HEARTBEAT), 410);
 }

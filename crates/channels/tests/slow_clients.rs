@@ -86,6 +86,13 @@ impl Channel for Feed {
     }
 
     async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        if event.event == "export" {
+            (0..30).for_each(|_| cx.push("row", json!({ "text": "x".repeat(100_000) })));
+        }
+        if event.event == "stop" {
+            tokio::task::yield_now().await;
+            cx.broadcast_from("stopped", json!({}));
+        }
         if event.event == "push" {
             cx.push("pushed", event.payload.clone());
         }
@@ -326,9 +333,8 @@ fn slow_clients_are_disconnected_by_default() {
     let server = serve();
     let clock = server.running.clock();
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
-    // Every 30 s, the server closes the connections that have read nothing. It drops such a connection after twice the
-    // close timeout at the latest, which is 10 s.
-    clock.advance(Duration::from_secs(30 + 20));
+    // The server closes a connection that has read nothing for ten minutes, and drops it 10 s later at the latest.
+    clock.advance(Duration::from_secs(600 + 20));
     // The kernel runs on the real clock, and may accept a little more data a few times. Each time, one check of the
     // server sees a client that reads, so allow for several checks.
     let mut checks = 0..6;
@@ -470,4 +476,15 @@ fn drops_of_a_disconnected_client_are_counted() {
         let dropped = server.handle.stats().dropped;
         (server.notes.dropped.lock().unwrap().get("oldest:1") == Some(&dropped)).then_some(())
     });
+}
+
+#[test]
+fn a_channel_hears_a_client_that_reads_nothing_of_its_export() {
+    let server = serve();
+    let mut slow = server.join("plain:1");
+    let mut witness = server.join("plain:1");
+    for event in ["export", "stop", "stop", "stop"] {
+        slow.send(&format!(r#"["1","2","plain:1","{event}",{{}}]"#));
+    }
+    (0..3).for_each(|_| assert!(witness.recv().contains("stopped")));
 }

@@ -237,6 +237,18 @@ fn a_client_that_only_listens_stays() {
 }
 
 #[test]
+fn a_reader_whose_progress_shows_only_after_minutes_stays() {
+    simulate(&[Callbacks, Sender], &[Loop], |scenario, random| {
+        scenario.has_pings = false;
+        scenario.server.send(120, LARGE).then_close();
+        scenario.client.first_work = seconds(random.u64(200..280));
+        let outcome = scenario.run();
+        assert_eq!(outcome.client.received.len(), 120);
+        assert_nothing_lost(&outcome, CloseCode::NORMAL);
+    });
+}
+
+#[test]
 fn a_wait_for_the_application_does_not_count() {
     simulate(RECEIVERS, ALL, |scenario, random| {
         scenario.has_pings = random.bool();
@@ -253,14 +265,15 @@ fn both_sides_notice_a_dead_network_also_while_they_close() {
     simulate(ALL, RECEIVERS, |scenario, random| {
         scenario.link = Condition::Cut;
         scenario.link_at = millis(random.u64(1_000..1_900));
-        match random.u8(..4) {
+        let traffic = random.u8(..4);
+        match traffic {
             0 => _ = scenario.server.send(1_000, 20).every(seconds(2)),
             1 => _ = scenario.server.send(1_000, LARGE).every(millis(200)),
             2 => scenario.server.close_at(seconds(2), CloseCode::NORMAL),
             _ => scenario.client.close_at(seconds(2), CloseCode::NORMAL),
         }
         let outcome = scenario.run();
-        assert_dead_client(&outcome);
+        assert_dead_client(&outcome, if traffic == 1 { 300 } else { 60 });
         assert_time(outcome.client.ended_at(), Duration::ZERO, 60..=310);
         // The Pings of HTTP/2 may end the whole connection first.
         if scenario.transport != Transport::Http2 {
@@ -275,12 +288,12 @@ fn both_sides_notice_a_dead_network_also_while_they_close() {
 fn a_pause_that_the_client_causes_by_not_reading_counts() {
     simulate(ANSWERERS, &[Sender], |scenario, random| {
         scenario.client.send(random.u32(100..200), 4);
-        scenario.client.first_work = seconds(300);
+        scenario.client.first_work = seconds(500);
         scenario.server.answer(LARGE);
         scenario.server.first_work = seconds(1);
-        scenario.until = seconds(300);
+        scenario.until = seconds(500);
         let outcome = scenario.run();
-        assert_dead_client(&outcome);
+        assert_dead_client(&outcome, 300);
         assert!(outcome.server.sent.len() < outcome.client.sent.len(), "{UNREACHED}");
         assert_eq!((outcome.server.end().cause, outcome.server.end().limit()), (Cause::Idle, Some("idle_timeout")));
     });
@@ -398,10 +411,10 @@ fn assert_nothing_lost(Outcome { server, client, .. }: &Outcome, code: CloseCode
     assert_eq!(server.end().limit(), None);
 }
 
-/// The server has given up one to two minutes after the client's last sign of life, and then waited for a Close.
+/// The server has given up within a minute after its `timeout` in seconds, and then waited for a Close.
 #[track_caller]
-fn assert_dead_client(outcome: &Outcome) {
-    assert_time(outcome.server.ended_at(), Duration::ZERO, 60..=outcome.moved_at.as_secs() + 140);
+fn assert_dead_client(outcome: &Outcome, timeout: u64) {
+    assert_time(outcome.server.ended_at(), Duration::ZERO, 60..=outcome.moved_at.as_secs() + timeout + 80);
 }
 
 #[track_caller]

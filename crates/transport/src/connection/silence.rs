@@ -25,12 +25,17 @@ pub(crate) const PING_PAYLOAD: &[u8] = b"still there?";
 /// frozen program accepts it, too. At this rate, the buffer of such a system is full within minutes.
 const MIN_READ_BYTES: i32 = 16 << 10;
 
+/// The timeout for a peer that has been behind with reading. TCP shows its progress only in steps of 100 KB or more,
+/// and not at all for the output in its own buffers. Wingbeat's clients give a server the same time.
+const READER_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// What the last check has found out about a peer that sends nothing.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Silence {
     /// The latest time at which the peer may have shown that it is alive.
     alive_at: Tick,
     sent: SentBytes,
+    timeout: Tick,
 }
 
 impl Silence {
@@ -101,8 +106,14 @@ impl ConnectionMut<'_> {
             None if sent.unacknowledged > 0 => now,
             None => now.saturating_sub(ticks(silent_for)),
         };
-        connection.rare_mut().silence = Some(Silence { alive_at, sent });
-        now.saturating_sub(alive_at) >= ticks(DEFAULT_IDLE_TIMEOUT)
+        let is_behind = connection.output.is_blocked || sent.unacknowledged.cast_signed() >= MIN_READ_BYTES;
+        let timeout = match connection.rare_mut().silence {
+            _ if is_behind => ticks(READER_TIMEOUT),
+            Some(silence) => silence.timeout,
+            None => ticks(DEFAULT_IDLE_TIMEOUT),
+        };
+        connection.rare_mut().silence = Some(Silence { alive_at, sent, timeout });
+        now.saturating_sub(alive_at) >= timeout
     }
 
     pub(super) fn send_own_ping(&mut self, payload: &[u8]) {

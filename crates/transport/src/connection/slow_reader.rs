@@ -18,6 +18,9 @@ const MAX_BURST_BYTES: usize = 24 << 20;
 /// How long queued output may make no progress. TCP and proxies show a slow reader's progress only in large steps.
 const MAX_STALL: Duration = Duration::from_secs(600);
 
+/// How often the server tries to write such output, because no event reports a small progress.
+const PROBE_INTERVAL: Duration = Duration::from_secs(30);
+
 impl Connection {
     /// The current limits of the output queue: those of the options, or higher ones while a burst of messages is
     /// queued.
@@ -50,11 +53,13 @@ impl Connection {
         self.output.burst_limits().is_none() && self.options.allows_bursts()
     }
 
-    /// When the connection ends unless its output makes progress. A longer idle timeout also applies to the output.
+    /// When the connection ends unless its output makes progress. A longer idle timeout also applies to the output, but
+    /// not to a burst.
     pub(super) fn stalls_at(&self) -> Tick {
         let is_judged = self.phase == ConnectionPhase::Open && self.stream.transfer().is_none();
         let since = self.output.progressed_at().filter(|_| is_judged);
-        since.map_or(NEVER, |since| since.saturating_add(ticks(MAX_STALL).max(self.idle_ticks)))
+        let idle_ticks = if self.output.burst_limits().is_some() { 0 } else { self.idle_ticks };
+        since.map_or(NEVER, |since| since.saturating_add(ticks(MAX_STALL).max(idle_ticks)))
     }
 }
 
@@ -67,8 +72,16 @@ impl ConnectionMut<'_> {
             // The limit is relative, because the queue may already hold one message of any size.
             let max_bytes = self.connection.output.held() + MAX_BURST_BYTES;
             self.connection.output.begin_burst(OutputLimits { max_bytes, max_messages: usize::MAX });
+            self.schedule(self.turn.deadlines.after(PROBE_INTERVAL));
         }
         may_begin
+    }
+
+    pub(super) fn next_stall_check(&self) -> Tick {
+        match self.connection.stalls_at() {
+            NEVER => NEVER,
+            at => at.min(self.turn.deadlines.after(PROBE_INTERVAL)),
+        }
     }
 
     /// Closes the connection if its output has made no progress for too long.

@@ -35,7 +35,7 @@ impl ConnectionMut<'_> {
     }
 
     /// Makes the worker check the connection at `at` or earlier.
-    fn schedule(&mut self, at: Tick) {
+    pub(super) fn schedule(&mut self, at: Tick) {
         if at < self.connection.scheduled {
             self.connection.scheduled = at;
             self.turn.deadlines.insert(at, self.index);
@@ -99,7 +99,7 @@ impl ConnectionMut<'_> {
             (ConnectionPhase::Closing, Some(rare)) => rare.input_until.filter(|at| *at > now).unwrap_or(NEVER),
             _ => NEVER,
         };
-        self.schedule(next.min(self.connection.stalls_at()).max(now + 1));
+        self.schedule(next.min(self.next_stall_check()).max(now + 1));
     }
 
     /// Handles an expired deadline of a connection whose opening handshake is done.

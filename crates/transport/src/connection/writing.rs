@@ -208,7 +208,7 @@ impl ConnectionMut<'_> {
         }
     }
 
-    fn note_blocked(&mut self, written_bytes: usize) {
+    pub(crate) fn note_blocked(&mut self, written_bytes: usize) {
         let limits = self.connection.options.output_limits();
         self.connection.output.note_blocked(
             written_bytes,

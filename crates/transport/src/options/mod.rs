@@ -27,11 +27,12 @@ pub struct SocketOptions {
     /// How long the peer may be silent before the server closes the connection; `None` for no limit. Default: 60 s. A
     /// peer that still reads queued data is not silent, nor one whose input waits for the application.
     ///
-    /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected. If
-    /// you set this option, the server sends no Pings.
+    /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected. A
+    /// peer that is behind with reading has 5 min, because TCP shows its progress only in large steps. If you set this
+    /// option, the server sends no Pings, and your time applies to all peers.
     ///
     /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for ten
-    /// minutes, or for this time if it is longer. `None` turns that off, too.
+    /// minutes. A longer timeout, or `None`, also applies to output within `max_output_bytes`.
     ///
     /// If the process is stopped or a callback blocks the worker, this pause does not count towards the timeouts of
     /// connections. It does not postpone the end of a drain or the expiry of credentials.
@@ -51,8 +52,9 @@ pub struct SocketOptions {
     /// Beyond it the server drops the socket. The time starts again whenever the peer reads some of the data before the
     /// Close. A peer that reads nothing is dropped after twice the time at the latest.
     ///
-    /// Unless you set this option, the server waits longer after a close with 1000 and after the peer's own Close:
-    /// until the peer has sent nothing and read nothing for 60 s. So a slow reader gets all data before the Close.
+    /// Unless you set this option, the server waits longer after a close with 1000 and after the peer's own Close: as
+    /// long as the default of [`idle_timeout`](Self::idle_timeout) allows. So a slow reader gets all data before the
+    /// Close.
     ///
     /// After your own close with any code, the handler gets the peer's messages for at most this time.
     pub close_timeout: Duration,

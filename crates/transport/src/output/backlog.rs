@@ -19,7 +19,7 @@ pub(super) struct Backlog {
     pub(super) burst_limits: Option<OutputLimits>,
     /// By how much the answers to a peer that is behind have outrun its reading.
     pub(super) unread_answer_bytes: usize,
-    /// The worker's output budget was short when this queue last changed.
+    /// The worker's output budget was short at the connection's last output or input.
     pub(super) is_budget_short: bool,
     /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first
     /// refused output.

@@ -340,9 +340,10 @@ impl EventLoop {
         connection.readable |= event.is_readable || connection.hung_up;
         if event.is_writable {
             connection.handle_writable();
-        } else if event.is_readable {
-            // While the output is blocked, this input may stay unread.
+        } else if event.is_readable && connection.output.is_blocked {
+            // This input may stay unread. That depends on the output budget, which may have changed.
             connection.note_alive();
+            connection.note_blocked(0);
         }
         // If the peer has closed its side, a write may fail and end the connection. So read the peer's last messages at
         // once, instead of queueing the connection for later.

@@ -51,7 +51,7 @@ pub(crate) fn share_with_tasks(worker: &Rc<RefCell<impl RestingWorker + 'static>
 }
 
 fn with_worker<T>(act: impl FnOnce(&mut dyn RestingWorker) -> Option<T>) -> Option<T> {
-    let worker = WORKER.with_borrow(|worker| worker.as_ref()?.upgrade())?;
+    let worker = WORKER.try_with(|worker| worker.borrow().as_ref()?.upgrade()).ok()??;
     act(&mut *worker.try_borrow_mut().ok()?)
 }
 
