@@ -341,6 +341,11 @@ fn ch_l11_messages_that_are_not_accepted_before_the_timeout_are_answered_with_40
     assert_eq!((replies, server.handle.stats().handled), (handled, handled));
 }
 
+/// Makes the server stop reading from a client that is behind.
+fn ask_for_too_much(poller: &Poller) {
+    assert_eq!(poller.post(&format!(r#"["1","9","room:a","echo",{{"x":"{}"}}]"#, "x".repeat(70_000))), 200);
+}
+
 #[test]
 fn a_post_that_waits_is_refused_when_its_session_is_disconnected() {
     let server = serve(LONG);
@@ -354,6 +359,8 @@ fn a_post_that_waits_is_refused_when_its_session_is_disconnected() {
     }
     // Wait until all workers have handled the broadcasts, because the session may be on the other worker.
     block_on(server.handle.list_sockets());
+    ask_for_too_much(&poller);
+    wait_for_connections(&server, 2);
     std::thread::scope(|scope| {
         let post = scope.spawn(|| poller.post(r#"["1","2","room:a","shout",{}]"#));
         // Wait for three connections: the session, the WebSocket and the POST.

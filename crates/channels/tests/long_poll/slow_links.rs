@@ -38,7 +38,6 @@ fn after_the_next_poll_silence_ends_the_session_as_usual() {
 #[test]
 fn a_client_on_a_slow_link_gets_a_whole_burst() {
     let (_server, clock, poller, mut received) = receiving(15);
-    // The server checks every 30 s whether a client that is behind has read something.
     clock.advance(45 * SECOND);
     received += poller.poll().messages().len();
     clock.advance(48 * SECOND);
@@ -53,12 +52,14 @@ fn a_client_on_a_slow_link_gets_a_whole_burst() {
 fn a_client_can_push_while_it_receives_a_response() {
     // So much output waits that the connection stops reading, but the output stays within its limits.
     let (server, clock, poller, _) = receiving(9);
+    clock.advance(Duration::ZERO);
+    super::ask_for_too_much(&poller);
     let push = r#"["1","2","room:a","ok",{}]"#;
     let post = poller.hold_post(&format!("content-length: {}", push.len()), push);
     clock.advance(2 * SECOND);
-    assert_eq!(server.handle.stats().handled, 0);
+    assert_eq!(server.handle.stats().handled, 1);
     clock.advance(8 * SECOND + PRECISION);
-    assert_eq!((finish(post).status(), server.handle.stats().handled), (200, 1));
+    assert_eq!((finish(post).status(), server.handle.stats().handled), (200, 2));
 }
 
 /// Begins a POST with a heartbeat, and sends its first `bytes` one by one, each after 9 s. The client does not poll.
