@@ -27,9 +27,9 @@ pub struct SocketOptions {
     /// How long the peer may be silent before the server closes the connection; `None` for no limit. Default: 60 s. A
     /// peer that still reads queued data is not silent, nor one whose input waits for the application.
     ///
-    /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected. A
-    /// peer that is behind with reading has 5 min, because TCP shows its progress only in large steps. If you set this
-    /// option, the server sends no Pings, and your time applies to all peers.
+    /// By default, the server sends a Ping after each 30 s of silence, so a peer that only listens stays connected.
+    /// Once 16 KiB wait for a peer, it has 5 min, because TCP shows its progress only in large steps. With another
+    /// value, or after `with_idle_timeout`, the server sends no Pings, and your time applies to all peers.
     ///
     /// Whatever the peer sends, the server closes the connection with 1013 if queued output makes no progress for ten
     /// minutes. A longer timeout, or `None`, also applies to output within `max_output_bytes`.
@@ -52,9 +52,9 @@ pub struct SocketOptions {
     /// Beyond it the server drops the socket. The time starts again whenever the peer reads some of the data before the
     /// Close. A peer that reads nothing is dropped after twice the time at the latest.
     ///
-    /// Unless you set this option, the server waits longer after a close with 1000 and after the peer's own Close: as
-    /// long as the default of [`idle_timeout`](Self::idle_timeout) allows. So a slow reader gets all data before the
-    /// Close.
+    /// Unless you change this value or call `with_close_timeout`, the server waits longer after a close with 1000 and
+    /// after the peer's own Close: as long as the default of [`idle_timeout`](Self::idle_timeout) allows. So a slow
+    /// reader gets all data before the Close.
     ///
     /// After your own close with any code, the handler gets the peer's messages for at most this time.
     pub close_timeout: Duration,

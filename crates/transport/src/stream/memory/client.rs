@@ -85,7 +85,7 @@ impl MemoryClient {
 
     /// As [`poll_pong`](Self::poll_pong), but also returns when the worker has read everything and cannot write the
     /// Pong, because too many messages wait for the client. A client that receives nothing is still slowed down,
-    /// because the worker reads only while little is queued in the connection's output.
+    /// because the worker stops reading when too many answers are queued.
     ///
     /// # Errors
     /// [`SendError::Closed`] if the connection is closed before that.
