@@ -97,6 +97,9 @@ impl LoopQueue {
     }
 }
 
+/// The info that makes the handler look at the queue.
+pub(crate) struct CheckQueue;
+
 /// The handler's end of the queue.
 #[derive(Default)]
 pub(crate) struct Feeder {

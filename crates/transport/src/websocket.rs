@@ -20,7 +20,7 @@ use crate::connection::{Recipient, large_buffers};
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
 use crate::handler::{Handler, Info};
-use crate::loop_queue::{Feeder, Incoming, LoopQueue, Supply};
+use crate::loop_queue::{CheckQueue, Feeder, Incoming, LoopQueue, Supply};
 use crate::message_stream::MessageStream;
 use crate::send_error::SendError;
 use crate::worker::direct_send::{replace_buffer, write_after};
@@ -202,7 +202,7 @@ impl WebSocket {
 
     /// Makes the handler look at the queue.
     fn call_handler(&self) {
-        let _ = self.handle.info_always(());
+        let _ = self.handle.info_always(CheckQueue);
     }
 }
 

@@ -210,12 +210,16 @@ impl ConnectionMut<'_> {
 
     pub(crate) fn note_blocked(&mut self, written_bytes: usize) {
         let limits = self.connection.options.output_limits();
+        let was_held_back = self.connection.output.holds_back_requests();
         self.connection.output.note_blocked(
             written_bytes,
             self.turn.deadlines.now,
             limits,
             self.turn.is_output_short(),
         );
+        if was_held_back && !self.connection.output.holds_back_requests() {
+            self.read_again();
+        }
         self.note_congestion();
     }
 

@@ -14,6 +14,7 @@ use crate::connection::turn_state::DeferredEvent;
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::id::ConnectionId;
+use crate::loop_queue::CheckQueue;
 use crate::message::EncodedMessage;
 use crate::worker::inbox::{Command, Job, has_commands, put_back_commands, take_command, take_commands};
 use crate::worker::turn::Turn;
@@ -55,7 +56,7 @@ impl Turn {
             if let Some(event) = self.state.events.pop_front() {
                 match event {
                     DeferredEvent::Drained(to) => self.call(to, WorkerActivity::Drained, Handler::handle_drained),
-                    DeferredEvent::InputEnds(to) => self.info(to, Box::new(())),
+                    DeferredEvent::InputEnds(to) => self.info(to, Box::new(CheckQueue)),
                     DeferredEvent::Lost(id) => lost.push(id),
                 }
                 continue;
