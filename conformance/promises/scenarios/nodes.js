@@ -132,7 +132,7 @@ async function crash(stage) {
   await node.stop("SIGKILL");
   servers.brokerLinks[0]?.close();
   const deadAt = performance.now();
-  for (const room of rooms) await excuseUnsaved(stage, room, { since, deadAt });
+  for (const room of rooms) await excuseUnsaved(stage, room, { cutAt, since, deadAt });
   for (const [index, client] of clients.entries()) client.node = servers.node(index);
 
   await untilEach(clients, "client joins on another node", (client) => client.hasJoinedSince(since));
@@ -169,14 +169,14 @@ async function leaveUnsent({ servers, plain, history, room }, node) {
  * Marks the changes that the crash may have lost: those that are not in the file, and were not due to be.
  * @param {Stage} stage
  * @param {Topic} room
- * @param {{ since: number, deadAt: number }} crash
+ * @param {{ cutAt: number, since: number, deadAt: number }} crash
  */
-async function excuseUnsaved({ servers }, room, { since, deadAt }) {
+async function excuseUnsaved({ servers }, room, { cutAt, since, deadAt }) {
   const saved = new Set(await servers.saved(room));
   for (const change of room.sent.filter(({ n, at }) => at < deadAt && !saved.has(n))) {
     const { confirmedAt = Infinity } = change;
     const isBeforeSave = room.sent.some(({ n, confirmedAt: until = Infinity, at }) => {
-      return saved.has(n) && at > confirmedAt && until < since;
+      return saved.has(n) && at > confirmedAt && until < cutAt;
     });
     change.mayBeLost = !isBeforeSave && isWithin(spareTime(change.confirmedAt ?? since, since), WITHIN.save);
   }

@@ -335,9 +335,9 @@ fn slow_clients_are_disconnected_by_default() {
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
     // The server closes a connection that has read nothing for ten minutes, and drops it 10 s later at the latest.
     clock.advance(Duration::from_secs(600 + 20));
-    // The kernel runs on the real clock, and may accept a little more data a few times. Each time, one check of the
-    // server sees a client that reads, so allow for several checks.
-    let mut checks = 0..6;
+    // The kernel runs on the real clock, and may accept a little more data a few times. Each time, the ten minutes
+    // begin again.
+    let mut checks = 0..120;
     let next = |_: &Client| loop {
         if let Ok(code) = server.closed.try_recv() {
             return code;

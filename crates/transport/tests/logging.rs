@@ -173,7 +173,6 @@ fn a_handler_that_drops_messages_for_want_of_a_callback_is_named() {
         fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
     }
 
-    // Starting the shared server also installs the log's subscriber.
     start_log();
     let (parts, unchecked) = (options().with_fragments(true), options().with_checked_text(false));
     let server = Server::new(config())
@@ -211,8 +210,7 @@ fn moments_are_logged_with_what_one_looks_for() {
         count(&["a connection opened", &peer_field, target, "moments", "connection=0."]) == 1
             && count(&["handshake:", &peer_field, target]) == 1
     });
-    let opened =
-        lines().into_iter().find(|(_, line)| line.contains("a connection opened") && line.contains(&peer_field));
+    let opened = lines().into_iter().find(|(_, line)| line.contains("a connection opened") && line.contains("moments"));
     let opened = opened.expect("seen above").1;
     let id = opened.split_whitespace().find(|word| word.starts_with("connection=")).expect("an id").to_owned();
     peer.close(3001, "");

@@ -7,30 +7,57 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
-use wingbeat_transport::{CloseCode, Message, MessageKind, OwnedMessage, SendError, WebSocket};
+use wingbeat_testkit::upgrade;
+use wingbeat_transport::{CloseCode, MemoryLimits, Message, MessageKind, OwnedMessage, SendError, Server, WebSocket};
+use wingbeat_websocket::handshake::{HeadLimits, parse_head};
 
 use crate::support::clock::{block_for, poll_once};
-use crate::support::options;
+use crate::support::{config, options};
 use crate::websocket_loop::{next, serve_with};
 
-#[test]
-fn a_send_is_ready_at_once_and_fails_after_a_close_by_the_handle() {
-    let (sender, results) = channel();
-    let server = serve_with(options(), move |mut socket| {
-        let sender = sender.clone();
-        async move {
-            socket.recv().await;
-            let send = |text| poll_once(pin!(socket.send(Message::Text(text))));
-            let before = [send("one"), send("two")];
-            socket.handle().close(CloseCode::POLICY, "").expect("a worker");
-            sender.send((before, send("late"))).expect("the test waits");
+/// Runs a loop to its end, and returns the texts that its client gets. The server has no watchdog, whose jobs would
+/// make a send wait on a busy machine.
+async fn texts_of<F: Future<Output = ()> + Send + 'static>(serve: fn(WebSocket) -> F) -> Vec<String> {
+    let (worker, running) = Server::new(config()).socket("/", options(), serve).into_local().expect("a worker");
+    let read = async {
+        let request = upgrade("/", config().listen, "");
+        let (request, _) = parse_head(request.as_bytes(), HeadLimits::DEFAULT).expect("HTTP").expect("a whole head");
+        let (_, client) = running.connect(request.into_parts().0, None, MemoryLimits::default()).await.expect("open");
+        let mut texts = Vec::new();
+        while let Some(message) = client.recv().await {
+            texts.extend(message.as_text().map(str::to_owned));
+        }
+        assert_eq!(client.closed().map(|frame| frame.code()), Some(CloseCode::NORMAL), "the loop has not panicked");
+        texts
+    };
+    tokio::select! {
+        texts = read => texts,
+        result = worker => panic!("the worker has ended: {result:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_send_is_ready_at_once() {
+    let texts = texts_of(|socket| async move {
+        for text in ["one", "two"] {
+            assert_eq!(poll_once(pin!(socket.send(Message::Text(text)))), Some(Ok(())));
         }
     });
-    let mut peer = server.open("/");
-    peer.send_text("go");
-    assert_eq!(next(&results), ([Some(Ok(())); 2], Some(Err(SendError::Closed))));
-    assert_eq!([peer.recv_text(), peer.recv_text()], ["one", "two"]);
-    peer.expect_close(1008);
+    assert_eq!(texts.await, ["one", "two"]);
+}
+
+#[test]
+fn a_send_fails_after_a_close_by_the_handle() {
+    let (sender, results) = channel();
+    let server = serve_with(options(), move |socket| {
+        let sender = sender.clone();
+        async move {
+            socket.handle().close(CloseCode::POLICY, "").expect("a worker");
+            sender.send(socket.send("late".into()).await).expect("the test waits");
+        }
+    });
+    server.open("/").expect_close(1008);
+    assert_eq!(next(&results), Err(SendError::Closed));
 }
 
 #[test]
@@ -112,14 +139,12 @@ fn a_sender_leaves_budget_for_the_other_futures_of_its_task() {
     assert!(next(&results));
 }
 
-#[test]
-fn a_loop_that_computes_between_its_sends_does_not_hold_them_back() {
-    let server = serve_with(options(), async |socket: WebSocket| {
+#[tokio::test(start_paused = true)]
+async fn a_loop_that_computes_between_its_sends_does_not_hold_them_back() {
+    let texts = texts_of(|socket| async move {
         socket.send("first".into()).await.expect("open");
         block_for(Duration::from_millis(30));
         assert_eq!(poll_once(pin!(socket.send("second".into()))), None, "it waits for the write");
     });
-    let mut peer = server.open("/");
-    assert_eq!([peer.recv_text(), peer.recv_text()], ["first", "second"]);
-    peer.expect_close(1000);
+    assert_eq!(texts.await, ["first", "second"]);
 }

@@ -50,7 +50,7 @@ fn a_client_on_a_slow_link_gets_a_whole_burst() {
 
 #[test]
 fn a_client_can_push_while_it_receives_a_response() {
-    // So much output waits that the connection stops reading, but the output stays within its limits.
+    // An unread answer makes the connection stop reading, but the output stays within its limits.
     let (server, clock, poller, _) = receiving(9);
     clock.advance(Duration::ZERO);
     super::ask_for_too_much(&poller);

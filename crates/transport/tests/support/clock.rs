@@ -62,6 +62,12 @@ impl Clock {
 
     /// Lets `time` pass. The workers first handle the input that has arrived, and then each timer at its time.
     pub(crate) fn advance(&self, time: Duration) {
+        // Each part has its own guard against a worker that hangs, so that a long time needs no fast machine.
+        const PART: Duration = Duration::from_secs(30);
+        if time > PART {
+            self.advance(PART);
+            return self.advance(time - PART);
+        }
         self.on_each(settle);
         self.on_each(move || async move {
             let mut left = time;
