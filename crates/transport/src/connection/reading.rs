@@ -21,8 +21,8 @@ const SMALL_READ_BYTES: usize = 16 << 10;
 const BULK_READ_BYTES: usize = 64 << 10;
 
 impl Connection {
-    /// How much to read while memory is short. A message that has to wait keeps what was read of it, so the server
-    /// reads only a little beyond the frame that was admitted.
+    /// How much to read while memory is short or the output is blocked. Reading may then pause at any message, and the
+    /// connection keeps what was read. So the server reads only a little beyond the frame that was admitted.
     #[cold]
     fn careful_read_bytes(&self) -> usize {
         let missing_bytes = self.protocol.announced_bytes() - self.protocol.received_bytes();
@@ -60,7 +60,7 @@ impl ConnectionMut<'_> {
         // The worker reads connections that have sent little so far before all others, and without a time limit. So
         // limit this read, in case the peer has begun an upload that would delay the other connections.
         let most = if connection.volume == InputVolume::Small { most.min(FIRST_READ_BYTES) } else { most };
-        let is_careful = most > SMALL_READ_BYTES && self.turn.input_budget.is_short();
+        let is_careful = most > SMALL_READ_BYTES && (connection.output.is_blocked || self.turn.input_budget.is_short());
         let most = if is_careful { most.min(connection.careful_read_bytes()) } else { most }.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
         connection.read_doublings += u8::from(input.count == allowed);
