@@ -100,7 +100,7 @@ fn check(serializer: &dyn Serializer, from_server: FromServer, message: &Message
             assert_eq!((again.topic.as_str(), again.event.as_str()), (Some(*topic), Some(*event)));
             match (again.payload, payload.as_json()) {
                 (PayloadRef::Binary(bytes), None) => {
-                    assert_eq!(Some(bytes), payload.as_binary().map(|bytes| &bytes[..]))
+                    assert_eq!(Some(bytes), payload.as_binary().map(|bytes| &bytes[..]));
                 }
                 (PayloadRef::Json(json), Some(text)) if !is_binary => assert_eq!(json.get(), text),
                 (PayloadRef::Json(_), Some(_)) => {}

@@ -148,7 +148,7 @@ mod tests {
                 MessageDelimiter::Bytes => StdinReader::new(input, framing, None).send_all(&sender),
                 MessageDelimiter::Lines => StdinReader::new(TextReader::new(input), framing, None).send_all(&sender),
                 MessageDelimiter::Zeros => {
-                    StdinReader::new(TextReader::by_mark(input), framing, None).send_all(&sender)
+                    StdinReader::new(TextReader::by_mark(input), framing, None).send_all(&sender);
                 }
             }
             drop(sender);
