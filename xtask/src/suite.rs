@@ -24,7 +24,7 @@ const PRODUCT: &[Stage] = &[&[&["test"], &["npm-phoenix"]], &[&["real-time", "tr
 const CI: &[Stage] = &[
     &[&["fmt", "deny", "spec", "scripts"], &["tools"], &["client"]],
     // Steps that build in the same folder share a lane, because cargo would make them wait for each other.
-    &[&["clippy", "doc", "documents"], &["simulations"], &["lint-windows"]],
+    &[&["clippy", "doc", "documents", "doctest"], &["simulations"], &["lint-windows"]],
     &[&["promises"]],
 ];
 
@@ -33,7 +33,7 @@ const OTHERS: &[Stage] = &[
     // The tests of load keep all cores busy by themselves.
     &[&["package", "load", "erlang"]],
     &[
-        &["doctest", "features", "mistakes", "projects", "book"],
+        &["features", "mistakes", "projects", "book"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
         &["api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
