@@ -20,7 +20,7 @@ use crate::websocket_loop::{next, serve_with};
 async fn texts_of<F: Future<Output = ()> + Send + 'static>(serve: fn(WebSocket) -> F) -> Vec<String> {
     let (worker, running) = Server::new(config()).socket("/", options(), serve).into_local().expect("a worker");
     let read = async {
-        let request = upgrade("/", ([127, 0, 0, 1], 80).into(), "");
+        let request = upgrade("/", "localhost", "");
         let (request, _) = parse_head(request.as_bytes(), HeadLimits::DEFAULT).expect("HTTP").expect("a whole head");
         let (_, client) = running.connect(request.into_parts().0, None, MemoryLimits::default()).await.expect("open");
         let mut texts = Vec::new();
