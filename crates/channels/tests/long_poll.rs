@@ -341,9 +341,10 @@ fn ch_l11_messages_that_are_not_accepted_before_the_timeout_are_answered_with_40
     assert_eq!((replies, server.handle.stats().handled), (handled, handled));
 }
 
-/// Makes the server stop reading from a client that is behind.
-fn ask_for_too_much(poller: &Poller) {
-    assert_eq!(poller.post(&format!(r#"["1","9","room:a","echo",{{"x":"{}"}}]"#, "x".repeat(70_000))), 200);
+/// A body whose first push has so large an answer that the server stops reading from a client that is behind.
+fn behind_a_large_answer(push: &str) -> String {
+    let echo = format!(r#"["1","9","room:a","echo",{{"x":"{}"}}]"#, "x".repeat(70_000));
+    format!("{echo}\n{push}")
 }
 
 #[test]
@@ -359,12 +360,9 @@ fn a_post_that_waits_is_refused_when_its_session_is_disconnected() {
     }
     // Wait until all workers have handled the broadcasts, because the session may be on the other worker.
     block_on(server.handle.list_sockets());
-    ask_for_too_much(&poller);
-    wait_for_connections(&server, 2);
     std::thread::scope(|scope| {
-        let post = scope.spawn(|| poller.post(r#"["1","2","room:a","shout",{}]"#));
-        // Wait for three connections: the session, the WebSocket and the POST.
-        wait_for_connections(&server, 3);
+        let post = scope.spawn(|| poller.post(&behind_a_large_answer(r#"["1","2","room:a","shout",{}]"#)));
+        eventually("the first push is handled", || server.handle.stats().handled == 1);
         server.handle.disconnect("users:7").expect("the workers take it");
         assert!(matches!(post.join().expect("an answer at once"), 408 | 410));
     });

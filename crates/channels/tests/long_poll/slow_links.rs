@@ -53,9 +53,10 @@ fn a_client_can_push_while_it_receives_a_response() {
     // An unread answer makes the connection stop reading, but the output stays within its limits.
     let (server, clock, poller, _) = receiving(9);
     clock.advance(Duration::ZERO);
-    super::ask_for_too_much(&poller);
-    let push = r#"["1","2","room:a","ok",{}]"#;
-    let post = poller.hold_post(&format!("content-length: {}", push.len()), push);
+    let body = super::behind_a_large_answer(r#"["1","2","room:a","ok",{}]"#);
+    let post =
+        poller.hold_post(&format!("content-type: application/x-ndjson\r\ncontent-length: {}", body.len()), &body);
+    super::eventually("the first push is handled", || server.handle.stats().handled == 1);
     clock.advance(2 * SECOND);
     assert_eq!(server.handle.stats().handled, 1);
     clock.advance(8 * SECOND + PRECISION);
