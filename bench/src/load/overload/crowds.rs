@@ -28,18 +28,21 @@ const NEWS_TIMEOUT: Duration = Duration::from_secs(60);
 pub enum Crowd {
     /// Pushes a photo of 2 to 4 MB, and retries until it has arrived.
     Photos,
+    /// Does the same in fragments, as Chromium does.
+    FragmentedPhotos,
     /// Polls for one large broadcast, and then checks that its session still works.
     Pollers,
 }
 
 impl Crowd {
     /// All crowds, with their names.
-    pub const ALL: [(&str, Self); 2] = [("photos", Self::Photos), ("pollers", Self::Pollers)];
+    pub const ALL: [(&str, Self); 3] =
+        [("photos", Self::Photos), ("photos in fragments", Self::FragmentedPhotos), ("pollers", Self::Pollers)];
 
     /// The size of the crowd.
     pub fn clients(self) -> usize {
         match self {
-            Self::Photos => 400,
+            Self::Photos | Self::FragmentedPhotos => 400,
             Self::Pollers => 200,
         }
     }
@@ -48,8 +51,9 @@ impl Crowd {
     pub(super) async fn run(self, target: Target, failures: &Rc<Failures>) -> io::Result<usize> {
         let mut clients = JoinSet::new();
         match self {
-            Self::Photos => {
-                let photos: Vec<Rc<[u8]>> = (10..=20).map(|n| messages::frame("store", n * 200_000).into()).collect();
+            Self::Photos | Self::FragmentedPhotos => {
+                let encode = if self == Self::Photos { messages::frame } else { messages::fragments };
+                let photos: Vec<Rc<[u8]>> = (10..=20).map(|n| encode("store", n * 200_000).into()).collect();
                 for photo in photos.iter().cycle().take(self.clients()) {
                     clients.spawn_local(timeout(PHOTO_TIMEOUT, send_photo(target, photo.clone(), failures.clone())));
                 }

@@ -28,6 +28,8 @@ const PUSH_BYTES: usize = 100_000;
 pub enum Stall {
     /// Sends a large message, but holds back its last byte.
     Uploads,
+    /// Does the same in fragments, as Chromium sends them.
+    FragmentedUploads,
     /// Pushes a large, compressed message to a callback that never ends.
     CompressedUploads,
     /// Sends the bytes of a large message as many pushes, to a callback that never ends.
@@ -52,8 +54,9 @@ pub(super) struct StallingClients {
 
 impl Stall {
     /// All loads, with their names.
-    pub const ALL: [(&str, Self); 6] = [
+    pub const ALL: [(&str, Self); 7] = [
         ("uploads", Self::Uploads),
+        ("uploads in fragments", Self::FragmentedUploads),
         ("compressed uploads", Self::CompressedUploads),
         ("channels", Self::Channels),
         ("readers", Self::Readers),
@@ -64,13 +67,14 @@ impl Stall {
     pub(super) async fn connect(self, target: Target) -> io::Result<StallingClients> {
         let mut bytes = match self {
             Self::Uploads => messages::frame("store", LARGE_BYTES),
+            Self::FragmentedUploads => messages::fragments("store", LARGE_BYTES),
             Self::CompressedUploads => messages::compressed("hang", LARGE_BYTES, 100),
             Self::Channels => messages::frame("hang", PUSH_BYTES).repeat(LARGE_BYTES / PUSH_BYTES),
             Self::Readers => push_frame(TOPIC, "load", &json!({ "bytes": LARGE_BYTES })),
             Self::LongPollUploads => vec![b' '; LARGE_BYTES],
             Self::LongPollReaders => Vec::new(),
         };
-        if matches!(self, Self::Uploads | Self::LongPollUploads) {
+        if matches!(self, Self::Uploads | Self::FragmentedUploads | Self::LongPollUploads) {
             bytes.pop();
         }
         let clients = all_at_once((0..CLIENTS).map(|_| self.join(target))).await?;
