@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::input::Claim;
-use super::ledger::{InputLedger, Reservation, SMALL_MESSAGE_BYTES};
+use super::ledger::{InputLedger, SMALL_MESSAGE_BYTES};
 
 /// How long a message may wait. A heartbeat may wait behind it, and clients give up on a heartbeat after 25 to 30 s.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -14,8 +14,9 @@ pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
 const PACE_PERIOD: Duration = Duration::from_secs(5);
 const PACE_BYTES: usize = 80_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum MessageState {
+    #[default]
     Admitted,
     /// The server must read no more of the message for now.
     Waiting,
@@ -76,17 +77,13 @@ impl ArrivingMessage {
     pub(crate) fn handle_progress(&mut self, progress: MessageProgress) -> MessageState {
         let MessageProgress { buffer_bytes, announced_bytes, max_bytes } = progress;
         let has_grown = announced_bytes > self.reserved_bytes;
-        if has_grown {
-            let doubled = announced_bytes.checked_next_power_of_two().unwrap_or(max_bytes);
-            self.reserved_bytes = doubled.max(SMALL_MESSAGE_BYTES).min(max_bytes);
-        }
+        self.reserved_bytes = self.reserved_bytes.max(announced_bytes);
         let is_large = self.is_large();
-        let bytes = self.memory_bytes(self.reserved_bytes).max(buffer_bytes);
-        // A buffer that has doubled for later fragments takes no memory for them yet.
-        let held_bytes = buffer_bytes.min(announced_bytes);
-        let wanted = Reservation { bytes, max_bytes: self.memory_bytes(max_bytes) };
+        // A large buffer that has doubled for later fragments takes no memory for them yet.
+        let bytes = self.memory_bytes(self.reserved_bytes).max(if is_large { buffer_bytes / 2 } else { buffer_bytes });
+        let held_bytes = buffer_bytes.min(bytes);
         self.decide(|ledger, key| match ledger.accounts[key].state {
-            _ if has_grown && is_large => ledger.reserve_large(key, held_bytes, wanted),
+            _ if has_grown && is_large => ledger.reserve_large(key, held_bytes, bytes, announced_bytes < max_bytes),
             _ if has_grown => ledger.reserve_small(key, bytes),
             MessageState::Admitted => ledger.count_message(key, bytes),
             _ => {}
@@ -108,7 +105,7 @@ impl ArrivingMessage {
             self.paced_bytes = received_bytes;
             return self.decide(|ledger, key| {
                 ledger.end_stuck_holders();
-                ledger.admit_waiting();
+                ledger.try_to_admit(key);
                 // In a long queue, each message comes first just before its time is over. It then needs more time to
                 // collect its memory, or only the smallest messages would get through.
                 let max_wait = if ledger.is_next(key) { max_wait * 3 / 2 } else { max_wait };
@@ -117,9 +114,7 @@ impl ArrivingMessage {
                 }
             });
         }
-        let granted_bytes =
-            self.claim.holder.with_ledger(|ledger, key| ledger.accounts[key].message_bytes) / self.copies;
-        if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(granted_bytes / 32) {
+        if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(self.reserved_bytes / 32) {
             self.paced_bytes = received_bytes;
             self.elapsed = Duration::ZERO;
         } else if elapsed >= PACE_PERIOD {

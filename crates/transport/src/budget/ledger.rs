@@ -1,6 +1,7 @@
 //! Decides who gets the memory for input. Begun work finishes, and new work waits or is refused.
 //!
-//! - A large message is admitted in its order of arrival, once its whole size fits into three quarters of the budget.
+//! - No message waits while less than half of the budget is in use.
+//! - Above that, a large message waits until it fits into three quarters. Only much smaller ones may pass it.
 //! - A small message never waits, and may use the last quarter.
 //! - Pushes can also pile up behind a slow callback. Their clients are slowed down, and only ended if the budget
 //!   overflows nevertheless. The newest message of a client never counts against it, because that one was admitted.
@@ -18,8 +19,9 @@ use crate::clock;
 /// A message of up to this size needs no admission.
 pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
 
-/// The reservation for a large message of unknown size, until the server has seen such messages.
-const FIRST_GUESS_BYTES: usize = 2 << 20;
+/// Above half of the budget, a message of unknown size keeps this much free from all younger messages. Otherwise a
+/// crowd of them would fill the budget before any is complete.
+const AHEAD_BYTES: usize = 1 << 20;
 
 /// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
 const BYTES_PER_WAITER: usize = 256 << 10;
@@ -38,13 +40,10 @@ pub(super) struct InputLedger {
     pub(super) max_bytes: usize,
     pub(super) accounts: Slab<Account>,
     pub(super) sum: InputUsage,
-    /// The keys of the accounts whose message waits, by ticket.
-    waiting: BTreeMap<u64, usize>,
-    /// The tickets of the admitted messages that are still arriving, and whose size is unknown.
-    growing: BTreeSet<u64>,
-    /// The average need of recent messages of unknown size. A new one reserves as much. With less, a crowd of
-    /// such messages would fill the budget before any of them is complete.
-    guess_bytes: Option<usize>,
+    /// The keys of the accounts whose message waits.
+    waiting: BTreeMap<QueuePlace, usize>,
+    /// The admitted messages whose size is unknown.
+    growing: BTreeSet<QueuePlace>,
     last_ticket: u64,
     searched_at: Option<Instant>,
     /// The keys of the accounts whose holders must learn of a decision.
@@ -52,7 +51,7 @@ pub(super) struct InputLedger {
 }
 
 /// The memory of one holder: a connection, a long-poll session or the body of a request.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Account {
     pub(super) holder: Weak<MemoryHolder>,
     /// The sum of the holder's [`Claim`]s.
@@ -60,25 +59,26 @@ pub(super) struct Account {
     /// How many of `claimed_bytes` belong to a message that was admitted.
     credit_bytes: usize,
     /// The memory that is reserved for the arriving message. While it waits: the memory that it holds.
-    pub(super) message_bytes: usize,
+    message_bytes: usize,
     pub(super) state: MessageState,
-    /// The reservation that the message waits for.
-    wanted: Reservation,
-    /// The place of the message in the order of arrival.
-    ticket: Option<u64>,
-    /// The message was admitted, and may ask for more.
-    is_growing: bool,
+    /// The memory that the message waits for.
+    wanted_bytes: usize,
+    /// The size of the message is unknown, as when Chromium sends it in fragments.
+    may_grow: bool,
+    place: Option<QueuePlace>,
+    /// The latest large message was admitted before an older one.
+    has_passed: bool,
     /// When `claimed_bytes` last shrank, or grew from 0.
-    freed_at: Instant,
+    freed_at: Option<Instant>,
     /// The holder must drop all its messages.
     pub(super) is_ended: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Reservation {
-    pub(super) bytes: usize,
-    /// More than `bytes` if the size of the message is unknown, as when Chromium sends it in fragments.
-    pub(super) max_bytes: usize,
+/// Messages that were admitted and need more come first, and then the new ones. Tickets are in the order of arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum QueuePlace {
+    Begun { ticket: u64 },
+    New { ticket: u64 },
 }
 
 /// The memory of one account, or of all. The other sizes are parts of `bytes`.
@@ -87,29 +87,24 @@ pub(super) struct InputUsage {
     pub(super) bytes: usize,
     /// Large messages that were admitted.
     admitted_bytes: usize,
+    /// Those of them that have passed an older one.
+    passed_bytes: usize,
     /// Admitted messages that wait to grow.
     paused_bytes: usize,
     waiting_bytes: usize,
     /// Ended holders and refused messages. Their own threads free this memory soon.
-    leaving_bytes: usize,
+    pub(super) leaving_bytes: usize,
     /// The number of accounts with claims.
     claimants: usize,
 }
 
 impl Account {
     pub(super) fn new(holder: Weak<MemoryHolder>) -> Self {
-        Self {
-            holder,
-            claimed_bytes: 0,
-            credit_bytes: 0,
-            message_bytes: 0,
-            state: MessageState::Admitted,
-            wanted: Reservation::default(),
-            ticket: None,
-            is_growing: false,
-            freed_at: clock::now(),
-            is_ended: false,
-        }
+        Self { holder, ..Self::default() }
+    }
+
+    fn has_begun(&self) -> bool {
+        matches!(self.place, Some(QueuePlace::Begun { .. }))
     }
 
     fn usage(&self) -> InputUsage {
@@ -122,11 +117,11 @@ impl Account {
         usage.admitted_bytes = if_large(self.credit_bytes.min(self.claimed_bytes));
         match self.state {
             MessageState::Admitted | MessageState::Complete => usage.admitted_bytes += if_large(self.message_bytes),
-            MessageState::Waiting if self.is_growing => usage.paused_bytes = self.message_bytes,
+            MessageState::Waiting if self.has_begun() => usage.paused_bytes = self.message_bytes,
             MessageState::Waiting => usage.waiting_bytes = self.message_bytes,
             MessageState::Refused => usage.leaving_bytes = self.message_bytes,
         }
-        usage
+        InputUsage { passed_bytes: if self.has_passed { usage.admitted_bytes } else { 0 }, ..usage }
     }
 }
 
@@ -143,20 +138,17 @@ impl InputLedger {
 
     /// Admits a large message, makes it wait with its `held_bytes`, or refuses it. A message that asks again keeps its
     /// place in the order.
-    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, wanted: Reservation) {
-        let account = &self.accounts[key];
-        if account.ticket.is_some() && wanted.bytes <= account.message_bytes {
-            return;
-        }
+    pub(super) fn reserve_large(&mut self, key: usize, held_bytes: usize, wanted_bytes: usize, may_grow: bool) {
         self.last_ticket += 1;
-        let ticket = *self.accounts[key].ticket.get_or_insert(self.last_ticket);
+        let place = *self.accounts[key].place.get_or_insert(QueuePlace::New { ticket: self.last_ticket });
         self.update(key, |account| {
             account.message_bytes = held_bytes;
             account.state = MessageState::Waiting;
-            account.wanted = wanted;
+            account.wanted_bytes = wanted_bytes;
+            account.may_grow = may_grow;
         });
-        self.waiting.insert(ticket, key);
-        self.admit_waiting();
+        self.waiting.insert(place, key);
+        self.try_to_admit(key);
         while self.waiting.len() > 1
             && (self.waiting.len() > MIN_WAITERS.max(self.max_bytes / BYTES_PER_WAITER)
                 || self.sum.waiting_bytes > self.max_bytes / 4
@@ -179,10 +171,6 @@ impl InputLedger {
         if is_inflated && !is_alone && self.bytes_beside(&self.accounts[key]) > self.max_bytes / 8 * 7 {
             self.refuse(key);
             return self.end_stuck_holders();
-        }
-        if let Account { is_growing: true, message_bytes, .. } = self.accounts[key] {
-            let needed_bytes = bytes.next_power_of_two().min(message_bytes);
-            self.guess_bytes = Some(self.guess_bytes.unwrap_or(FIRST_GUESS_BYTES).midpoint(needed_bytes));
         }
         self.return_ticket(key);
         self.update(key, |account| {
@@ -209,23 +197,42 @@ impl InputLedger {
         self.decided.push(key);
     }
 
-    /// Admits waiting messages from the oldest on, until one does not fit.
-    pub(super) fn admit_waiting(&mut self) {
-        while let Some((&ticket, &key)) = self.waiting.first_key_value()
-            && self.fits(ticket, &self.accounts[key])
-        {
-            self.waiting.pop_first();
-            let Account { wanted, is_growing, .. } = self.accounts[key];
-            let is_growing = is_growing || wanted.bytes < wanted.max_bytes;
-            let bytes = self.size_of(wanted);
-            self.growing.extend(is_growing.then_some(ticket));
-            self.update(key, |account| {
-                account.message_bytes = bytes;
-                account.is_growing = is_growing;
-                account.state = MessageState::Admitted;
-            });
-            self.decided.push(key);
+    /// Admits the messages whose turn it is, and that of this account if it fits and may pass the others. Those that
+    /// have passed get at most an eighth of the budget, so they cannot keep a large message out for ever.
+    pub(super) fn try_to_admit(&mut self, key: usize) {
+        self.admit_waiting();
+        let account = &self.accounts[key];
+        let Some(&next) = self.waiting.values().next() else { return };
+        let may_pass = account.wanted_bytes <= self.accounts[next].wanted_bytes / 4
+            && self.sum.passed_bytes + account.wanted_bytes <= self.max_bytes / 8;
+        if account.state == MessageState::Waiting && (account.has_begun() || may_pass) && self.fits(account) {
+            self.admit(key);
         }
+    }
+
+    /// Admits waiting messages in their order, until one does not fit.
+    fn admit_waiting(&mut self) {
+        while let Some(&key) = self.waiting.values().next()
+            && self.fits(&self.accounts[key])
+        {
+            self.admit(key);
+        }
+    }
+
+    fn admit(&mut self, key: usize) {
+        let account = &self.accounts[key];
+        let Some(QueuePlace::Begun { ticket } | QueuePlace::New { ticket }) = account.place else { return };
+        let has_passed = if account.has_begun() { account.has_passed } else { !self.is_next(key) };
+        let place = QueuePlace::Begun { ticket };
+        self.return_ticket(key);
+        self.growing.extend(self.accounts[key].may_grow.then_some(place));
+        self.update(key, |account| {
+            account.message_bytes = account.wanted_bytes;
+            account.state = MessageState::Admitted;
+            account.place = Some(place);
+            account.has_passed = has_passed;
+        });
+        self.decided.push(key);
     }
 
     /// Whether the message of this account is the next to be admitted.
@@ -235,21 +242,23 @@ impl InputLedger {
 
     /// Whether other messages lack memory that the message of this account could give them.
     pub(super) fn is_in_the_way(&self, key: usize) -> bool {
-        self.accounts[key].ticket.is_some() && !self.waiting.is_empty() || self.is_overflowing(SMALL_MESSAGE_BYTES)
+        self.accounts[key].place.is_some() && !self.waiting.is_empty() || self.is_overflowing(SMALL_MESSAGE_BYTES)
     }
 
-    fn fits(&self, ticket: u64, account: &Account) -> bool {
+    fn fits(&self, account: &Account) -> bool {
         // Messages of unknown size could wait for each other, so the oldest goes on unless the others fill the budget.
-        if self.growing.first() == Some(&ticket) && self.bytes_beside(account) <= self.max_bytes {
+        let is_oldest = self.growing.first() == account.place.as_ref() && self.bytes_beside(account) <= self.max_bytes;
+        // One message of any allowed size must get through.
+        if !self.is_short() || is_oldest || self.sum.admitted_bytes == 0 {
             return true;
         }
-        let max_bytes = if account.is_growing { self.max_bytes / 8 * 7 } else { self.max_admitted_bytes() };
-        // One message of any allowed size must get through.
-        self.sum.admitted_bytes == 0 || self.bytes_beside(account) + self.size_of(account.wanted) <= max_bytes
-    }
-
-    fn size_of(&self, wanted: Reservation) -> usize {
-        self.guess_bytes.unwrap_or(FIRST_GUESS_BYTES).min(wanted.max_bytes).max(wanted.bytes)
+        let (max_bytes, growing) = match account.place.filter(|_| account.has_begun()) {
+            Some(place) if account.may_grow => (self.max_bytes / 8 * 7, self.growing.range(..place).count()),
+            Some(_) => (self.max_bytes / 8 * 7, 0),
+            None => (self.max_admitted_bytes(), self.growing.len()),
+        };
+        let ahead_bytes = growing.saturating_mul(AHEAD_BYTES);
+        self.bytes_beside(account) + account.wanted_bytes <= max_bytes.saturating_sub(ahead_bytes)
     }
 
     fn max_admitted_bytes(&self) -> usize {
@@ -269,10 +278,10 @@ impl InputLedger {
     }
 
     fn return_ticket(&mut self, key: usize) {
-        if let Some(ticket) = self.accounts[key].ticket.take() {
-            self.waiting.remove(&ticket);
-            self.growing.remove(&ticket);
-            self.update(key, |account| account.is_growing = false);
+        if let Some(place) = self.accounts[key].place {
+            self.waiting.remove(&place);
+            self.growing.remove(&place);
+            self.update(key, |account| account.place = None);
         }
     }
 }
@@ -283,7 +292,7 @@ impl InputLedger {
     pub(super) fn change_claim(&mut self, key: usize, before: usize, after: usize) {
         self.update(key, |account| {
             if account.claimed_bytes == 0 || after < before {
-                account.freed_at = clock::now();
+                account.freed_at = Some(clock::now());
             }
             account.claimed_bytes = account.claimed_bytes - before + after;
             if account.state == MessageState::Complete {
@@ -305,14 +314,13 @@ impl InputLedger {
     }
 
     pub(super) fn is_short(&self) -> bool {
-        self.sum.bytes > self.max_bytes / 2 || !self.waiting.is_empty()
+        self.sum.bytes > self.max_bytes / 2
     }
 
     /// Whether the holder claims more than an equal share of half the budget, while more than that half is in use. The
     /// shares shrink only as holders come, so their sum can be higher. Therefore nobody has a share of the last eighth.
     pub(super) fn is_above_share(&self, key: usize) -> bool {
-        let half = self.max_bytes / 2;
-        self.sum.bytes > half && self.accounts[key].claimed_bytes > half / self.sum.claimants.max(1)
+        self.is_short() && self.accounts[key].claimed_bytes > self.max_bytes / 2 / self.sum.claimants.max(1)
             || self.is_overflowing(self.max_bytes / 8)
     }
 
@@ -323,11 +331,11 @@ impl InputLedger {
             return;
         }
         self.searched_at = Some(now);
-        let is_stuck = |account: &Account| !account.is_ended && now >= account.freed_at + MAX_HOLD;
+        let is_stuck = |account: &Account| !account.is_ended && account.freed_at.is_some_and(|at| now >= at + MAX_HOLD);
         let stuck = self.accounts.iter().filter(|(_, account)| account.claimed_bytes > 0 && is_stuck(account));
         let mut stuck: Vec<_> = stuck.map(|(key, account)| (account.claimed_bytes, key)).collect();
         stuck.sort_unstable();
-        let wanted_bytes: usize = self.waiting.values().map(|key| self.size_of(self.accounts[*key].wanted)).sum();
+        let wanted_bytes: usize = self.waiting.values().map(|key| self.accounts[*key].wanted_bytes).sum();
         let goal_bytes = self.sum.leaving_bytes + wanted_bytes.max(self.max_bytes / 16);
         while self.sum.leaving_bytes < goal_bytes
             && let Some((_, key)) = stuck.pop()
@@ -375,6 +383,7 @@ impl InputLedger {
         let sum = &mut self.sum;
         sum.bytes = sum.bytes - before.bytes + after.bytes;
         sum.admitted_bytes = sum.admitted_bytes - before.admitted_bytes + after.admitted_bytes;
+        sum.passed_bytes = sum.passed_bytes - before.passed_bytes + after.passed_bytes;
         sum.paused_bytes = sum.paused_bytes - before.paused_bytes + after.paused_bytes;
         sum.waiting_bytes = sum.waiting_bytes - before.waiting_bytes + after.waiting_bytes;
         sum.leaving_bytes = sum.leaving_bytes - before.leaving_bytes + after.leaving_bytes;

@@ -1,4 +1,4 @@
-//! The rules of the budget for input. It has 16 MB, of which large messages may take 12.
+//! The rules of the input budget. It has 16 MB, of which large messages may take 12.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,9 +35,10 @@ impl Upload {
     }
 
     fn send(&mut self, bytes: usize) -> MessageState {
+        let read_bytes = self.sent_bytes + bytes.min(20 * KB);
         self.sent_bytes = self.announced_bytes.unwrap_or(usize::MAX).min(self.sent_bytes + bytes);
         self.message.handle_progress(MessageProgress {
-            buffer_bytes: self.sent_bytes,
+            buffer_bytes: read_bytes.min(self.sent_bytes),
             announced_bytes: self.announced_bytes.unwrap_or(self.sent_bytes),
             max_bytes: self.announced_bytes.unwrap_or(10 * MB),
         })
@@ -71,15 +72,13 @@ fn states<const N: usize>(uploads: &mut [Upload; N]) -> [MessageState; N] {
 }
 
 #[test]
-fn large_messages_are_admitted_in_their_order_and_small_ones_at_once() {
+fn only_much_smaller_messages_pass_one_that_waits_and_they_get_an_eighth_of_the_budget() {
     let budget = budget();
-    let first = Upload::begin(&budget, 8 * MB);
-    let mut later = [8 * MB, MB, 60 * KB, 4 * MB].map(|bytes| Upload::begin(&budget, bytes));
-    assert_eq!(states(&mut later), [Waiting, Waiting, Admitted, Waiting]);
-    let callback = first.deliver(8 * MB);
-    assert_eq!(later[0].state(), Waiting, "the callback still holds the memory");
+    let callback = Upload::begin(&budget, 8 * MB).deliver(8 * MB);
+    let mut later = [6 * MB, 1600 * KB, MB, MB, MB, 60 * KB].map(|bytes| Upload::begin(&budget, bytes));
+    assert_eq!(states(&mut later), [Waiting, Waiting, Admitted, Admitted, Waiting, Admitted]);
     drop(callback);
-    assert_eq!(states(&mut later), [Admitted, Admitted, Admitted, Waiting]);
+    assert_eq!(states(&mut later), [Admitted; 6]);
 }
 
 #[test]
@@ -117,51 +116,44 @@ fn a_slow_sender_loses_its_reservation_only_while_others_wait() {
 fn the_oldest_message_of_unknown_size_may_always_finish() {
     let budget = budget();
     let mut uploads = [(); 5].map(|()| Upload::begin(&budget, None));
-    assert!(uploads.iter_mut().all(|upload| upload.send(2 * MB) == Admitted));
-    assert_eq!([1, 2].map(|index| uploads[index].send(MB)), [Admitted, Waiting]);
+    assert!(uploads.iter_mut().all(|upload| upload.send(1700 * KB) == Admitted));
+    assert_eq!([4, 1].map(|index| uploads[index].send(2500 * KB)), [Waiting, Admitted]);
     assert!((0..7).all(|_| uploads[0].send(MB) == Admitted));
 }
 
 #[test]
-fn a_sudden_crowd_of_fragmented_messages_waits_and_none_is_refused() {
-    let budget = budget();
-    for (senders, bytes) in [(30, 3 * MB), (50, 400 * KB), (30, 6 * MB)] {
-        let mut uploads: Vec<_> = (0..senders).map(|_| Upload::begin(&budget, None)).collect();
-        for _ in 0..senders * bytes / (50 * KB) {
-            uploads.retain_mut(|upload| match upload.state() {
-                Admitted if upload.sent_bytes >= bytes => upload.message.complete(bytes, false) != Complete,
-                Admitted => upload.send(50 * KB) != Complete,
-                _ => true,
-            });
-        }
-        assert_eq!(uploads.len(), 0, "{bytes} bytes");
-    }
-}
-
-#[test]
-fn ten_times_as_many_senders_who_retry_finish_nearly_as_much() {
-    for (bytes, is_announced, fitting) in [(3 * MB, true, 4), (3 * MB, false, 2), (MB, false, 5), (60 * KB, true, 260)]
-    {
-        let [usual, crowded] = [fitting, 10 * fitting].map(|senders| {
-            let budget = budget();
-            let mut uploads: Vec<Option<Upload>> = (0..senders).map(|_| None).collect();
-            let mut finished = 0;
-            for _ in 0..if bytes < MB { 10 } else { 500 } {
-                for place in &mut uploads {
-                    let upload = place.get_or_insert_with(|| Upload::begin(&budget, is_announced.then_some(bytes)));
-                    let state = upload.run(SECOND / 2, bytes.min(1250 * KB) / 5, false);
-                    finished += usize::from(upload.sent_bytes >= bytes);
-                    assert!(state != Refused || upload.sent_bytes < MB, "a long upload was in vain");
-                    place.take_if(|upload| state == Refused || upload.sent_bytes >= bytes);
-                    assert!(budget.used_bytes() <= 19 * MB);
-                }
+fn nobody_waits_below_half_of_the_budget_and_at_ten_times_the_budget_all_who_retry_finish() {
+    for seed in 0..20 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let budget = budget();
+        // The small load comes last, so that the overload cannot have left a trace.
+        for total_bytes in [160 * MB, 7900 * KB] {
+            let max_bytes = random.usize(500 * KB..7 * MB);
+            let fragmented_share = [0.0, 0.5, 1.0][random.usize(..3)];
+            let sizes = (0..total_bytes / max_bytes).map(|_| random.usize(20 * KB..max_bytes - 20 * KB));
+            let sizes: Vec<_> = sizes.flat_map(|bytes| [bytes, max_bytes - bytes]).collect();
+            let sender = |bytes| (bytes, random.f64() >= fragmented_share, (25 * KB) << random.u32(..6), None);
+            let mut senders: Vec<(usize, bool, usize, _)> = sizes.into_iter().map(sender).collect();
+            // The senders get twice the time that they would need if the budget were always full.
+            let byte_seconds: usize = senders.iter().map(|(bytes, _, rate, _)| bytes / rate * bytes).sum();
+            let mut lost_bytes = 0;
+            for _half_second in 0..4 * (byte_seconds / (12 * MB) + max_bytes / (25 * KB)) {
+                senders.retain_mut(|(bytes, is_announced, rate, attempt)| {
+                    let upload = attempt.get_or_insert_with(|| Upload::begin(&budget, is_announced.then_some(*bytes)));
+                    let state = upload.run(SECOND / 2, (*rate).min(2 * (*bytes - upload.sent_bytes)), false);
+                    assert!(state == Admitted || total_bytes > 8 * MB, "seed {seed}: {state:?}");
+                    let used = budget.ledger.lock().sum;
+                    assert!(state != Waiting || used.bytes >= 8 * MB, "seed {seed}");
+                    assert!(used.bytes - used.leaving_bytes <= total_bytes.min(16 * MB + max_bytes), "seed {seed}");
+                    let is_done = state == Admitted && upload.sent_bytes == *bytes;
+                    lost_bytes += attempt.take_if(|_| state == Refused).map_or(0, |lost| lost.sent_bytes / MB * MB);
+                    !is_done
+                });
             }
-            drop(uploads);
-            let ledger = budget.ledger.lock();
-            assert_eq!((ledger.sum, ledger.accounts.len()), (InputUsage::default(), 0));
-            finished
-        });
-        assert!(usual > 0 && crowded * 10 >= usual * 8, "{bytes} bytes, {is_announced}: {crowded} of {usual}");
+            assert!(senders.is_empty() && lost_bytes <= total_bytes / 2, "seed {seed}: {lost_bytes} bytes in vain");
+        }
+        let ledger = budget.ledger.lock();
+        assert_eq!((ledger.sum, ledger.accounts.len()), (InputUsage::default(), 0));
     }
 }
 
