@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_nats::{ConnectErrorKind, ConnectOptions, Event, jetstream};
+use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
@@ -24,6 +25,10 @@ const CLIENT_CAPACITY: usize = 256;
 /// The size of the client's read buffer. It is small, so that the messages that the client reads at once fit into the
 /// buffer of a subscription.
 const READ_BYTES: u16 = 16 << 10;
+
+/// How long a node waits for the information about its account. If the hub of a leaf node denies the request, NATS
+/// sends neither an answer nor an error.
+const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All that a client needs to connect to one server.
 #[derive(Clone)]
@@ -47,6 +52,8 @@ pub(crate) struct NatsClient {
     directory: Arc<ServerDirectory>,
     end: watch::Sender<Option<ClientFailure>>,
     refusals: Arc<RefusedSubscriptions>,
+    /// Whether NATS has denied a request for the information about the account.
+    is_account_hidden: watch::Sender<bool>,
 }
 
 /// The subscriptions of one connection that NATS has refused because of `max_subscriptions`. NATS does not name them.
@@ -72,9 +79,11 @@ impl NatsClient {
         // The server may require TLS even if the URL does not.
         wingbeat_engine::prepare_tls();
         let (end, refusals) = (watch::Sender::new(None), Arc::<RefusedSubscriptions>::default());
+        let is_account_hidden = watch::Sender::new(false);
         let events = ClientEventHandler {
             end: end.clone(),
             refusals: refusals.clone(),
+            is_account_hidden: is_account_hidden.clone(),
             own_subject: format!("\"{subjects}."),
             is_slow: false.into(),
         };
@@ -106,7 +115,20 @@ impl NatsClient {
         };
         jetstream.set_timeout(TIMEOUT);
         let pings = Arc::new(Pings::new(&nats).await.map_err(ConnectError::Unreachable)?);
-        Ok(Self { nats, jetstream, pings, server, directory, end, refusals })
+        Ok(Self { nats, jetstream, pings, server, directory, end, refusals, is_account_hidden })
+    }
+
+    /// Asks JetStream for the limits and the usage of the account. NATS logs each denied request, so after the first
+    /// one this connection sends no more.
+    pub(crate) async fn account(&self) -> Option<Value> {
+        let mut is_hidden = self.is_account_hidden.subscribe();
+        let request = timeout(ACCOUNT_TIMEOUT, self.jetstream.request("INFO".to_owned(), &Value::Null));
+        let answer: Value = tokio::select! {
+            biased;
+            _ = is_hidden.wait_for(|is_hidden| *is_hidden) => return None,
+            answer = request => answer.ok()?.ok()?,
+        };
+        answer["error"].is_null().then_some(answer)
     }
 
     /// Ends `session` when this connection is lost or unusable, or has been silent for `limit`. Until then, it
@@ -157,6 +179,7 @@ impl NatsClient {
 struct ClientEventHandler {
     end: watch::Sender<Option<ClientFailure>>,
     refusals: Arc<RefusedSubscriptions>,
+    is_account_hidden: watch::Sender<bool>,
     /// The text that shows that an error of NATS names a subject of this cluster: an opening quote and the prefix of
     /// the subjects.
     own_subject: String,
@@ -179,6 +202,10 @@ impl ClientEventHandler {
                     return;
                 }
                 ClientFailure::Unusable(format!("{error}; raise max_subscriptions"))
+            }
+            Event::ServerError(error) if error.to_string().contains(".API.INFO\"") => {
+                self.is_account_hidden.send_replace(true);
+                return;
             }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
                 return wingbeat_base::warn_throttled!(%error, "NATS does not allow all that histories or rooms need");

@@ -57,10 +57,10 @@ impl SharedLog for BrokerLog {
     fn append_many(&self, entries: Vec<NewEntry>) -> BoxFuture<'_, Result<Vec<bool>, AdapterError>> {
         let stream = self.stream.clone();
         let lost = self.lost.clone();
-        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
+        Box::pin(self.calls.call(move |BrokerConnection { client, jetstream, .. }| async move {
             lost.check(stream.name())?;
             if stream.is_outdated() {
-                stream.ensure(&jetstream).await?;
+                stream.ensure(&client).await?;
             }
             let max_bytes = stream.max_entry_bytes(&jetstream);
             let first_bytes = entries.first().map_or(0, |new| new.entry.len());
@@ -73,7 +73,7 @@ impl SharedLog for BrokerLog {
             let entries = &entries[..together.count()];
             match append(&jetstream, &stream, entries).await {
                 Err(error) if error.kind() == PublishErrorKind::StreamNotFound => {
-                    stream.ensure(&jetstream).await?;
+                    stream.ensure(&client).await?;
                     Ok(append(&jetstream, &stream, entries).await?)
                 }
                 Err(error) if space::is_exceeded(&error) => Err(AdapterError::BrokerFull(error.into()).into()),
@@ -97,16 +97,13 @@ impl SharedLog for BrokerLog {
 
     fn capacity(&self) -> BoxFuture<'_, Result<LogCapacity, AdapterError>> {
         let stream = self.stream.clone();
-        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
-            stream.ensure(&jetstream).await?;
-            Ok(stream.capacity(&jetstream))
-        }))
+        Box::pin(self.calls.call(move |BrokerConnection { client, .. }| async move { stream.capacity(&client).await }))
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         let (stream, lost) = (self.stream.clone(), self.lost.clone());
-        Box::pin(self.calls.call(move |BrokerConnection { jetstream, .. }| async move {
-            let state = stream.ensure(&jetstream).await?;
+        Box::pin(self.calls.call(move |BrokerConnection { client, jetstream, .. }| async move {
+            let state = stream.ensure(&client).await?;
             let bounds = bounds_of(&jetstream, &stream, &state).await?;
             lost.forget_if(|offset| !(bounds.first..=bounds.last).contains(&offset));
             Ok(bounds)

@@ -52,7 +52,7 @@ impl fmt::Debug for BrokerEngine {
 /// The connection to one of the servers.
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerConnection {
-    client: NatsClient,
+    pub(crate) client: NatsClient,
     session: Session,
     topics: TopicSubscriptions,
     pub(crate) jetstream: jetstream::Context,

@@ -1,22 +1,67 @@
-//! Finds out how much NATS lets a stream reserve. The permissions in docs/guide/nats.md do not let a node read the
-//! limits of its account, and those of the server are hidden from all accounts. So the node asks for less and less,
-//! until NATS agrees. A refused request changes nothing.
+//! How much NATS lets a stream reserve. A user may be allowed to read the limits of its account. Those of the server
+//! show only when NATS refuses a size.
 
 use std::error::Error;
 use std::iter;
 
+use async_nats::jetstream::stream::StorageType;
 use async_nats::jetstream::{self, ErrorCode};
+use serde_json::Value;
 
-/// The sizes to ask for: `most`, and then four sizes in each power of two while they are above `least`. Nodes with
-/// different histories thus find the same size.
+/// After a refusal, a node leaves the stream at least this size, in bytes.
+const MIN_BYTES: i64 = 128 << 10;
+
+/// A size that even a small account has for each replica, in bytes.
+const SAFE_BYTES: i64 = 8 << 20;
+
+/// What an account has for each replica of a stream. `None` stands for no limit, or an unknown one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Space {
+    /// The largest size of the stream, if the account had no other streams.
+    pub(crate) max_bytes: Option<i64>,
+    /// What no stream has reserved yet. Only set where NATS may [overbook](may_overbook) the account.
+    pub(crate) free_bytes: Option<i64>,
+}
+
+impl Space {
+    /// Reads `account`, the answer to `$JS.API.INFO`.
+    pub(crate) fn new(account: &Value, storage: StorageType, replicas: usize) -> Self {
+        let replicas = replicas.max(1);
+        // The limits of a tier are for one replica. Without tiers, each replica counts.
+        let (tier, copies) = match account["tiers"].get(format!("R{replicas}")) {
+            Some(tier) => (tier, 1),
+            None => (account, i64::try_from(replicas).unwrap_or(i64::MAX)),
+        };
+        let [total, of_stream, reserved] = match storage {
+            StorageType::File => ["max_storage", "storage_max_stream_bytes", "reserved_storage"],
+            StorageType::Memory => ["max_memory", "memory_max_stream_bytes", "reserved_memory"],
+        };
+        // One byte stays free, because NATS creates no other stream while all is reserved.
+        let limit = |name| tier["limits"][name].as_i64().filter(|bytes| *bytes > 0).map(|bytes| (bytes - 1) / copies);
+        // NATS reports the reserved bytes without replicas. This assumes that all streams have the same number of
+        // replicas, unless they would then not fit into the account.
+        let free_bytes = limit(total).zip(tier[reserved].as_i64()).map(|(total, reserved)| total - reserved);
+        Self {
+            // Half of a multiple of 10 converts to a share of the log and back without rounding.
+            max_bytes: limit(total).into_iter().chain(limit(of_stream)).min().map(|bytes| bytes / 10 * 10),
+            free_bytes: free_bytes.filter(|bytes| copies > 1 && *bytes >= 0),
+        }
+    }
+}
+
+/// Whether NATS may grant a size that the account has for only one of the replicas. It then refuses all new streams,
+/// and every change of this one, even a smaller size.
+pub(crate) fn may_overbook(nats: &async_nats::Client, replicas: usize) -> bool {
+    replicas > 1 && nats.is_server_compatible(2, 10, 0) && !nats.is_server_compatible(2, 15, 0)
+}
+
+/// The size to ask for after NATS has refused `refused`. The node keeps half of it, so this returns `None` if that half
+/// is no more than the `current` size. A restart therefore leaves the stream as it is.
 ///
-/// Limits are usually round numbers, and NATS creates no stream while all is reserved. So each size leaves one byte.
-pub(crate) fn sizes(most: i64, least: i64) -> impl Iterator<Item = i64> {
-    let next = |size: &i64| {
-        let shift = (size - 1).checked_ilog2()?.checked_sub(2)?;
-        Some((size - 1) >> shift << shift)
-    };
-    iter::successors(Some(most), next).map(|size| size - 1).take_while(move |size| *size > least)
+/// With `may_overbook`, the first half that NATS granted would always be too large, so the size drops to a safe one.
+pub(crate) fn smaller(refused: i64, current: i64, may_overbook: bool) -> Option<i64> {
+    let size = if may_overbook { SAFE_BYTES.min(refused / 2) } else { refused / 2 };
+    (size / 2 > current.max(MIN_BYTES)).then_some(size)
 }
 
 /// Whether NATS has refused a stream or a message for lack of space.
@@ -38,12 +83,26 @@ pub(crate) fn is_exceeded(error: &(dyn Error + 'static)) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
-    fn the_sizes_fall_in_the_same_steps_from_any_start() {
-        assert_eq!(Vec::from_iter(sizes(100, 39)), [99, 95, 79, 63, 55, 47]);
-        assert_eq!(Vec::from_iter(sizes(64, 40)), [63, 55, 47]);
-        assert_eq!(sizes(i64::MAX, -1).last(), Some(3));
+    fn replicas_count_unless_the_account_has_tiers() {
+        let flat = json!({ "limits": { "max_storage": 901, "max_memory": 91 }, "reserved_storage": 200 });
+        let tiers = json!({ "limits": { "max_storage": 0 }, "tiers": { "R3": flat } });
+        let unlimited = json!({ "limits": { "max_storage": -1, "storage_max_stream_bytes": -1 } });
+        for (account, storage, replicas, max_bytes, free_bytes) in [
+            (&flat, StorageType::File, 1, Some(900), None),
+            (&flat, StorageType::File, 3, Some(300), Some(100)),
+            (&flat, StorageType::File, 5, Some(180), None),
+            (&flat, StorageType::Memory, 3, Some(30), None),
+            (&tiers, StorageType::File, 3, Some(900), None),
+            (&tiers, StorageType::File, 1, None, None),
+            (&unlimited, StorageType::File, 3, None, None),
+            (&Value::Null, StorageType::File, 3, None, None),
+        ] {
+            assert_eq!(Space::new(account, storage, replicas), Space { max_bytes, free_bytes }, "{account}");
+        }
     }
 }

@@ -3,7 +3,9 @@
 //!
 //! - When a node sets the limits of age and size, it also writes them into the stream's description. While the limits
 //!   match the description, nodes adjust them to their histories. Otherwise an operator has set them, and they stay.
-//! - A node sets no size beyond the [space](crate::space) that NATS has for the stream.
+//! - A node sets no size beyond the [space](crate::space) that its account has for the stream, and none below what the
+//!   stream stores.
+//! - If NATS refuses a size, the node asks for less, keeps half of what it gets, and then leaves the size alone.
 //! - A node adds replicas, and removes none.
 //! - A node leaves all other settings as they are.
 
@@ -20,8 +22,9 @@ use tokio::time::{Instant, sleep_until};
 use wingbeat_channels::pubsub::{LogCapacity, LogLimits};
 use wingbeat_engine::Fault;
 
+use crate::client::NatsClient;
 use crate::records::{code, is_missing_stream};
-use crate::space;
+use crate::space::{self, Space};
 use crate::subjects::Subjects;
 
 /// How long JetStream recognises an entry that is appended again. The stream must keep its entries at least as long.
@@ -34,9 +37,6 @@ const MAX_AGE: Duration = Duration::from_nanos(i64::MAX as u64);
 /// removed its folder, and would remove the files of the new stream with it.
 const DELETION_TIME: Duration = Duration::from_secs(1);
 
-/// The size with which a node creates the stream if NATS refuses the size that it wants, in bytes.
-const SMALL_BYTES: i64 = 256 << 10;
-
 /// The most that the subject and the headers add to an entry, in bytes.
 const HEADER_BYTES: usize = 512;
 
@@ -46,6 +46,8 @@ pub(crate) struct LogStream {
     /// The settings with which this node creates the stream, without the limits.
     settings: Config,
     limits: Mutex<StreamLimits>,
+    /// The last information about the account. `Null` if NATS has given none.
+    account: Mutex<Value>,
     /// Locked while this node looks at the stream or changes it.
     turn: tokio::sync::Mutex<()>,
     /// The settings that the stream had at the end of the last look.
@@ -65,10 +67,8 @@ struct StreamLimits {
     may_lower: bool,
     /// The limits that the histories needed when the node last created or checked the stream.
     applied: LogLimits,
-    /// The highest `max_bytes` that the node has wanted, before it knew `space`, too.
-    highest_bytes: usize,
-    /// The most that NATS lets the stream reserve, if that is known to be less than twice `highest_bytes`.
-    space: Option<i64>,
+    /// Whether the stream is smaller than this node has asked for, because NATS lacks the space.
+    is_refused: bool,
 }
 
 impl LogStream {
@@ -85,13 +85,8 @@ impl LogStream {
         };
         Self {
             settings,
-            limits: Mutex::new(StreamLimits {
-                wanted: limits,
-                may_lower: true,
-                applied: limits,
-                highest_bytes: limits.max_bytes,
-                space: None,
-            }),
+            limits: Mutex::new(StreamLimits { wanted: limits, may_lower: true, applied: limits, is_refused: false }),
+            account: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             seen: Mutex::default(),
             subject: subjects.log().into(),
@@ -105,7 +100,6 @@ impl LogStream {
     pub(crate) fn set_limits(&self, wanted: Option<LogLimits>) {
         let mut limits = self.limits.lock();
         (limits.wanted, limits.may_lower) = (wanted.unwrap_or(limits.wanted), wanted.is_some());
-        limits.highest_bytes = limits.highest_bytes.max(limits.wanted.max_bytes);
     }
 
     /// Whether the limits have changed since the last call of [`ensure`](Self::ensure).
@@ -122,18 +116,20 @@ impl LogStream {
         self.subject.clone()
     }
 
-    /// What the stream could hold at the last call of [`ensure`](Self::ensure).
-    pub(crate) fn capacity(&self, jetstream: &Context) -> LogCapacity {
+    /// Asks NATS what the stream can hold.
+    pub(crate) async fn capacity(&self, client: &NatsClient) -> Result<LogCapacity, Fault> {
+        self.read_account(client).await;
+        self.ensure(client).await?;
         let seen = self.seen.lock().clone().unwrap_or_default();
         let mut capacity = LogCapacity::default();
-        if self.has_own_limits(&seen) {
-            capacity.broker_bytes = self.limits.lock().space.and_then(without_overhead);
+        if self.may_resize(&seen) {
+            capacity.broker_bytes = self.space(&seen).max_bytes.and_then(without_overhead);
             capacity.log_bytes = capacity.broker_bytes;
         } else {
             capacity.log_bytes = without_overhead(seen.max_bytes);
         }
-        capacity.entry_bytes = Some(self.max_entry_bytes(jetstream));
-        capacity
+        capacity.entry_bytes = Some(self.max_entry_bytes(&client.jetstream));
+        Ok(capacity)
     }
 
     /// The size of the largest entry. NATS would accept one beyond `max_bytes`, and then empty the stream.
@@ -144,29 +140,39 @@ impl LogStream {
     }
 
     /// Creates the stream if it does not exist, and updates the settings that are not the operator's.
-    pub(crate) async fn ensure(&self, jetstream: &Context) -> Result<State, Fault> {
+    pub(crate) async fn ensure(&self, client: &NatsClient) -> Result<State, Fault> {
         let _turn = self.turn.lock().await;
         let limits = self.limits.lock().wanted;
-        let state = self.create_or_update(jetstream).await?;
+        let state = self.create_or_update(client).await?;
         self.limits.lock().applied = limits;
         Ok(state)
     }
 
-    /// The settings with which this node creates the stream.
+    /// The settings that this node wants if NATS has the space.
     fn wanted(&self) -> Config {
-        let StreamLimits { wanted, may_lower, space, .. } = *self.limits.lock();
-        // Until the node has chosen its share of the space, it takes no more than the default share.
-        let most = space.map_or(i64::MAX, |space| if may_lower { space } else { space / 2 });
-        let max_bytes = with_overhead(wanted.max_bytes).min(most);
-        with_limits(self.settings.clone(), wanted.max_age.clamp(DUPLICATE_WINDOW, MAX_AGE), max_bytes)
+        let LogLimits { max_age, max_bytes, .. } = self.limits.lock().wanted;
+        with_limits(self.settings.clone(), max_age.clamp(DUPLICATE_WINDOW, MAX_AGE), with_overhead(max_bytes))
     }
 
-    async fn create_or_update(&self, jetstream: &Context) -> Result<State, Fault> {
+    async fn read_account(&self, client: &NatsClient) {
+        if let Some(account) = client.account().await {
+            *self.account.lock() = account;
+        }
+    }
+
+    /// The space for the stream once it has the replicas that this node wants.
+    fn space(&self, config: &Config) -> Space {
+        Space::new(&self.account.lock(), config.storage, config.num_replicas.max(self.settings.num_replicas))
+    }
+
+    async fn create_or_update(&self, client: &NatsClient) -> Result<State, Fault> {
+        let jetstream = &client.jetstream;
         // An update replaces all settings, and the client's `Config` lacks those of newer servers. So the node keeps
         // the settings as JSON, to lose none of them.
-        let described = request(jetstream, "INFO", self.name(), &()).await;
-        let is_new = described.as_ref().is_err_and(is_missing_stream);
-        let described = if is_new { self.create(jetstream).await? } else { described? };
+        let described = match request(jetstream, "INFO", self.name(), &()).await {
+            Err(error) if is_missing_stream(&error) => self.create(client).await?,
+            described => described?,
+        };
         *self.create_at.lock() = None;
         let Info { mut config, state, cluster, .. } = Info::deserialize(&described)?;
         let cluster = cluster.filter(|cluster| cluster.name.is_some());
@@ -177,8 +183,16 @@ impl LogStream {
         }
         let mut problems = Vec::new();
         // A refused update is only a warning, because the shared log still works with the stream's old settings.
-        if let Err(error) = self.adjust(jetstream, &described["config"], &mut config, is_new, cluster.is_some()).await {
-            problems.push(format!("NATS refuses to change it: {error}"));
+        match self.adjust(client, &described["config"], &mut config, state.bytes).await {
+            Err(error) if space::is_exceeded(&*error) => problems.push(oversized(&config, &error)),
+            Err(error) => problems.push(format!("NATS refuses to change it: {error}")),
+            // A single server keeps its number of replicas. NATS 2.9 would accept a higher number, and then lose the
+            // stream when it restarts.
+            Ok(()) if cluster.is_none() => {}
+            Ok(()) => {
+                let added = self.add_replicas(client, &described["config"], &mut config).await;
+                problems.extend(added.err().map(|error| format!("NATS refuses more replicas: {error}")));
+            }
         }
         problems.extend(self.shortcomings(&config));
         problems.extend(why_not_purge(jetstream, &config).map(|reason| format!("nodes cannot trim it, as {reason}")));
@@ -188,70 +202,100 @@ impl LogStream {
     }
 
     /// Creates the stream, and returns its description.
-    async fn create(&self, jetstream: &Context) -> Result<Value, Fault> {
+    async fn create(&self, client: &NatsClient) -> Result<Value, Fault> {
         let at = *self.create_at.lock().get_or_insert_with(|| Instant::now() + DELETION_TIME);
-        sleep_until(at).await;
-        let wanted = self.wanted();
-        let mut created = request(jetstream, "CREATE", self.name(), &wanted).await;
-        if created.as_ref().is_err_and(|error| space::is_exceeded(&**error)) {
-            let small = with_limits(wanted.clone(), wanted.max_age, SMALL_BYTES);
-            created = request(jetstream, "CREATE", self.name(), &small).await;
-        }
-        match created {
-            Err(error) if code(&*error) == Some(ErrorCode::STREAM_NAME_EXIST) => {
-                request(jetstream, "INFO", self.name(), &()).await
-            }
-            created => created,
+        tokio::join!(sleep_until(at), self.read_account(client));
+        self.limits.lock().is_refused = false;
+        let mut config = with_limits(self.settings.clone(), Duration::ZERO, 0);
+        let wanted = self.updated(&config, 0);
+        match self.reserve(client, "CREATE", &serde_json::to_value(&wanted)?, &mut config, wanted).await {
+            Err(error) if config.max_bytes == 0 && code(&*error) != Some(ErrorCode::STREAM_NAME_EXIST) => Err(error),
+            _ => request(&client.jetstream, "INFO", self.name(), &()).await,
         }
     }
 
-    /// Makes the changes that this node wants, in NATS and in `config`. `settings` is `config` as NATS has sent it.
+    /// Sets the limits that this node wants, in NATS and in `config`. `settings` is `config` as NATS has sent it.
     async fn adjust(
         &self,
-        jetstream: &Context,
+        client: &NatsClient,
         settings: &Value,
         config: &mut Config,
-        is_new: bool,
-        is_in_cluster: bool,
+        stored_bytes: u64,
     ) -> Result<(), Fault> {
-        let found = config.clone();
-        // If the size has changed, another node may have found more or less space than this one.
-        let has_changed = self.seen.lock().as_ref().is_some_and(|seen| seen.max_bytes != found.max_bytes);
-        let is_doubtful = has_changed && self.limits.lock().space.is_some();
-        if self.has_own_limits(&found) && (is_new || is_doubtful || found.max_bytes < self.wanted().max_bytes) {
-            self.measure_space(jetstream, settings, config).await?;
+        if self.updated(config, stored_bytes).max_bytes > config.max_bytes {
+            self.read_account(client).await;
         }
-        let mut updated = self.updated(&found);
-        // A single server keeps its number of replicas. NATS 2.9 would accept a higher number, and then lose the stream
-        // when it restarts.
-        if !is_in_cluster {
-            updated.num_replicas = found.num_replicas;
+        let mut updated = self.updated(config, stored_bytes);
+        if updated.max_bytes > config.max_bytes {
+            match self.reserve(client, "UPDATE", settings, config, updated).await {
+                Err(error) if space::is_exceeded(&*error) => self.limits.lock().is_refused = true,
+                reserved => return reserved,
+            }
+            updated = self.updated(config, stored_bytes);
         }
-        if updated != *config {
-            update(jetstream, settings.clone(), &updated).await?;
+        // Without the limits of the account, only a refused update shows that NATS has overbooked it.
+        let is_first_look = self.seen.lock().is_none();
+        if updated != *config || (is_first_look && self.has_own_limits(config) && self.may_overbook(client, config)) {
+            write(&client.jetstream, "UPDATE", settings, &updated).await?;
             *config = updated;
         }
         Ok(())
     }
 
-    /// Raises the size of the stream as far as NATS allows, up to twice what the node can use, and records the result.
-    /// The caller lowers the size again.
-    async fn measure_space(&self, jetstream: &Context, settings: &Value, config: &mut Config) -> Result<(), Fault> {
-        let ample = with_overhead(self.limits.lock().highest_bytes).saturating_mul(2);
-        let mut is_limited = false;
-        for size in space::sizes(ample, config.max_bytes) {
-            let larger = with_limits(config.clone(), config.max_age, size);
-            match update(jetstream, settings.clone(), &larger).await {
-                Ok(()) => {
-                    *config = larger;
-                    break;
-                }
-                Err(error) if space::is_exceeded(&*error) => is_limited = true,
-                Err(error) => return Err(error),
-            }
+    /// Creates or enlarges the stream, and records each change in `config`. If the `wanted` size is refused, this asks
+    /// for less, and leaves half of what it gets to other streams.
+    async fn reserve(
+        &self,
+        client: &NatsClient,
+        verb: &str,
+        settings: &Value,
+        config: &mut Config,
+        wanted: Config,
+    ) -> Result<(), Fault> {
+        let with_size = |bytes| with_limits(wanted.clone(), wanted.max_age, bytes);
+        let current = config.max_bytes;
+        let most = self.space(config).free_bytes.map_or(i64::MAX, |free| current.saturating_add(free).max(2));
+        // If the account is known to lack the space, the node takes half of the rest without asking for more.
+        let mut kept = if most < wanted.max_bytes { current.max(most / 2) } else { wanted.max_bytes };
+        let mut size = kept;
+        while let Err(error) = write(&client.jetstream, verb, settings, &with_size(size)).await {
+            let smaller = space::smaller(size, current, self.may_overbook(client, config));
+            size = smaller.filter(|_| space::is_exceeded(&*error)).ok_or(error)?;
+            kept = size / 2;
         }
-        self.limits.lock().space = is_limited.then_some(config.max_bytes);
+        *config = with_size(size);
+        self.limits.lock().is_refused = kept < wanted.max_bytes;
+        if kept < size {
+            write(&client.jetstream, "UPDATE", settings, &with_size(kept)).await?;
+            *config = with_size(kept);
+        }
         Ok(())
+    }
+
+    /// Adds the replicas that this node wants, once the stream is small enough for the account to hold them.
+    async fn add_replicas(&self, client: &NatsClient, settings: &Value, config: &mut Config) -> Result<(), Fault> {
+        if config.num_replicas >= self.settings.num_replicas {
+            return Ok(());
+        }
+        self.read_account(client).await;
+        // After a refusal, the stream has over a quarter of the account, which may not hold the replicas.
+        let is_risky = self.may_overbook(client, config) && self.limits.lock().is_refused;
+        if !is_risky && self.space(config).max_bytes.is_none_or(|most| config.max_bytes <= most) {
+            let updated = Config { num_replicas: self.settings.num_replicas, ..config.clone() };
+            write(&client.jetstream, "UPDATE", settings, &updated).await?;
+            *config = updated;
+        }
+        Ok(())
+    }
+
+    /// Whether neither NATS nor this node can be relied on to count the replicas against the account's limit.
+    fn may_overbook(&self, client: &NatsClient, config: &Config) -> bool {
+        let replicas = config.num_replicas.max(self.settings.num_replicas);
+        self.account.lock().is_null() && space::may_overbook(&client.nats, replicas)
+    }
+
+    fn may_resize(&self, config: &Config) -> bool {
+        self.has_own_limits(config) && !self.limits.lock().is_refused
     }
 
     /// Whether a node has set the limits in `config`, and not an operator. Earlier releases write no description, so
@@ -260,15 +304,25 @@ impl LogStream {
         Some(describe(config)) == config.description.clone().or(self.wanted().description)
     }
 
-    /// Returns the `current` settings of the stream with the changes that this node wants and may make.
-    fn updated(&self, current: &Config) -> Config {
-        let wanted = self.wanted();
-        let updated = Config { num_replicas: current.num_replicas.max(wanted.num_replicas), ..current.clone() };
+    /// Returns the `current` settings of the stream with the limits that this node wants and may set.
+    fn updated(&self, current: &Config, stored_bytes: u64) -> Config {
         if !self.has_own_limits(current) {
-            return updated;
+            return current.clone();
         }
-        let least = if self.limits.lock().may_lower { &wanted } else { current };
-        with_limits(updated, wanted.max_age.max(least.max_age), wanted.max_bytes.max(least.max_bytes))
+        let StreamLimits { may_lower, is_refused, .. } = *self.limits.lock();
+        let Config { mut max_age, mut max_bytes, .. } = self.wanted();
+        if let Some(space) = self.space(current).max_bytes {
+            // Until the node has chosen its share of the space, it takes no more than the default share.
+            max_bytes = max_bytes.min(if may_lower { space } else { space / 2 });
+        }
+        if !may_lower {
+            max_age = max_age.max(current.max_age);
+            max_bytes = max_bytes.max(current.max_bytes);
+        }
+        if is_refused || max_bytes.cast_unsigned() < stored_bytes {
+            max_bytes = current.max_bytes;
+        }
+        with_limits(current.clone(), max_age, max_bytes)
     }
 
     /// Returns a message for each setting in `config` that falls short of what the histories need.
@@ -300,6 +354,17 @@ impl LogStream {
         }
         *warned = problems;
     }
+}
+
+/// The warning for a stream that NATS refuses to change for lack of space, although the change needs none.
+fn oversized(config: &Config, error: &Fault) -> String {
+    let Config { name, max_bytes, num_replicas, .. } = config;
+    format!(
+        "it reserves {num_replicas} x {max_bytes} bytes, more than NATS has for it, so NATS refuses every change \
+         ({error}). Let the user publish to $JS.API.INFO. Then raise the account's limit until a restarted node has \
+         shrunk the stream to WINGBEAT_SHARED_LOG_SIZE, or run `nats stream rm {name}` while nodes run, which \
+         empties the histories"
+    )
 }
 
 /// What keeps a node from purging the oldest entries of a stream.
@@ -336,13 +401,14 @@ fn describe(config: &Config) -> String {
     format!("Wingbeat has set max_age to {} ms and max_bytes to {}", config.max_age.as_millis(), config.max_bytes)
 }
 
-/// Replaces those of the stream's `settings` that a node may change.
-async fn update(jetstream: &Context, mut settings: Value, updated: &Config) -> Result<(), Fault> {
+/// Creates or updates the stream with `settings`, but takes those that a node may change from `updated`.
+async fn write(jetstream: &Context, verb: &str, settings: &Value, updated: &Config) -> Result<(), Fault> {
+    let mut settings = settings.clone();
     let mut changed = serde_json::to_value(updated)?;
     for name in ["max_age", "max_bytes", "num_replicas", "description"] {
         settings[name] = changed[name].take();
     }
-    request::<Info>(jetstream, "UPDATE", &updated.name, &settings).await.map(drop)
+    request::<Value>(jetstream, verb, &updated.name, &settings).await.map(drop)
 }
 
 /// Makes a request about the stream `name`.
@@ -379,17 +445,17 @@ mod tests {
     fn a_stream_without_a_description_is_adopted_only_with_the_same_limits() {
         let node = stream(1, 1);
         let [same, other] = [1, 2].map(|hours| Config { description: None, ..stream(hours, 1).wanted() });
-        assert_eq!(node.updated(&same), node.wanted());
-        assert_eq!(node.updated(&other), other);
+        assert_eq!(node.updated(&same, 0), node.wanted());
+        assert_eq!(node.updated(&other, 0), other);
     }
 
     #[test]
     fn a_node_lowers_the_limits_only_when_it_knows_those_of_the_others() {
         let (node, [short, long]) = (stream(2, 1), [1, 3].map(|hours| stream(hours, 1).wanted()));
         node.set_limits(None);
-        assert_eq!([node.updated(&short), node.updated(&long)], [node.wanted(), long.clone()]);
+        assert_eq!([node.updated(&short, 0), node.updated(&long, 0)], [node.wanted(), long.clone()]);
         node.set_limits(Some(LogLimits::new(short.max_age, 4_000)));
-        assert_eq!((node.updated(&long), node.is_outdated()), (short, true));
+        assert_eq!((node.updated(&long, 0), node.is_outdated()), (short, true));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::node::{Node, certify};
 
-/// The permissions that docs/guide/nats.md recommends, without those for rooms.
+/// The permissions that docs/guide/nats.md recommends, without those for rooms and the optional `$JS.API.INFO`.
 pub(crate) const RIGHTS: &str = r#"
 authorization {
   users = [{

@@ -1,15 +1,20 @@
 //! Tests that a node fits into the limits of a NATS server and of its account, with only the permissions of the guide.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_nats::jetstream::stream::Config;
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
 use serde_json::json;
-use wingbeat_channels::pubsub::{Adapter as _, AdapterError, Claim, LogLimits, NewEntry};
+use wingbeat_channels::pubsub::{Adapter as _, AdapterError, Claim, LogLimits, NewEntry, SharedLog};
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::access::RIGHTS;
 use crate::node::Node;
+use crate::servers::cluster;
 use crate::stream::operator;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -28,26 +33,114 @@ async fn reserved_bytes(server: &Server, stream: &str) -> i64 {
     operator(server).await.get_stream(stream).await.expect("a stream").cached_info().config.max_bytes
 }
 
+/// Like [`account`], but the user may read the limits.
+fn readable_account(settings: &str) -> String {
+    account(settings).replace("publish: [", "publish: [ \"$JS.API.INFO\"")
+}
+
+/// Opens the log as a node does that starts and needs 480 MiB in NATS. Then chooses the default share.
+async fn open(node: &Node) -> Arc<dyn SharedLog> {
+    let needed = 384 << 20;
+    let log = node.adapter.log(LogLimits::new(HOUR, needed)).expect("it has a log");
+    log.set_limits(None);
+    eventually_async("the stream has a leader", async || log.bounds().await.is_ok()).await;
+    let capacity = log.capacity().await.expect("an answer");
+    let share = capacity.broker_bytes.map(|bytes| bytes / 2).or(capacity.log_bytes).unwrap_or(needed);
+    log.set_limits(Some(LogLimits::new(HOUR, share.min(needed))));
+    eventually_async("the limits are set", async || log.bounds().await.is_ok()).await;
+    log
+}
+
 #[tokio::test]
-async fn nodes_find_the_space_of_the_stream_and_reserve_half_until_they_choose() {
+async fn nodes_reserve_half_of_a_limit_or_of_a_grant_and_keep_it_through_restarts() {
     let folder = Folder::new("space");
     let of_server = format!("jetstream {{ max_file_store: 40MB, store_dir: {:?} }}\n", folder.join("store"));
-    for config in [
-        account("jetstream { max_file: 40MB, max_bytes_required: true }"),
-        account("jetstream { disk_max_stream_bytes: 42MB }"),
-        of_server + &account("jetstream: enabled"),
+    for (config, expected) in [
+        (readable_account("jetstream { max_file: 40MB, max_bytes_required: true }"), (20 << 20) - 5),
+        (readable_account("jetstream { disk_max_stream_bytes: 40MB }"), (20 << 20) - 5),
+        (readable_account("jetstream { max_file: 1GB }"), 480 << 20),
+        (of_server + &readable_account("jetstream: enabled"), 15 << 20),
+        (account("jetstream { max_file: 40MB, max_bytes_required: true }"), 15 << 20),
+        (account("jetstream { disk_max_stream_bytes: 40MB }"), 15 << 20),
+        (account("jetstream { max_file: 500MB }"), 480 << 20),
     ] {
         let Some(server) = Server::nats(&config) else { return };
-        let node = start(&server);
-        let logs = [384, 100].map(|mib| node.adapter.log(LogLimits::new(HOUR, mib << 20)).expect("it has a log"));
-        for log in &logs {
-            log.set_limits(None);
-            assert_eq!(log.capacity().await.expect("an answer").broker_bytes, Some((32 << 20) - 4), "{config}");
-            assert_eq!(reserved_bytes(&server, "wingbeat-shop").await, (20 << 20) - 1);
+        for _ in 0..2 {
+            let nodes = [(); 3].map(|()| start(&server));
+            join_all(nodes.iter().map(open)).await;
+            assert_eq!(reserved_bytes(&server, "wingbeat-shop").await, expected, "{config}");
         }
-        logs[0].set_limits(Some(LogLimits::new(HOUR, 24 << 20)));
-        logs[0].append(1, "entry".into()).await.expect("it is appended");
-        assert_eq!(reserved_bytes(&server, "wingbeat-shop").await, 30 << 20);
+    }
+}
+
+#[tokio::test]
+async fn a_chosen_size_may_exceed_half_and_a_smaller_one_waits_for_the_trim() {
+    let Some(server) = Server::nats(&readable_account("jetstream { max_file: 40MB }")) else { return };
+    let node = start(&server);
+    let log = open(&node).await;
+    log.set_limits(Some(LogLimits::new(HOUR, 24 << 20)));
+    for id in 1..=3 {
+        log.append(id, vec![0; 200_000].into()).await.expect("it is appended");
+    }
+    log.set_limits(Some(LogLimits::new(HOUR, 400_000)));
+    for (first, expected) in [(1, 30 << 20), (3, 500_000)] {
+        log.trim(first).await.expect("an answer");
+        assert_eq!(log.bounds().await.expect("a log").first, first);
+        assert_eq!(reserved_bytes(&server, "wingbeat-shop").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_stream_that_cannot_grow_as_needed_grows_less_and_its_age_still_follows() {
+    let Some(server) = Server::nats(&account("jetstream { max_file: 40MB }")) else { return };
+    let node = start(&server);
+    node.log(HOUR).bounds().await.expect("a log");
+    for max_age in [2 * HOUR, 3 * HOUR] {
+        let log = node.adapter.log(LogLimits::new(max_age, 384 << 20)).expect("it has a log");
+        assert_eq!(log.capacity().await.expect("an answer").log_bytes, Some(12 << 20));
+        let stream = operator(&server).await.get_stream("wingbeat-shop").await.expect("a stream");
+        assert_eq!(stream.cached_info().config.max_age, max_age);
+    }
+}
+
+#[tokio::test]
+async fn all_replicas_together_reserve_at_most_half_of_the_account() {
+    let limit = "jetstream { max_file: 120MB }";
+    for (config, other_bytes, deploys, expected) in [
+        (readable_account(limit), 0, [3, 3], (20 << 20) - 5..=20 << 20),
+        (readable_account(limit), 0, [1, 3], (20 << 20) - 5..=20 << 20),
+        // In these cases, the size depends on what the version of NATS reports and checks.
+        (readable_account(limit), 28 << 20, [3, 3], 4 << 20..=6 << 20),
+        (account(limit), 0, [3, 3], 4 << 20..=15 << 20),
+    ] {
+        let Some(servers) = cluster(|_| config.clone()) else { return };
+        let operator = operator(&servers[0]).await;
+        let other = Config { name: "other".into(), max_bytes: other_bytes, num_replicas: 3, ..Config::default() };
+        eventually_async("the cluster is ready", async || operator.create_stream(other.clone()).await.is_ok()).await;
+        for replicas in deploys {
+            let nats = Nats::connect(servers[0].url()).with_cluster("shop").with_user("shop", "secret");
+            open(&Node::start(nats.with_log_replicas(replicas))).await;
+        }
+        let stream = operator.get_stream("wingbeat-shop").await.expect("a stream");
+        let Config { max_bytes, num_replicas, .. } = stream.cached_info().config;
+        assert!(expected.contains(&max_bytes) && num_replicas == 3, "{num_replicas} x {max_bytes}, not {expected:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_asks_for_no_more_than_it_needs_and_a_restart_changes_nothing() {
+    for limit in ["40MB", "2GB"] {
+        let Some(server) = Server::nats(&readable_account(&format!("jetstream {{ max_file: {limit} }}"))) else {
+            return;
+        };
+        let operator = operator(&server).await;
+        let mut updates = operator.client().subscribe("$JS.API.STREAM.UPDATE.*").await.expect("a subscription");
+        operator.query_account().await.expect("NATS has the subscription");
+        for _ in 0..2 {
+            open(&start(&server)).await;
+        }
+        operator.client().publish("$JS.API.STREAM.UPDATE.end", "".into()).await.expect("it is sent");
+        assert_eq!(updates.next().await.expect("a request").subject.as_str(), "$JS.API.STREAM.UPDATE.end");
     }
 }
 
