@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_nats::{ConnectErrorKind, ConnectOptions, Event, jetstream};
+use futures_util::FutureExt as _;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -219,6 +220,11 @@ impl ClientEventHandler {
         };
         self.end.send_modify(|first| _ = first.get_or_insert(end));
     }
+}
+
+/// Starts a task of a connection. The box lets all these tasks share one compiled copy of tokio's code for tasks.
+pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(task.boxed());
 }
 
 fn connect_error(error: async_nats::ConnectError) -> ConnectError {

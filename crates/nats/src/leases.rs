@@ -9,7 +9,7 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 use wingbeat_engine::hooks::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{Calls, Fault, Session, TopicKey};
 
-use crate::client::{ClientSettings, NatsClient};
+use crate::client::{ClientSettings, NatsClient, spawn};
 use crate::ledger::{LeaseLedger, LocalLeaseState};
 use crate::records::{LeaseStream, is_missing_stream};
 use crate::server::BrokerEngine;
@@ -45,9 +45,9 @@ impl LeaseClient {
         let jetstream = match client {
             Ok(client) => {
                 let round_trip = round_trip.clone();
-                tokio::spawn(client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
+                spawn(client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
                 let (pings, session) = (self.shared.pings.clone(), self.session.clone());
-                tokio::spawn(async move { session.end(pings.output_lost(&client.pings).await) });
+                spawn(async move { session.end(pings.output_lost(&client.pings).await) });
                 client.jetstream
             }
             Err(error) => {

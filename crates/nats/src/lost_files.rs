@@ -6,12 +6,15 @@
 //! while it cannot open the files of a healthy stream, so a node must not repair the stream by itself. The node only
 //! stops appending.
 
-use async_nats::jetstream::response::Response;
+use async_nats::jetstream::stream::Info;
 use async_nats::jetstream::{Context, ErrorCode};
 use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use wingbeat_engine::Fault;
+
+use crate::records::code;
+use crate::stream::request;
 
 /// The offset of an entry that the stream counts but cannot read, while there is one.
 #[derive(Debug, Default)]
@@ -30,10 +33,9 @@ impl LostFiles {
     /// unreadable. The entry also counts as unreadable if NATS does not answer, for example because the node lacks the
     /// permission.
     pub(crate) async fn probe(&self, jetstream: &Context, name: &str, offset: u64) -> Result<(), Fault> {
-        let is_found = match jetstream.request(format!("STREAM.MSG.GET.{name}"), &json!({ "seq": offset })).await {
-            Ok(Response::Ok(IgnoredAny)) => true,
-            Ok(Response::Err { error }) => error.error_code() != ErrorCode::NO_MESSAGE_FOUND,
-            Err(_) => false,
+        let is_found = match request(jetstream, "MSG.GET", name, &json!({ "seq": offset })).await {
+            Ok(IgnoredAny) => true,
+            Err(error) => code(&*error).is_some_and(|code| code != ErrorCode::NO_MESSAGE_FOUND),
         };
         // The entry may have expired meanwhile.
         let is_lost = !is_found && counts(jetstream, name, offset).await?;
@@ -51,8 +53,7 @@ impl LostFiles {
 /// Whether the stream's state shows that it has the entry at `offset`. Returns `false` if an operator has removed
 /// single entries, because this entry may be one of them.
 pub(crate) async fn counts(jetstream: &Context, name: &str, offset: u64) -> Result<bool, Fault> {
-    let stream = jetstream.get_stream(name).await?;
-    let state = &stream.cached_info().state;
+    let Info { state, .. } = request(jetstream, "INFO", name, &()).await?;
     Ok((state.first_sequence..=state.last_sequence).contains(&offset)
         && state.messages > state.last_sequence - state.first_sequence)
 }

@@ -274,6 +274,11 @@ impl LeaseStream {
     }
 
     async fn request<T: DeserializeOwned>(&self, verb: &str, body: &impl Serialize) -> Result<T, Fault> {
+        let body = serde_json::to_value(body)?;
+        Ok(T::deserialize(&self.request_json(verb, &body).await?)?)
+    }
+
+    async fn request_json(&self, verb: &str, body: &Value) -> Result<Value, Fault> {
         let sent_at = tokio::time::Instant::now();
         let response = self.jetstream.request(format!("STREAM.{verb}.{}", self.stream), body).await;
         match response.inspect(|_| self.round_trip.handle_answer(sent_at)) {

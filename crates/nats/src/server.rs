@@ -16,7 +16,7 @@ use wingbeat_engine::hooks::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;
-use crate::client::{ClientSettings, NatsClient};
+use crate::client::{ClientSettings, NatsClient, spawn};
 use crate::dial::{NatsServer, ServerDirectory};
 use crate::feed::OrderedSubscription;
 use crate::leases::LeaseClient;
@@ -87,13 +87,13 @@ impl Engine for BrokerEngine {
             }
         };
         let (server, (client, for_leases)) = self.directory.find(connect).await?;
-        tokio::spawn(client.clone().watch(session.clone(), || TIMEOUT));
-        tokio::spawn(measure_delays(client.nats.clone(), self.subjects.flush_probe(), session.clone()));
+        spawn(client.clone().watch(session.clone(), || TIMEOUT));
+        spawn(measure_delays(client.nats.clone(), self.subjects.flush_probe(), session.clone()));
         let jetstream = client.jetstream.clone();
         let leases = Arc::new(LeaseClient::new(target(&server, " leases"), client.clone(), session.clone()));
         if session.has_leases() {
             let leases = leases.clone();
-            tokio::spawn(async move { leases.records(for_leases).await });
+            spawn(async move { drop(leases.records(for_leases).await) });
         }
         self.listen(&client.nats, session.clone()).await.map_err(ConnectError::Unreachable)?;
         let connection = BrokerConnection {
@@ -234,7 +234,7 @@ impl BrokerEngine {
         // Through an `OrderedSubscription`, the messages of this subscription stay in order with those of the
         // subscriptions to topics.
         let feed = OrderedSubscription::new(subscriber, Arc::new(handle));
-        tokio::spawn(async move {
+        spawn(async move {
             session.ended().await;
             drop(feed);
         });

@@ -418,8 +418,10 @@ pub(crate) async fn request<T: DeserializeOwned>(
     name: &str,
     body: &impl Serialize,
 ) -> Result<T, Fault> {
-    match jetstream.request(format!("STREAM.{verb}.{name}"), body).await? {
-        Response::Ok(answer) => Ok(answer),
+    let body = serde_json::to_value(body)?;
+    // All answers pass through `Value`, so that the request and the large parser of `Info` are compiled only once.
+    match jetstream.request(format!("STREAM.{verb}.{name}"), &body).await? {
+        Response::<Value>::Ok(answer) => Ok(T::deserialize(&answer)?),
         Response::Err { error } => Err(error.into()),
     }
 }
