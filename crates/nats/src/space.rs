@@ -60,7 +60,10 @@ pub(crate) fn may_overbook(nats: &async_nats::Client, replicas: usize) -> bool {
 ///
 /// With `may_overbook`, the first half that NATS granted would always be too large, so the size drops to a safe one.
 pub(crate) fn smaller(refused: i64, current: i64, may_overbook: bool) -> Option<i64> {
-    let size = if may_overbook { SAFE_BYTES.min(refused / 2) } else { refused / 2 };
+    // Another node may just have got `refused`, and kept half. NATS confirms a request to create a stream that exists
+    // with the same size, so without the added byte, this node would halve that stream a second time.
+    let half = refused / 2 + 1;
+    let size = if may_overbook { SAFE_BYTES.min(half) } else { half };
     (size / 2 > current.max(MIN_BYTES)).then_some(size)
 }
 

@@ -11,9 +11,9 @@
 
 use std::time::Duration;
 
+use async_nats::jetstream::Context;
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RetentionPolicy, State};
-use async_nats::jetstream::{Context, ErrorCode};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
@@ -23,7 +23,7 @@ use wingbeat_channels::pubsub::{LogCapacity, LogLimits};
 use wingbeat_engine::Fault;
 
 use crate::client::NatsClient;
-use crate::records::{code, is_missing_stream};
+use crate::records::is_missing_stream;
 use crate::space::{self, Space};
 use crate::subjects::Subjects;
 
@@ -208,10 +208,9 @@ impl LogStream {
         self.limits.lock().is_refused = false;
         let mut config = with_limits(self.settings.clone(), Duration::ZERO, 0);
         let wanted = self.updated(&config, 0);
-        match self.reserve(client, "CREATE", &serde_json::to_value(&wanted)?, &mut config, wanted).await {
-            Err(error) if config.max_bytes == 0 && code(&*error) != Some(ErrorCode::STREAM_NAME_EXIST) => Err(error),
-            _ => request(&client.jetstream, "INFO", self.name(), &()).await,
-        }
+        let created = self.reserve(client, "CREATE", &serde_json::to_value(&wanted)?, &mut config, wanted).await;
+        // An error does not matter if another node has created the stream.
+        request(&client.jetstream, "INFO", self.name(), &()).await.map_err(|error| created.err().unwrap_or(error))
     }
 
     /// Sets the limits that this node wants, in NATS and in `config`. `settings` is `config` as NATS has sent it.

@@ -135,7 +135,7 @@ async fn a_node_asks_for_no_more_than_it_needs_and_a_restart_changes_nothing() {
         };
         let operator = operator(&server).await;
         let mut updates = operator.client().subscribe("$JS.API.STREAM.UPDATE.*").await.expect("a subscription");
-        operator.query_account().await.expect("NATS has the subscription");
+        operator.get_stream("none").await.expect_err("an answer, so NATS has the subscription");
         for _ in 0..2 {
             open(&start(&server)).await;
         }
