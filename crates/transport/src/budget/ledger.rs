@@ -1,7 +1,7 @@
 //! Decides who gets the memory for input. Begun work finishes, and new work waits or is refused.
 //!
-//! - No message waits while less than half of the budget is in use.
-//! - Above that, a large message waits until it fits into three quarters. Only much smaller ones may pass it.
+//! - A large message waits until it fits into three quarters of the budget.
+//! - Above half of the budget, only a few may pass one that waits, and messages of unknown size reserve ahead.
 //! - A small message never waits, and may use the last quarter.
 //! - Pushes can also pile up behind a slow callback. Their clients are slowed down, and only ended if the budget
 //!   overflows nevertheless. The newest message of a client never counts against it, because that one was admitted.
@@ -19,9 +19,9 @@ use crate::clock;
 /// A message of up to this size needs no admission.
 pub(super) const SMALL_MESSAGE_BYTES: usize = 64 << 10;
 
-/// Above half of the budget, a message of unknown size keeps this much free from all younger messages. Otherwise a
-/// crowd of them would fill the budget before any is complete.
-const AHEAD_BYTES: usize = 1 << 20;
+/// How much a message of unknown size keeps free from younger ones, so that a crowd of them does not fill the budget
+/// before any is complete. Twice as much would stop slow senders that all fit.
+const AHEAD_BYTES: usize = 512 << 10;
 
 /// One message may wait for each of these bytes in the budget. That is about what the kernel buffers for its sender.
 const BYTES_PER_WAITER: usize = 256 << 10;
@@ -197,23 +197,24 @@ impl InputLedger {
         self.decided.push(key);
     }
 
-    /// Admits the messages whose turn it is, and that of this account if it fits and may pass the others. Those that
-    /// have passed get at most an eighth of the budget, so they cannot keep a large message out for ever.
+    /// Admits the messages whose turn it is, and that of this account if it fits and may pass the others. In a short
+    /// budget, those that pass get an eighth, so they cannot keep a larger message out for ever.
     pub(super) fn try_to_admit(&mut self, key: usize) {
         self.admit_waiting();
         let account = &self.accounts[key];
-        let Some(&next) = self.waiting.values().next() else { return };
-        let may_pass = account.wanted_bytes <= self.accounts[next].wanted_bytes / 4
-            && self.sum.passed_bytes + account.wanted_bytes <= self.max_bytes / 8;
+        let may_pass = !self.is_short() || self.sum.passed_bytes + account.wanted_bytes <= self.max_bytes / 8;
         if account.state == MessageState::Waiting && (account.has_begun() || may_pass) && self.fits(account) {
             self.admit(key);
         }
     }
 
-    /// Admits waiting messages in their order, until one does not fit.
+    /// Admits waiting messages in their order, until one does not fit. A message of any allowed size must get through,
+    /// so the next one need not fit once the older ones are gone.
     fn admit_waiting(&mut self) {
         while let Some(&key) = self.waiting.values().next()
-            && self.fits(&self.accounts[key])
+            && let account = &self.accounts[key]
+            && let younger_bytes = if account.has_begun() { 0 } else { self.sum.passed_bytes }
+            && (self.sum.admitted_bytes == younger_bytes || self.fits(account))
         {
             self.admit(key);
         }
@@ -247,18 +248,13 @@ impl InputLedger {
 
     fn fits(&self, account: &Account) -> bool {
         // Messages of unknown size could wait for each other, so the oldest goes on unless the others fill the budget.
-        let is_oldest = self.growing.first() == account.place.as_ref() && self.bytes_beside(account) <= self.max_bytes;
-        // One message of any allowed size must get through.
-        if !self.is_short() || is_oldest || self.sum.admitted_bytes == 0 {
+        if self.growing.first() == account.place.as_ref() && self.bytes_beside(account) <= self.max_bytes {
             return true;
         }
-        let (max_bytes, growing) = match account.place.filter(|_| account.has_begun()) {
-            Some(place) if account.may_grow => (self.max_bytes / 8 * 7, self.growing.range(..place).count()),
-            Some(_) => (self.max_bytes / 8 * 7, 0),
-            None => (self.max_admitted_bytes(), self.growing.len()),
-        };
-        let ahead_bytes = growing.saturating_mul(AHEAD_BYTES);
-        self.bytes_beside(account) + account.wanted_bytes <= max_bytes.saturating_sub(ahead_bytes)
+        let older = self.growing.iter().take_while(|place| Some(**place) < account.place);
+        let ahead_bytes = if account.may_grow && self.is_short() { older.count() * AHEAD_BYTES } else { 0 };
+        let max_bytes = if account.has_begun() { self.max_bytes / 8 * 7 } else { self.max_admitted_bytes() };
+        self.bytes_beside(account) + account.wanted_bytes + ahead_bytes <= max_bytes
     }
 
     fn max_admitted_bytes(&self) -> usize {

@@ -72,13 +72,13 @@ fn states<const N: usize>(uploads: &mut [Upload; N]) -> [MessageState; N] {
 }
 
 #[test]
-fn only_much_smaller_messages_pass_one_that_waits_and_they_get_an_eighth_of_the_budget() {
+fn messages_that_fit_pass_one_that_waits_but_not_for_ever() {
     let budget = budget();
-    let callback = Upload::begin(&budget, 8 * MB).deliver(8 * MB);
-    let mut later = [6 * MB, 1600 * KB, MB, MB, MB, 60 * KB].map(|bytes| Upload::begin(&budget, bytes));
-    assert_eq!(states(&mut later), [Waiting, Waiting, Admitted, Admitted, Waiting, Admitted]);
+    let callback = Upload::begin(&budget, 7 * MB).deliver(7 * MB);
+    let mut later = [11 * MB, 3 * MB, MB, 60 * KB].map(|bytes| Upload::begin(&budget, bytes));
+    assert_eq!(states(&mut later), [Waiting, Admitted, Waiting, Admitted]);
     drop(callback);
-    assert_eq!(states(&mut later), [Admitted; 6]);
+    assert_eq!(later[0].state(), Admitted);
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn a_slow_sender_loses_its_reservation_only_while_others_wait() {
 fn the_oldest_message_of_unknown_size_may_always_finish() {
     let budget = budget();
     let mut uploads = [(); 5].map(|()| Upload::begin(&budget, None));
-    assert!(uploads.iter_mut().all(|upload| upload.send(1700 * KB) == Admitted));
-    assert_eq!([4, 1].map(|index| uploads[index].send(2500 * KB)), [Waiting, Admitted]);
+    assert!(uploads.iter_mut().all(|upload| upload.send(1900 * KB) == Admitted));
+    assert_eq!([1, 2].map(|index| uploads[index].send(2 * MB)), [Admitted, Waiting]);
     assert!((0..7).all(|_| uploads[0].send(MB) == Admitted));
 }
 
@@ -126,8 +126,8 @@ fn nobody_waits_below_half_of_the_budget_and_at_ten_times_the_budget_all_who_ret
     for seed in 0..20 {
         let mut random = fastrand::Rng::with_seed(seed);
         let budget = budget();
-        // The small load comes last, so that the overload cannot have left a trace.
-        for total_bytes in [160 * MB, 7900 * KB] {
+        // The smaller loads come last, to show that an overload leaves no trace.
+        for total_bytes in [160 * MB, 11 * MB, 7900 * KB] {
             let max_bytes = random.usize(500 * KB..7 * MB);
             let fragmented_share = [0.0, 0.5, 1.0][random.usize(..3)];
             let sizes = (0..total_bytes / max_bytes).map(|_| random.usize(20 * KB..max_bytes - 20 * KB));
@@ -142,8 +142,9 @@ fn nobody_waits_below_half_of_the_budget_and_at_ten_times_the_budget_all_who_ret
                     let upload = attempt.get_or_insert_with(|| Upload::begin(&budget, is_announced.then_some(*bytes)));
                     let state = upload.run(SECOND / 2, (*rate).min(2 * (*bytes - upload.sent_bytes)), false);
                     assert!(state == Admitted || total_bytes > 8 * MB, "seed {seed}: {state:?}");
+                    assert!(state != Refused || total_bytes > 11 * MB, "seed {seed}");
                     let used = budget.ledger.lock().sum;
-                    assert!(state != Waiting || used.bytes >= 8 * MB, "seed {seed}");
+                    assert!(state != Waiting || used.bytes >= 8 * MB || used.bytes + *bytes > 12 * MB, "seed {seed}");
                     assert!(used.bytes - used.leaving_bytes <= total_bytes.min(16 * MB + max_bytes), "seed {seed}");
                     let is_done = state == Admitted && upload.sent_bytes == *bytes;
                     lost_bytes += attempt.take_if(|_| state == Refused).map_or(0, |lost| lost.sent_bytes / MB * MB);
