@@ -14,10 +14,32 @@ use super::event_id::EventId;
 /// `EventSource` does not pass a named event to `onmessage`.
 const STREAM_EVENT: &str = "phx_stream";
 
+/// These characters end no line of a stream, but Python's `requests` splits lines at them.
+const UNICODE_LINE_BREAKS: [(&str, &str); 3] =
+    [("\u{85}", r"\u0085"), ("\u{2028}", r"\u2028"), ("\u{2029}", r"\u2029")];
+
 /// Writes the `data` line up to the topic, which is a JSON string.
 pub(super) fn begin(topic: &str, output: &mut Vec<u8>) {
     output.extend_from_slice(br#"data: {"topic":"#);
     output.extend_from_slice(topic.as_bytes());
+    remove_line_breaks(output, output.len() - topic.len());
+}
+
+/// Makes one line of the JSON that begins at `start`, without changing its value. Valid JSON has CR and LF only between
+/// its tokens, and [`UNICODE_LINE_BREAKS`] only in strings (RFC 8259 §2, §7).
+pub(super) fn remove_line_breaks(output: &mut Vec<u8>, start: usize) {
+    for byte in &mut output[start..] {
+        *byte = if matches!(*byte, b'\r' | b'\n') { b' ' } else { *byte };
+    }
+    if output[start..].is_ascii() {
+        return;
+    }
+    for (line_break, escape) in UNICODE_LINE_BREAKS {
+        if let Some(json) = str::from_utf8(&output[start..]).ok().filter(|json| json.contains(line_break)) {
+            let escaped = json.replace(line_break, escape);
+            output.splice(start.., escaped.into_bytes());
+        }
+    }
 }
 
 /// Writes the id and the empty line that end a block.
@@ -33,7 +55,10 @@ pub(super) fn end(id: &EventId, output: &mut Vec<u8>) {
 /// Writes the whole `data` line of an event that belongs to no channel. `payload` is one line of JSON.
 pub(super) fn write_socket_data(event: &str, payload: &dyn Display, output: &mut Vec<u8>) {
     begin(r#""phoenix""#, output);
-    writeln!(output, r#","event":"{event}","payload":{payload}}}"#).expect("a vector takes any bytes");
+    let start = output.len();
+    write!(output, r#","event":"{event}","payload":{payload}}}"#).expect("a vector takes any bytes");
+    remove_line_breaks(output, start);
+    output.push(b'\n');
 }
 
 /// Writes a whole block with the event [`STREAM_EVENT`].

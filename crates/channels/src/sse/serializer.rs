@@ -11,6 +11,7 @@ use serde_json::json;
 use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Payload, Ref, Serializer, V2Json, events};
 
 use super::answer::status_of_join;
+use super::block::remove_line_breaks;
 use super::head::{LineHead, LineKind};
 use crate::reason::Reason;
 
@@ -69,7 +70,7 @@ impl Serializer for OneLineJson {
                 write_event(topic, events::ERROR, &Payload::json(&json!({ "reason": reason }))?, position, output);
             }
         }
-        remove_line_breaks(&mut output[start..]);
+        remove_line_breaks(output, start);
         Ok(())
     }
 }
@@ -132,13 +133,5 @@ fn write_payload(payload: &Payload, output: &mut Vec<u8>) {
         Payload::Binary(bytes) => {
             write!(output, "\"{}\"", Base64Display::new(bytes, &STANDARD)).expect("a vector takes any bytes");
         }
-    }
-}
-
-/// Turns CR and LF into spaces. Valid JSON has them only between its tokens (RFC 8259 §2, §7), so its value stays the
-/// same.
-fn remove_line_breaks(json: &mut [u8]) {
-    for byte in json {
-        *byte = if matches!(*byte, b'\r' | b'\n') { b' ' } else { *byte };
     }
 }

@@ -15,7 +15,7 @@ fn a_client_gets_its_replies_and_then_the_broadcasts_in_every_way() {
         let site = Site::with(way, |setup| setup.config.transport.threads = 2);
         let mut reader = site.open("topic=log:1&topic=news&topic=log:1");
         for (name, value) in [
-            ("content-type", "text/event-stream"),
+            ("content-type", "text/event-stream; charset=utf-8"),
             ("cache-control", "no-cache, no-transform"),
             ("x-accel-buffering", "no"),
             ("access-control-allow-origin", "*"),
@@ -58,7 +58,7 @@ fn no_topic_event_or_payload_can_forge_a_field() {
         "\"",
         "\\",
         "\0",
-        "\u{2028}é",
+        "\u{85}\u{2028}é\u{2029}",
         "\",\"",
         "]",
     ];

@@ -52,6 +52,7 @@ impl Parser {
     }
 
     fn handle_line(&mut self, line: &str) {
+        assert!(!line.contains(['\u{85}', '\u{2028}', '\u{2029}']), "Python would split {line:?}");
         if line.is_empty() {
             return self.dispatch();
         }
@@ -173,7 +174,10 @@ impl Reader {
     /// Checks that the response makes a browser try again. Returns the reason.
     #[track_caller]
     pub(crate) fn expect_retry(&mut self) -> String {
-        assert_eq!((self.status, self.headers["content-type"].as_bytes()), (200, &b"text/event-stream"[..]));
+        assert_eq!(
+            (self.status, self.headers["content-type"].as_bytes()),
+            (200, &b"text/event-stream; charset=utf-8"[..])
+        );
         assert_eq!(self.rest(), [""; 0]);
         assert!(self.parser.retry_ms >= Some(1000));
         let [Event { payload, .. }] = &self.parser.named[..] else { panic!("expected one named event") };
