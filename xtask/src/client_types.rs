@@ -1,8 +1,8 @@
-//! `cargo xtask client-types`: renews the generated files of the npm package: the types, which `tsc` makes from the
-//! JSDoc of the browser client, the client as one CommonJS file, which Jest needs, and copies of the licences.
+//! `cargo xtask client-types`: renews the files that are generated from the browser client. Servers send the client
+//! as one module. The npm package has the types, which `tsc` makes from the JSDoc, the client as one CommonJS file,
+//! which Jest needs, and copies of the licences.
 //!
-//! They are committed in the crate of the program, because `wingbeat client` must build from this crate's package, and
-//! without Node.js.
+//! Each file is committed in the crate that includes it, because the crates must build without Node.js.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,9 +12,10 @@ use std::path::Path;
 use crate::conformance::npm_tool;
 use crate::workspace::{Failure, Workspace};
 
-const FOLDER: &str = "crates/cli/src/client/generated";
+const SERVED_FOLDER: &str = "crates/channels/js/generated";
+const PACKAGE_FOLDER: &str = "crates/cli/src/client/generated";
 
-/// The first line of the CommonJS file, which has no JSDoc.
+/// The first line of a bundle, which has no JSDoc.
 const BANNER: &str = "// @ts-nocheck: generated from wingbeat.js; the types are in wingbeat.d.ts";
 
 /// The text of files, by their path in a folder.
@@ -22,35 +23,51 @@ type Files = BTreeMap<String, String>;
 
 /// Replaces the committed files.
 pub(crate) fn renew(workspace: &Workspace) -> Result<(), Failure> {
-    let (files, folder) = (generate(workspace)?, workspace.root.join(FOLDER));
-    for path in differences(&files, &read(&folder)?) {
-        let file = folder.join(&path);
-        fs::create_dir_all(file.parent().unwrap_or(&folder))?;
-        files.get(&path).map_or_else(|| fs::remove_file(&file), |text| fs::write(&file, text))?;
+    for (folder, files) in generate(workspace)? {
+        let folder = workspace.root.join(folder);
+        for path in differences(&files, &read(&folder)?) {
+            let file = folder.join(&path);
+            fs::create_dir_all(file.parent().unwrap_or(&folder))?;
+            files.get(&path).map_or_else(|| fs::remove_file(&file), |text| fs::write(&file, text))?;
+        }
     }
     Ok(())
 }
 
 /// Fails if the committed files are stale.
 pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
-    let stale = differences(&generate(workspace)?, &read(&workspace.root.join(FOLDER))?);
-    if stale.is_empty() {
-        return Ok(());
+    for (folder, files) in generate(workspace)? {
+        let stale = differences(&files, &read(&workspace.root.join(folder))?);
+        if !stale.is_empty() {
+            return Err(Failure(format!("{folder} is stale ({}): run `cargo xtask client-types`", stale.join(", "))));
+        }
     }
-    Err(Failure(format!("{FOLDER} is stale ({}): run `cargo xtask client-types`", stale.join(", "))))
+    Ok(())
 }
 
-fn generate(workspace: &Workspace) -> Result<Files, Failure> {
+fn generate(workspace: &Workspace) -> Result<[(&'static str, Files); 2], Failure> {
+    let served = Files::from([("wingbeat.js".to_owned(), bundle(workspace, "esm")?)]);
+    Ok([(SERVED_FOLDER, served), (PACKAGE_FOLDER, package_files(workspace)?)])
+}
+
+/// Returns the client as one file.
+fn bundle(workspace: &Workspace, format: &str) -> Result<String, Failure> {
+    let file = workspace.target.join(format!("npm/{format}.js"));
+    let mut rolldown = npm_tool(workspace, "rolldown");
+    rolldown.args(["crates/channels/js/wingbeat.js", "--format", format, "--strict", "--no-comments", "--file"]);
+    workspace.run(rolldown.arg(&file).args(["--banner", BANNER]))?;
+    Ok(fs::read_to_string(file)?)
+}
+
+fn package_files(workspace: &Workspace) -> Result<Files, Failure> {
     let output = workspace.target.join("npm/types");
     if output.exists() {
         fs::remove_dir_all(&output)?;
     }
     let mut tsc = npm_tool(workspace, "tsc");
     workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
-    let mut rolldown = npm_tool(workspace, "rolldown");
-    rolldown.args(["crates/channels/js/wingbeat.js", "--format", "cjs", "--strict", "--no-comments", "--file"]);
-    workspace.run(rolldown.arg(output.join("wingbeat.cjs")).args(["--banner", BANNER]))?;
     let mut files = read(&output)?;
+    files.insert("wingbeat.cjs".to_owned(), bundle(workspace, "cjs")?);
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         files.insert(licence.to_owned(), fs::read_to_string(workspace.root.join(licence))?);
     }

@@ -179,11 +179,16 @@ fn a_slow_connect_is_decided_by_a_task() {
 }
 
 #[test]
-fn the_browser_client_is_served() {
+fn the_browser_client_is_one_file_with_an_etag() {
     let server = serve();
-    let (status, body) = answer_of(&server, "GET /wingbeat.js HTTP/1.1\r\nhost: h\r\n\r\n");
-    assert_eq!(status, 200);
-    assert!(body.contains("export { Socket }"), "{body}");
+    let request = |tags: &str| format!("GET /wingbeat.js HTTP/1.1\r\nhost: h\r\nif-none-match: {tags}\r\n\r\n");
+    let answer = ask(server.running.local_addr(), &request("\"older\""));
+    assert!(answer.contains("\nexport { Channel, ") && !answer.contains("\nimport "), "{answer}");
+    let etag = answer.lines().find_map(|line| line.strip_prefix("etag: ")).expect("a tag");
+    for tags in [etag, &format!("\"older\", W/{etag}")] {
+        assert_eq!(answer_of(&server, &request(tags)), (304, String::new()), "{tags}");
+    }
+    assert_eq!(answer_of(&server, &request(etag).replace(".js", "/socket.js")).0, 200);
 }
 
 #[test]

@@ -1,8 +1,11 @@
-//! Serves the browser client as ES modules, without a build step. Pages import `/wingbeat.js`, and the modules import
-//! each other by the paths in `MODULES`.
+//! Serves the browser client. `/wingbeat.js` is one file, because during a deploy the imports of a page could reach
+//! nodes of two releases. The modules from which it is made are served under `/wingbeat/`.
+
+use std::hash::Hasher as _;
 
 use bytes::Bytes;
-use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use fnv::FnvHasher;
+use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, Method, StatusCode};
 use wingbeat_transport::{Answer, Mount, Request, Server};
 
@@ -36,23 +39,51 @@ pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat/transport.js", include_str!("../../js/wingbeat/transport.js")),
 ];
 
-/// Mounts the modules.
+/// All modules in one file, which `cargo xtask client-types` writes.
+const BUNDLE: &str = include_str!("../../js/generated/wingbeat.js");
+
+/// Mounts the bundle and the modules.
 pub(crate) fn mount(server: Server) -> Server {
-    MODULES.iter().fold(server, |server, (path, text)| server.mount(path, Module(text)))
+    MODULES.iter().fold(server, |server, &(path, text)| {
+        server.mount(path, Module::new(if path == "/wingbeat.js" { BUNDLE } else { text }))
+    })
 }
 
-struct Module(&'static str);
+struct Module {
+    text: &'static str,
+    /// A hash of the text in quotes, so all nodes of a release agree on it.
+    etag: String,
+}
+
+impl Module {
+    fn new(text: &'static str) -> Self {
+        let mut hasher = FnvHasher::default();
+        hasher.write(text.as_bytes());
+        Self { text, etag: format!("\"{:016x}\"", hasher.finish()) }
+    }
+
+    /// A proxy that compresses the file marks its tag as weak, and a cache may list several tags (RFC 9110 §13.1.2).
+    fn is_cached(&self, request: &Request) -> bool {
+        let mut lists = request.head.headers.get_all(IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
+        lists.any(|tags| tags == "*" || tags.contains(&self.etag))
+    }
+}
 
 impl Mount for Module {
     fn handle_request(&self, request: Request) -> Answer {
         let mut response = http::Response::new(Bytes::new());
         match request.head.method {
             Method::GET => {
-                *response.body_mut() = Bytes::from_static(self.0.as_bytes());
+                if self.is_cached(&request) {
+                    *response.status_mut() = StatusCode::NOT_MODIFIED;
+                } else {
+                    *response.body_mut() = Bytes::from_static(self.text.as_bytes());
+                }
                 let headers = response.headers_mut();
+                headers.insert(ETAG, HeaderValue::from_str(&self.etag).expect("the tag is ASCII"));
                 headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/javascript; charset=utf-8"));
                 // Make browsers check for a new version each time, so that no page uses an outdated client with a new
-                // server. That costs little, because the files are small.
+                // server.
                 headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
                 headers.insert("x-content-type-options", HeaderValue::from_static("nosniff"));
                 // A page of another origin can import a module only with this header field. Any origin is allowed,

@@ -1,0 +1,2035 @@
+// @ts-nocheck: generated from wingbeat.js; the types are in wingbeat.d.ts
+// crates/channels/js/wingbeat/backoff.js
+function reconnectDelay(tries) {
+	return Math.min(250 * 2 ** tries, 8e3) * (tries > 1 ? 1 - Math.random() / 2 : Math.random());
+}
+const RECONNECT_DELAYS = [
+	10,
+	50,
+	100,
+	150,
+	200,
+	250,
+	500,
+	1e3,
+	2e3,
+	5e3
+];
+const REJOIN_DELAYS = [
+	1e3,
+	2e3,
+	5e3,
+	1e4
+];
+function backoff(delays, jitter = .5, random = Math.random) {
+	return (tries) => {
+		const delay = delays[tries - 1] ?? delays.at(-1) ?? 0;
+		return Math.round(delay * (1 - jitter + 2 * jitter * random()));
+	};
+}
+// crates/channels/js/wingbeat/callbacks.js
+var Callbacks = class {
+	_entries = [];
+	_refs = 0;
+	add(event, callback) {
+		const ref = ++this._refs;
+		this._entries.push({
+			event,
+			ref,
+			callback
+		});
+		return ref;
+	}
+	remove(test) {
+		this._entries = this._entries.filter((entry) => !test(entry));
+	}
+	of(event) {
+		return this._entries.filter((entry) => entry.event === event);
+	}
+	call(event, ...args) {
+		for (const { callback } of this.of(event)) callSafely(callback, ...args);
+	}
+};
+function callSafely(callback, ...args) {
+	try {
+		callback(...args);
+	} catch (error) {
+		queueMicrotask(() => {
+			throw error;
+		});
+	}
+}
+// crates/channels/js/wingbeat/presence.js
+const MAX_EARLY = 1e3;
+const ignore$1 = () => {};
+const table = (entries) => Object.assign(Object.create(null), entries);
+function metasBeyond({ metas }, others) {
+	const refs = new Set(others.metas.map(({ phx_ref }) => phx_ref));
+	return metas.filter(({ phx_ref }) => !refs.has(phx_ref));
+}
+var Presence = class Presence {
+	state = table();
+	joinRef = null;
+	_early = [];
+	_onJoin = ignore$1;
+	_onLeave = ignore$1;
+	_onSync = ignore$1;
+	constructor(channel, { events = {
+		state: "presence_state",
+		diff: "presence_diff"
+	} } = {}) {
+		this.channel = channel;
+		this.channel.on(events.state, (state) => this._handleState(state));
+		this.channel.on(events.diff, (diff) => this._handleDiff(diff));
+	}
+	onJoin(callback) {
+		this._onJoin = callback;
+	}
+	onLeave(callback) {
+		this._onLeave = callback;
+	}
+	onSync(callback) {
+		this._onSync = callback;
+	}
+	list(by) {
+		return Presence.list(this.state, by);
+	}
+	inPendingSyncState() {
+		return this.joinRef === null || this.joinRef !== this.channel.joinRef();
+	}
+	static syncState(state, newState, onJoin, onLeave) {
+		const known = table(state);
+		const [joins, leaves] = [table(), table(state)];
+		for (const [key, entry] of Object.entries(newState)) {
+			const before = known[key];
+			const joined = before ? metasBeyond(entry, before) : entry.metas;
+			const gone = before ? metasBeyond(before, entry) : [];
+			if (!before || joined.length > 0) joins[key] = {
+				...entry,
+				metas: joined
+			};
+			delete leaves[key];
+			if (gone.length > 0) leaves[key] = {
+				...before,
+				metas: gone
+			};
+		}
+		return Presence.syncDiff(known, {
+			joins,
+			leaves
+		}, onJoin, onLeave);
+	}
+	static syncDiff(state, { joins, leaves }, onJoin = ignore$1, onLeave = ignore$1) {
+		const known = Object.getPrototypeOf(state) ? table(state) : state;
+		for (const [key, joined] of Object.entries(joins)) {
+			const before = known[key];
+			known[key] = before ? {
+				...joined,
+				metas: [...metasBeyond(before, joined), ...joined.metas]
+			} : joined;
+			callSafely(onJoin, key, before, joined);
+		}
+		for (const [key, gone] of Object.entries(leaves)) {
+			const before = known[key];
+			if (!before) continue;
+			const left = {
+				...before,
+				metas: metasBeyond(before, gone)
+			};
+			if (left.metas.length > 0) known[key] = left;
+			else delete known[key];
+			callSafely(onLeave, key, left, gone);
+		}
+		return known;
+	}
+	static list(presences, by = (_, entry) => entry) {
+		return Object.entries(presences).map(([key, entry]) => by(key, entry));
+	}
+	_handleState(state) {
+		this.joinRef = this.channel.joinRef();
+		this.state = Presence.syncState(this.state, state, this._onJoin, this._onLeave);
+		for (const [joinRef, diff] of this._early.splice(0)) if (joinRef === this.joinRef) this._apply(diff);
+		callSafely(this._onSync);
+	}
+	_handleDiff(diff) {
+		if (this.channel.isJoining?.()) return;
+		if (this.inPendingSyncState()) {
+			if (this._early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this._early.shift();
+			return;
+		}
+		this._apply(diff);
+		callSafely(this._onSync);
+	}
+	_apply(diff) {
+		Presence.syncDiff(this.state, diff, this._onJoin, this._onLeave);
+	}
+};
+// crates/channels/js/wingbeat/timer.js
+const MIN_HEALTHY_MS = 5e3;
+const MAX_RETRY_AFTER_MS = 36e5;
+var Timer = class {
+	_callback;
+	_delayOf;
+	_tries = 0;
+	_succeededAt = 1e400;
+	_retryAt = 0;
+	_deadline;
+	constructor(callback, delayOf) {
+		this._callback = callback;
+		this._delayOf = delayOf;
+	}
+	reset() {
+		this._tries = 0;
+		this.cancel();
+	}
+	cancel() {
+		clearTimeout(this._deadline);
+		this._retryAt = 0;
+	}
+	isWaiting() {
+		return Date.now() < this._retryAt;
+	}
+	handleSuccess() {
+		this._succeededAt = Date.now();
+		this.cancel();
+	}
+	scheduleTimeout(retryAfterMs) {
+		const wait = retryAfterMs > 0 ? Math.min(retryAfterMs, MAX_RETRY_AFTER_MS) * (1 + Math.random() / 2) : 0;
+		if (Date.now() - this._succeededAt >= MIN_HEALTHY_MS) this._tries = 0;
+		this._succeededAt = 1e400;
+		this.cancel();
+		this._retryAt = Date.now() + wait;
+		this._deadline = setTimeout(() => {
+			this._tries += 1;
+			this._callback();
+		}, wait + this._delayOf(this._tries + 1));
+	}
+};
+// crates/channels/js/wingbeat/deadline.js
+const MAX_GRACE_MS = 1e3;
+var Deadline = class {
+	_timer;
+	start(ms, expire, expectsMessage = () => true) {
+		this.cancel();
+		const due = Date.now() + ms;
+		this._timer = setTimeout(() => {
+			const late = Date.now() - due;
+			if (late > 0 && expectsMessage()) this._timer = setTimeout(expire, Math.min(late, MAX_GRACE_MS));
+			else expire();
+		}, ms);
+	}
+	cancel() {
+		clearTimeout(this._timer);
+	}
+};
+// crates/channels/js/wingbeat/push.js
+function isControl(event) {
+	return event.startsWith("phx_") || event === "reauth";
+}
+var Push = class {
+	ref = null;
+	received = null;
+	_id = Symbol();
+	_hooks = [];
+	_deadline = new Deadline();
+	_halfTime;
+	constructor(channel, event, payload, timeout) {
+		this.channel = channel;
+		this.event = event;
+		this.payload = payload;
+		this.timeout = timeout;
+		this.startTimeout(timeout);
+	}
+	receive(status, callback) {
+		return this.whenAnswered((answer) => {
+			if (answer.status === status) callback(answer.response);
+		});
+	}
+	answer() {
+		return new Promise((resolve, reject) => {
+			this.whenAnswered((answer) => answer.status === "ok" ? resolve(answer.response) : reject(answer));
+		});
+	}
+	resend(timeout) {
+		this.startTimeout(timeout);
+		if (this.event.startsWith("phx_")) this.send();
+		else this.channel.sendOrBuffer(this);
+	}
+	send() {
+		const { channel, event, payload } = this;
+		const { socket, topic } = channel;
+		const ref = this.ref = socket.makeRef();
+		channel.expect(ref, this);
+		this._halfTime = setTimeout(() => socket._heartbeat.confirm(ref), this.timeout / 2);
+		try {
+			const message = {
+				join_ref: channel.joinRef(),
+				ref,
+				topic,
+				event,
+				payload
+			};
+			if (!(channel._isFull && !isControl(event)) && socket.push(message, channel) !== false) return;
+			channel._isFull = true;
+			this.fail("buffer_full");
+		} catch (error) {
+			this.fail("cannot_encode", { error });
+		}
+	}
+	trigger(status, response) {
+		this.settle(status, response);
+	}
+	whenAnswered(hook) {
+		if (this.received) callSafely(hook, this.received);
+		this._hooks.push(hook);
+		return this;
+	}
+	startTimeout(timeout) {
+		this.cancel();
+		this.timeout = timeout;
+		this.received = null;
+		this.ref = null;
+		const expectsMessage = () => this.ref !== null || this.event === "phx_join";
+		this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
+	}
+	cancel() {
+		this._deadline.cancel();
+		clearTimeout(this._halfTime);
+		this.channel.forget(this);
+	}
+	giveUp() {
+		this.settle("timeout", {
+			source: "client",
+			reason: "no_reply"
+		});
+	}
+	fail(reason, more) {
+		this.settle("error", {
+			source: "client",
+			reason,
+			...more
+		});
+	}
+	settle(status, response) {
+		if (this.received) return;
+		this.cancel();
+		const answer = this.received = {
+			status,
+			response
+		};
+		for (const hook of this._hooks) callSafely(hook, answer);
+		this.channel.handleReply();
+	}
+};
+// crates/channels/js/wingbeat/base64.js
+const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+const toBytes = (letters) => Uint8Array.from(letters, (letter) => letter.charCodeAt(0));
+function encodeBase64(bytes) {
+	return btoa(toLetters(bytes));
+}
+function decodeBase64(text) {
+	return toBytes(atob(text));
+}
+function encodeUtf8(text) {
+	return toBytes(unescape(encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "�"))));
+}
+function decodeUtf8(bytes) {
+	return decodeURIComponent(escape(toLetters(bytes)));
+}
+function encodeToken(text) {
+	const base64 = encodeBase64(encodeUtf8(String(text))).replace(/=/g, "");
+	return base64.includes("/") ? base64.replace(/\+/g, "-").replace(/\//g, "_") : base64;
+}
+// crates/channels/js/wingbeat/json.js
+const OPAQUE = /^((Shared)?ArrayBuffer|DataView|Blob|File|FormData|URLSearchParams|Headers|ReadableStream|RegExp|Map|Set|Promise)$/;
+const classOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
+const isThenable = (value) => typeof value?.then === "function";
+function sendable(value) {
+	if (typeof value !== "object") return value;
+	const name = isThenable(value) ? "Promise" : classOf(value);
+	if (OPAQUE.test(name)) throw new TypeError(`expected a JSON value, found ${name}`);
+	return value;
+}
+const stringify = (value) => JSON.stringify(value, (_, part) => sendable(part));
+// crates/channels/js/wingbeat/serializer.js
+const PUSH = 0;
+const REPLY = 1;
+const BROADCAST = 2;
+const Serializer = {
+	encode(message, callback) {
+		const { join_ref, ref, topic, event, payload = {} } = message;
+		const bytes = bytesOf(payload);
+		return callback(bytes ? encodePush(message, bytes) : stringify([
+			join_ref,
+			ref,
+			topic,
+			event,
+			payload
+		]));
+	},
+	decode(frame, callback) {
+		return callback(messageOf(typeof frame === "string" ? JSON.parse(frame) : decodeBinary(frame)));
+	}
+};
+const SerializerV1 = {
+	encode({ join_ref, ref, topic, event, payload = {} }, callback) {
+		if (bytesOf(payload)) throw new TypeError("version 1.0.0 has no binary messages");
+		return callback(stringify({
+			topic,
+			event,
+			payload,
+			ref,
+			join_ref: join_ref ?? void 0
+		}));
+	},
+	decode(frame, callback) {
+		const { join_ref, ref, topic, event, payload } = JSON.parse(String(frame));
+		return callback(messageOf([
+			event === "phx_close" ? ref : join_ref,
+			ref,
+			topic,
+			event,
+			payload
+		]));
+	}
+};
+function messageOf([join_ref = null, ref = null, topic, event, payload]) {
+	if (typeof topic !== "string" || typeof event !== "string" || payload === void 0) throw new TypeError("no topic, event or payload");
+	return {
+		join_ref,
+		ref,
+		topic,
+		event,
+		payload
+	};
+}
+function bytesOf(payload) {
+	if (ArrayBuffer.isView(payload)) return new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength);
+	return classOf(payload) === "ArrayBuffer" ? new Uint8Array(payload) : void 0;
+}
+function encodePush({ join_ref, ref, topic, event }, payload) {
+	const fields = [
+		join_ref ?? "",
+		ref ?? "",
+		topic,
+		event
+	].map((field) => encodeUtf8(String(field)));
+	const lengths = fields.map((field) => field.length);
+	if (Math.max(...lengths) > 255) throw new RangeError(`join_ref, ref, topic and event of a binary message have at most 255 bytes each, not ${lengths}`);
+	const header = [
+		PUSH,
+		...lengths,
+		...fields.flatMap((field) => [...field])
+	];
+	const frame = new Uint8Array(header.length + payload.length);
+	frame.set(header);
+	frame.set(payload, header.length);
+	return frame.buffer;
+}
+function decodeBinary(frame) {
+	const bytes = new Uint8Array(frame);
+	const split = (count) => {
+		let at = 1 + count;
+		const fields = Array.from(bytes.slice(1, at), (length) => decodeUtf8(bytes.subarray(at, at += length)));
+		if (at > bytes.length) throw new RangeError("binary message is cut");
+		return [...fields, frame.slice(at)];
+	};
+	if (bytes[0] === PUSH) {
+		const [join_ref, ...rest] = split(3);
+		return [
+			join_ref || null,
+			null,
+			...rest
+		];
+	}
+	if (bytes[0] === REPLY) {
+		const [join_ref, ref, topic, status, response] = split(4);
+		return [
+			join_ref || null,
+			ref,
+			topic,
+			"phx_reply",
+			{
+				status,
+				response
+			}
+		];
+	}
+	if (bytes[0] === BROADCAST) return [
+		null,
+		null,
+		...split(2)
+	];
+	throw new TypeError(`unknown kind of binary message: ${bytes[0]}`);
+}
+// crates/channels/js/wingbeat/request.js
+async function request(address, init, handleProgress) {
+	if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
+	const response = await fetch(address, init);
+	const progress = () => handleProgress(response.headers?.get("Retry-After"));
+	progress();
+	const reader = globalThis.TextDecoder && response.body?.getReader?.();
+	if (!reader) return response.json();
+	const decoder = new TextDecoder();
+	for (let text = "";;) {
+		const { done, value } = await reader.read();
+		progress();
+		if (done) return JSON.parse(text);
+		text += decoder.decode(value, { stream: true });
+	}
+}
+function byXhr(address, { method, headers, body, signal }, handleProgress) {
+	return new Promise((resolve) => {
+		const xhr = new XMLHttpRequest();
+		xhr.open(method, address);
+		for (const [name, value] of Object.entries(headers)) xhr.setRequestHeader(name, value);
+		xhr.onprogress = xhr.onload = () => handleProgress(xhr.getResponseHeader("Retry-After"));
+		xhr.onloadend = () => resolve(xhr.responseText);
+		signal.onabort = () => xhr.abort();
+		xhr.send(body);
+	});
+}
+// crates/channels/js/wingbeat/transport.js
+const BEARER = "base64url.bearer.phx.";
+// crates/channels/js/wingbeat/longpoll.js
+const MAX_BATCH_LINES = 100;
+const SAFE_BATCH_LENGTH = 131072;
+const BATCH_MS = 5e3;
+const USUAL_BODY_LIMIT = 8e6;
+const MAX_KEPT_ALIVE = 6e4;
+const MAX_KEPT_ALIVE_WHILE_OPEN = 16e3;
+const MS_PER_CHARACTER = 1.5;
+const MAX_UPLOAD_MS = 3e5;
+const RETRY_DELAYS = [
+	100,
+	500,
+	2e3
+];
+const CURSOR = "_wingbeat_cursor";
+const BINARY = "_wingbeat_binary";
+const NO_ANSWER = { status: 0 };
+var LongPoll = class {
+	skipHeartbeat = true;
+	readyState = 0;
+	bufferedAmount = 0;
+	binaryType = "arraybuffer";
+	timeout = 2e4;
+	onopen = null;
+	onmessage = null;
+	onerror = null;
+	onclose = null;
+	onprogress;
+	_address;
+	_retryAfterMs = 0;
+	_headers = { Accept: "application/json" };
+	_token = null;
+	_cursor = 0;
+	_repeats = false;
+	_posts = 0;
+	_lines = [];
+	_flushing = null;
+	_waiting;
+	_posting;
+	constructor(address, protocols) {
+		this._address = address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll");
+		const bearer = protocols?.find((protocol) => protocol.startsWith(BEARER));
+		if (bearer) {
+			const token = bearer.slice(21).replace(/-/g, "+").replace(/_/g, "/");
+			this._headers["X-Phoenix-AuthToken"] = atob(token);
+		}
+		setTimeout(() => this._poll(), 0);
+	}
+	send(frame) {
+		if (this.readyState > 1) return;
+		if (this.readyState < 1) throw new Error("still connecting");
+		const bytes = bytesOf(frame);
+		const text = bytes ? encodeBase64(bytes) : String(frame);
+		const alone = !bytes && !text.startsWith("[");
+		this.bufferedAmount += text.length;
+		if (this._lines.push({
+			text,
+			alone
+		}) === 1) setTimeout(() => this._flush(), 0);
+	}
+	close(code = 1005, reason = "") {
+		if (this.readyState > 1) return;
+		this.readyState = 2;
+		this._flush().then(() => this._end(code, reason, true));
+	}
+	async _poll() {
+		let failures = 0;
+		while (this.readyState < 3) {
+			const answer = await this._request();
+			if (this.readyState === 3) return;
+			const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : void 0;
+			if (retryAfterMs !== void 0) await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
+			else if (this.readyState === 2 && answer.status !== 200 && answer.status !== 204) return;
+			else this._handleAnswer(answer);
+			if (answer.status !== 0) failures = 0;
+		}
+	}
+	_handleAnswer({ status, token, messages, cursor, binary }) {
+		if ((status === 410 || status === 403) && this._token !== null) return this._fail(410, 3410, "session_gone");
+		if (status === 403) return this._fail(status, 1008, "forbidden");
+		if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
+		this._token = token ?? null;
+		if (status === 410) {
+			this.readyState = 1;
+			callSafely(() => this.onopen?.({}));
+		} else {
+			this._cursor = cursor;
+			this._repeats = cursor !== void 0;
+		}
+		for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
+	}
+	_deliver(message, marksBytes) {
+		const text = typeof message === "string" ? message : message.binary;
+		const isText = text === message && (marksBytes || /^[[{]/.test(text));
+		if (this.readyState === 1) this.onmessage?.({ data: isText ? text : bytesFrom(text) });
+	}
+	_flush() {
+		return this._flushing ??= this._post().finally(() => this._flushing = null);
+	}
+	async _post() {
+		let maxLength = 0;
+		while (this._lines.length > 0) {
+			const lines = this._takeBatch(Math.max(maxLength, SAFE_BATCH_LENGTH));
+			const begun = Date.now();
+			const body = lines.map(({ text }) => text).join("\n");
+			const { status } = await this._request(body, lines[0]?.alone ? "application/json" : "application/x-ndjson");
+			this.bufferedAmount -= body.length + 1 - lines.length;
+			maxLength = Math.min(body.length * BATCH_MS / (Date.now() - begun + 1), 8 * SAFE_BATCH_LENGTH);
+			if (status === 200) continue;
+			this._lines = [];
+			if (!status && new Blob([body]).size > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
+			else this._fail(status);
+		}
+	}
+	_takeBatch(maxLength) {
+		let length = 0;
+		const end = this._lines.findIndex(({ text, alone }, at) => {
+			length += text.length + 1;
+			return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > maxLength);
+		});
+		return this._lines.splice(0, end < 0 ? this._lines.length : end);
+	}
+	async _request(body, contentType) {
+		const waits = body === void 0;
+		const headers = { ...this._headers };
+		const controller = new AbortController();
+		if (waits) this._waiting = controller;
+		else {
+			this._posting = controller;
+			Object.assign(headers, {
+				Accept: `application/json; post=${++this._posts}`,
+				"Content-Type": contentType
+			});
+		}
+		const deadline = new Deadline();
+		const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
+		wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
+		const maxKeptAlive = this.readyState === 1 ? MAX_KEPT_ALIVE_WHILE_OPEN : MAX_KEPT_ALIVE;
+		const keepalive = !waits && body.length < maxKeptAlive && new Blob([body]).size < maxKeptAlive;
+		try {
+			const init = {
+				method: waits ? "GET" : "POST",
+				headers,
+				body,
+				signal: controller.signal,
+				keepalive
+			};
+			const handleProgress = (retryAfter) => {
+				wait();
+				this._retryAfterMs = retryAfter * 1e3;
+				if (waits && this.readyState <= 1) this.onprogress?.();
+			};
+			return await request(this._addressOf(waits), init, handleProgress) ?? NO_ANSWER;
+		} catch {
+			return NO_ANSWER;
+		} finally {
+			deadline.cancel();
+		}
+	}
+	_addressOf(isPoll) {
+		if (this._token === null) return this._address;
+		const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
+		const cursor = isPoll && this._cursor !== void 0 ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
+		return `${address}${address.includes("?") ? "&" : "?"}token=${encodeURIComponent(this._token)}${cursor}`;
+	}
+	_fail(status, code = 1011, reason = "internal server error") {
+		if (this.readyState > 1) return;
+		this.readyState = 2;
+		this._lines = [];
+		this._posting?.abort();
+		callSafely(() => this.onerror?.(status));
+		this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);
+	}
+	_end(code, reason, wasClean) {
+		this.readyState = 3;
+		this._waiting?.abort();
+		callSafely(() => this.onclose?.({
+			code,
+			reason,
+			wasClean
+		}));
+	}
+};
+function bytesFrom(message) {
+	try {
+		return decodeBase64(message).buffer;
+	} catch {
+		return message;
+	}
+}
+// crates/channels/js/wingbeat/params.js
+const wrapped = new WeakSet();
+function isFunction(given) {
+	return typeof given === "function" && !wrapped.has(given);
+}
+function callable(params) {
+	if (typeof params === "function") return params;
+	const [object, read] = [Object(params), () => params];
+	const proxy = new Proxy(read, {
+		get(_, key) {
+			if (key in object) return object[key];
+			if (key === "toJSON") return read;
+			return key === "call" || key === "apply" || key === "bind" ? read[key] : void 0;
+		},
+		set: (_, key, value) => Reflect.set(object, key, value),
+		has: (_, key) => key in object,
+		deleteProperty: (_, key) => Reflect.deleteProperty(object, key),
+		ownKeys: () => Reflect.ownKeys(object),
+		getOwnPropertyDescriptor(_, key) {
+			const descriptor = Reflect.getOwnPropertyDescriptor(object, key);
+			return descriptor && {
+				...descriptor,
+				configurable: true
+			};
+		}
+	});
+	wrapped.add(proxy);
+	return proxy;
+}
+function whenGiven(given, then, fail, skipCache) {
+	const args = skipCache ? [true] : [];
+	try {
+		const value = typeof given === "function" ? given(...args) : given;
+		if (isThenable(value)) Promise.resolve(value).then(then).catch(fail);
+		else then(value);
+	} catch (error) {
+		fail(error);
+	}
+}
+function pairs(params, nameOf = (key) => key) {
+	return Object.entries(params).flatMap(([key, given]) => {
+		const name = nameOf(key);
+		const value = sendable(given?.toJSON?.() ?? given);
+		if (typeof value === "object") return pairs(value ?? {}, (key) => `${name}[${key}]`);
+		return value === void 0 ? [] : [[name, value].map(encodeURIComponent).join("=")];
+	});
+}
+function queryOf(params) {
+	return pairs(params).join("&");
+}
+function endPointURL(endPoint, params) {
+	const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
+	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
+}
+// crates/channels/js/wingbeat/rights.js
+const MAX_PAUSE_MS$1 = 256e3;
+const FREE_FAILURES = 6;
+var Rights = class {
+	_channel;
+	_hasRenewed = false;
+	_round = 0;
+	_refusals = 0;
+	_failures = 0;
+	_token;
+	_isStale = false;
+	_isFetched = false;
+	constructor(channel) {
+		this._channel = channel;
+	}
+	withParams(then, fail) {
+		const { _channel: channel, _isStale: skipCache } = this;
+		this._isStale = false;
+		this._round = channel.socket._renewal._round;
+		const call = (...args) => {
+			const { params } = channel;
+			const given = typeof params === "function" ? params(...args) : params;
+			this._isFetched = isThenable(given);
+			return given;
+		};
+		whenGiven(call, then, fail, skipCache);
+	}
+	renew(skipCache) {
+		const channel = this._channel;
+		const joinRef = channel.joinRef();
+		const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
+		const fail = (cause) => isCurrent() && channel.socket._report("reauth_error", cause);
+		if (!isCurrent() || !isFunction(channel.params)) return;
+		this._isStale ||= skipCache;
+		this.withParams((payload) => {
+			const token = payload?.token;
+			if (!isCurrent() || token === this._token && /^eyJ/.test(token)) return;
+			new Push(channel, "reauth", payload ?? {}, channel.timeout).whenAnswered(({ status }) => this._isStale = status === "error").receive("ok", () => this._token = token).receive("error", fail).send();
+		}, fail);
+	}
+	handleJoinReply(status, response) {
+		const channel = this._channel;
+		const { socket } = channel;
+		const joinRef = channel.joinRef();
+		const lacksRight = status === "error" && response?.right === "join";
+		this._isStale = lacksRight || status === "error" && /^token (is|has) /.test(response?.reason);
+		this._refusals = lacksRight ? this._refusals + 1 : 0;
+		if (status === "ok") {
+			this._hasRenewed = false;
+			this._failures = 0;
+			this._token = channel._joinPush.payload.token;
+		}
+		const settle = () => channel._joinPush.settle(status, response);
+		if (!(!this._hasRenewed && Number.isInteger(Math.log2(this._refusals))) || !socket._connector.login.hasToken || ![socket.authToken, socket.params].some(isFunction)) return settle();
+		socket._renewal.request((isRenewed) => {
+			if (isRenewed) {
+				this._hasRenewed = true;
+				this._refusals = 0;
+			}
+			if (!channel.isJoining() || joinRef !== channel.joinRef()) return;
+			if (isRenewed) channel._rejoin();
+			else settle();
+		}, this._round);
+	}
+	endPause() {
+		if (!(this._refusals || this._failures) || !this._channel.isErrored()) return;
+		this._channel._rejoinTimer.cancel();
+		this._channel._rejoin();
+	}
+	pauseAfter(response) {
+		if (!this._isFetched) return 0;
+		if (response?.right === "join") return Math.min(250 * 4 ** this._refusals, MAX_PAUSE_MS$1);
+		if (!this._isStale && !["params_error", "too many channels joined"].includes(response?.reason)) return 0;
+		this._failures += 1;
+		return Math.min(Math.max(this._failures - FREE_FAILURES, 0) * 4e3, MAX_PAUSE_MS$1);
+	}
+};
+// crates/channels/js/wingbeat/channel.js
+var Channel = class {
+	state = "closed";
+	history;
+	_id = Symbol();
+	_callbacks = new Callbacks();
+	_answers = new Map();
+	_questions = new Set();
+	_awaitsAnswers = false;
+	_pending = new Map();
+	_buffer = [];
+	_isFull = false;
+	_joinedOnce = false;
+	_joins = 0;
+	_joinPush;
+	_rejoinTimer;
+	_rights = new Rights(this);
+	constructor(topic, params, socket) {
+		this.topic = topic;
+		this.params = callable(params ?? {});
+		this.socket = socket;
+		this.timeout = socket.timeout;
+		this._rejoinTimer = new Timer(() => {
+			if (socket.isConnected()) this._rejoin();
+		}, socket.rejoinAfterMs);
+		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
+		this._joinPush.cancel();
+		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseAfter(response))).receive("timeout", () => this._handleJoinTimeout());
+	}
+	join(timeout = this.timeout) {
+		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
+		this._joinedOnce = true;
+		this.timeout = timeout;
+		this._rejoin();
+		return this._joinPush;
+	}
+	leave(timeout = this.timeout) {
+		const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
+		const waits = !this.isErrored() && this._buffer.length;
+		this.awaitAnswers();
+		this._rejoinTimer.reset();
+		this._joinPush.cancel();
+		if (!this._hasEnded()) this.state = "leaving";
+		this._joinedOnce = true;
+		const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
+		if (known || waits) this._buffer.push(leave);
+		else leave.settle("ok", {});
+		if (known && !this._awaitsAnswers) this._flush();
+		return leave;
+	}
+	push(event, ...[payload = {}, timeout = this.timeout]) {
+		if (!this._joinedOnce) throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
+		const push = new Push(this, event, payload, timeout);
+		this.sendOrBuffer(push);
+		return push;
+	}
+	on(event, callback) {
+		return this._callbacks.add(event, callback);
+	}
+	off(event, ref) {
+		this._callbacks.remove((entry) => entry.event === event && (ref === void 0 || entry.ref === ref));
+	}
+	answer(event, handler) {
+		this._answers.set(event, handler);
+	}
+	onClose(callback) {
+		return this._callbacks.add("phx_close", callback);
+	}
+	onError(callback) {
+		return this._callbacks.add("phx_error", (reason) => callback(reason));
+	}
+	onMessage(_event, payload, _ref, _joinRef) {
+		return payload;
+	}
+	isMember(topic, _event, _payload, joinRef) {
+		if (topic !== this.topic) return false;
+		const isOutdated = joinRef && joinRef !== this.joinRef();
+		if (isOutdated) this.socket.log("channel", "dropped", { join_ref: joinRef });
+		return !isOutdated;
+	}
+	trigger(event, payload, ref, joinRef) {
+		if (event === "phx_error" && this.isLeaving()) return this._finishLeave();
+		const transform = () => {
+			const changed = this.onMessage(event, payload, ref, joinRef);
+			if (payload && !changed) throw new Error("onMessage must return the payload");
+			payload = changed;
+		};
+		if (event === "phx_error" || event === "phx_close") callSafely(transform);
+		else transform();
+		const answered = event === "phx_reply" ? this._pending.get(ref) : void 0;
+		if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload?.status, payload?.response);
+		else answered?.settle(payload?.status, payload?.response);
+		if (event === "phx_error") this._handleError();
+		if (event === "phx_close") this._close();
+		if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
+		this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
+		if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
+	}
+	isClosed() {
+		return this.state === "closed";
+	}
+	isJoining() {
+		return this.state === "joining";
+	}
+	isJoined() {
+		return this.state === "joined";
+	}
+	isErrored() {
+		return this.state === "errored";
+	}
+	isLeaving() {
+		return this.state === "leaving";
+	}
+	canPush() {
+		return this.isJoined() && this.socket.isConnected();
+	}
+	joinRef() {
+		return this._joinPush.ref;
+	}
+	handleOpen() {
+		this._rejoinTimer.reset();
+		if (this.isErrored()) this._rejoin();
+		else this._sendJoin();
+	}
+	handleDown(reason) {
+		if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
+	}
+	handleReply() {
+		if (this._isFull && this.canPush() && !this._pushes().length) {
+			this._cancelJoin();
+			this.handleDown({
+				source: "client",
+				reason: "buffer_full"
+			});
+			this.handleOpen();
+		}
+		this.socket._disconnect();
+	}
+	isWaiting() {
+		return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
+	}
+	awaitAnswers() {
+		if (!this._questions.size || !this.canPush() || this._awaitsAnswers) return;
+		this._awaitsAnswers = true;
+		setTimeout(() => {
+			this._awaitsAnswers = false;
+			if (this.isLeaving() && this.socket.isConnected()) this._flush();
+			for (const next of this.socket.channels) if (next.topic === this.topic && !next.joinRef()) next._sendJoin();
+			this.socket._disconnect();
+		}, 0);
+	}
+	sendOrBuffer(push) {
+		if (this.canPush()) push.send();
+		else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
+		else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
+		else push.fail("buffer_full");
+	}
+	unanswered() {
+		return [...this._pending.values()].filter(({ event }) => event !== "phx_join" && event !== "phx_leave");
+	}
+	handleMessage({ join_ref, ref, topic, event, payload }) {
+		if (!this.isMember(topic, event, payload, join_ref)) return;
+		const isControl = event.startsWith("phx_");
+		if (isControl ? this.isClosed() : this.isLeaving() || this._hasEnded()) return;
+		const place = event === "phx_history" ? payload : !isControl && ref && { at: ref };
+		if (place && this.history && !this.follow(place)) return;
+		this.trigger(event, payload, ref, join_ref);
+	}
+	follow({ at, self = this.history?.self }) {
+		const follows = at && this.history && this.isJoined();
+		if (follows) this.history = {
+			...this.history,
+			at,
+			self
+		};
+		return follows;
+	}
+	followHeartbeat(place) {
+		if (this.history?.at !== "none") this.follow(place);
+	}
+	expect(ref, push) {
+		this._pending.set(ref, push);
+	}
+	forget(push) {
+		this._pending.delete(push.ref);
+		this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
+	}
+	_pushes() {
+		return [...this._pending.values(), ...this._buffer];
+	}
+	_flush() {
+		for (const push of this._buffer) {
+			if (push.ref || push.received) continue;
+			push.startTimeout(push.timeout);
+			push.send();
+		}
+	}
+	_takeQuestion({ id, event, payload }) {
+		const { socket, topic } = this;
+		const join_ref = this.joinRef();
+		const handler = this._answers.get(event);
+		const send = (status, response) => {
+			if (!(this.isJoined() || this.isLeaving() && this._awaitsAnswers) || !socket.isConnected() || join_ref !== this.joinRef()) return;
+			this._questions.delete(id);
+			socket.push({
+				join_ref,
+				ref: socket.makeRef(),
+				topic,
+				event: "phx_answer",
+				payload: {
+					id,
+					status,
+					response
+				}
+			}, this);
+		};
+		const fail = (error) => send("error", { reason: String(error?.message ?? error) });
+		if (handler) {
+			this._questions.add(id);
+			whenGiven(() => handler(payload), (response) => send("ok", response), fail);
+		} else if (!this._callbacks.of("phx_ask").length) fail("no handler");
+		return !!handler;
+	}
+	_rejoin() {
+		if (this.isLeaving()) return;
+		this.socket.leaveOpenTopic(this);
+		this.state = "joining";
+		this._isFull = false;
+		this._questions.clear();
+		const unanswered = this.unanswered();
+		this._joinPush.startTimeout(this.timeout);
+		this._sendJoin();
+		for (const push of unanswered) push.giveUp();
+	}
+	_sendJoin() {
+		const join = ++this._joins;
+		const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
+		const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
+		if (!isCurrent() || isBehind) return;
+		this._rights.withParams((payload) => {
+			if (!isCurrent()) return;
+			const isRival = (other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
+			if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
+			this._joinPush.payload = this.history ? {
+				...sendable(payload),
+				phx_history: { ...this.history }
+			} : payload ?? {};
+			this._joinPush.send();
+			if (this.isLeaving()) {
+				this._joinPush.cancel();
+				this._flush();
+			}
+		}, (error) => {
+			if (isCurrent()) this._joinPush.fail("params_error", { error });
+		});
+	}
+	_handleJoined() {
+		this.state = "joined";
+		this._rejoinTimer.handleSuccess();
+		this._flush();
+	}
+	_handleJoinTimeout() {
+		this._cancelJoin();
+		this._retryLater();
+	}
+	_cancelJoin() {
+		if (this.socket.isConnected() && this.joinRef() !== null) {
+			const leave = new Push(this, "phx_leave", {}, this.timeout);
+			leave.send();
+			leave.cancel();
+		}
+		this._joinPush.ref = null;
+	}
+	_retryLater(retryAfterMs) {
+		if (this.isLeaving()) return this._finishLeave();
+		this.state = "errored";
+		if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
+	}
+	_handleError() {
+		this._joinPush.cancel();
+		if (this.isJoining()) this._joinPush.ref = null;
+		this._retryLater();
+	}
+	_hasEnded() {
+		return this._joinedOnce && this.isClosed();
+	}
+	_finishLeave() {
+		if (!this.isClosed()) this.trigger("phx_close", "leave");
+	}
+	_close() {
+		this.state = "closed";
+		this._rejoinTimer.reset();
+		this._joinPush.cancel();
+		this.socket.remove(this);
+		for (const push of this.unanswered()) push.giveUp();
+		for (const push of this._pushes()) if (push.event !== "phx_leave") push.fail("channel_closed");
+	}
+};
+// crates/channels/js/wingbeat/fallback.js
+const KEY = "phx:fallback:LongPoll";
+var Fallback = class {
+	_socket;
+	_store;
+	_handleOverdue;
+	_active;
+	_onTrial = false;
+	_proven = false;
+	_opened = false;
+	_deadline = new Deadline();
+	constructor(socket, store, handleOverdue) {
+		this._socket = socket;
+		this._store = store;
+		this._handleOverdue = handleOverdue;
+	}
+	choose(first) {
+		if (!this._socket.longPollFallbackMs || first === LongPoll) return first;
+		this._active ??= Boolean(this._memory("getItem"));
+		if (this._active) return LongPoll;
+		this._onTrial = true;
+		this._startDeadline();
+		return first;
+	}
+	isActive() {
+		return this._active;
+	}
+	handleOpen() {
+		if (this._onTrial) {
+			this._startDeadline();
+			this._socket.ping(() => {});
+		} else if (this._active) {
+			this._opened = true;
+			if (!this._proven) this._memory("setItem", "true");
+		}
+	}
+	handleFrame() {
+		if (!this._onTrial) return;
+		this._proven = true;
+		this._memory("removeItem");
+		this.cancel();
+	}
+	handleClose() {
+		const now = this._onTrial;
+		this.cancel();
+		if (this._active && !this._opened) this._memory("removeItem");
+		this._active = now || this._active && this._opened && !this._proven;
+		return now;
+	}
+	cancel() {
+		this._deadline.cancel();
+		this._onTrial = false;
+	}
+	reset() {
+		this._active &&= false;
+	}
+	_memory(act, ...value) {
+		try {
+			return (this._store ?? globalThis.sessionStorage)[act](KEY, ...value);
+		} catch {}
+	}
+	_startDeadline() {
+		this._deadline.start(Number(this._socket.longPollFallbackMs), this._handleOverdue);
+	}
+};
+// crates/channels/js/wingbeat/log.js
+const SECRET = /token|passw|passphrase|secret|jwt|api.?key|authoriz|credential|cookie/i;
+function filtered(event, payload) {
+	const isLogin = event === "phx_join" || event === "reauth";
+	if (!isLogin && bytesOf(payload)) return payload;
+	const hide = (key, value) => SECRET.test(key) || isLogin && (key || typeof value !== "object") ? "[FILTERED]" : value;
+	try {
+		return JSON.parse(JSON.stringify(payload, hide));
+	} catch {
+		return;
+	}
+}
+function publicAddress(address) {
+	return address.replace(/\/\/[^/]*@/, "//").replace(/\?.*/, "");
+}
+function kindOf(cause) {
+	return typeof cause === "number" ? cause : cause?.name ?? cause?.type;
+}
+// crates/channels/js/wingbeat/login.js
+const REFUSAL = "wingbeat.refusal";
+const FINAL_AFTER_MS = 1500;
+var Login = class {
+	isStale = false;
+	hasToken = false;
+	skippedAt = -1e400;
+	_refusedAt = 1e400;
+	_asksInUrl = false;
+	_hasAsked = false;
+	dial(transport, url, params, token) {
+		const isWebSocket = "protocol" in Object(transport.prototype);
+		this.hasToken = Boolean(token || params?.token);
+		if (isWebSocket) this._hasAsked = this._asksInUrl;
+		if (token) return new transport(url, [
+			"phoenix",
+			BEARER + encodeToken(token),
+			...isWebSocket ? [REFUSAL] : []
+		]);
+		return new transport(isWebSocket && params?.token && this._asksInUrl ? `${url}&_wingbeat_refusal=1` : url, void 0);
+	}
+	handleClose(closed, hasOpened, isTemporary) {
+		const code = closed?.code;
+		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._hasAsked;
+		if (code !== 3003 && code !== 4401 && code !== 4403 && !(code === 1008 && !hasOpened)) {
+			if (hasOpened) this.reset();
+			return;
+		}
+		this._refusedAt = Math.min(this._refusedAt, Date.now());
+		const isFinal = this.skippedAt - this._refusedAt >= FINAL_AFTER_MS && Date.now() - this.skippedAt < 3e4 && !isTemporary;
+		this.isStale ||= !isFinal;
+		return isFinal ? "final" : "refused";
+	}
+	reset() {
+		this._refusedAt = 1e400;
+	}
+};
+// crates/channels/js/wingbeat/outage.js
+const REQUEST_TIMEOUT_MS = 2e3;
+const MAX_PAUSE_MS = 18e4;
+var Outage = class {
+	_address;
+	_isReadable = false;
+	_triedAt = -1e400;
+	handleDial(url) {
+		this._triedAt = Date.now();
+		if (!globalThis.navigator?.userAgent?.includes("Firefox/")) return;
+		const address = addressOf(url);
+		if (address !== this._address) this._isReadable = false;
+		this._address = address;
+	}
+	handleOpen() {
+		this._triedAt = -1e400;
+		if (this._address && !this._isReadable) this._isDown();
+	}
+	lasts(url) {
+		return this._address && this._address === addressOf(url) && Date.now() - this._triedAt < MAX_PAUSE_MS ? this._isDown() : false;
+	}
+	async _isDown() {
+		try {
+			const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+			const { status } = await fetch(String(this._address), {
+				cache: "no-store",
+				signal
+			});
+			this._isReadable ||= status < 500;
+			return this._isReadable && status >= 500;
+		} catch (error) {
+			return this._isReadable && error instanceof TypeError;
+		}
+	}
+};
+function addressOf(url) {
+	const folder = new URL(".", url.replace(/^ws/, "http"));
+	return folder.origin === globalThis.location?.origin ? folder.href : `${folder.origin}/wingbeat.js`;
+}
+// crates/channels/js/wingbeat/page.js
+const isHidden = () => globalThis.document?.visibilityState === "hidden";
+function watchPage(leave, see, goOnline) {
+	if (!globalThis.document) return;
+	const watch = new AbortController();
+	const options = { signal: watch.signal };
+	const look = () => isHidden() || see();
+	document.addEventListener("visibilitychange", look, options);
+	document.addEventListener("resume", look, options);
+	window.addEventListener("pagehide", leave, options);
+	window.addEventListener("pageshow", see, options);
+	window.addEventListener("online", goOnline, options);
+	return () => watch.abort();
+}
+// crates/channels/js/wingbeat/connector.js
+const CLOSE_TIMEOUT_MS = 2e3;
+const ignore = () => {};
+var Connector = class {
+	_socket;
+	_wanted = false;
+	_attempt = 0;
+	needsParams = false;
+	_isDown = false;
+	params;
+	_deadline = new Deadline();
+	_unwatch;
+	_stopCode;
+	_transport;
+	_hasOpened = false;
+	login = new Login();
+	_fallback;
+	_outage = new Outage();
+	_timer;
+	constructor(socket, options) {
+		this._socket = socket;
+		this._transport = socket.transport;
+		this._stopCode = options.reconnectAfterNormalClose === false ? 1e3 : void 0;
+		this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
+		this._timer = new Timer(() => this._isVisible() && this._open(), socket.reconnectAfterMs);
+	}
+	start() {
+		const { endPoint } = this._socket;
+		if (endPoint.startsWith("/") && !globalThis.location) {
+			this._socket._report("connection_error", new Error(`expected a complete URL outside of a page, found ${endPoint}`));
+			return;
+		}
+		this._wanted = true;
+		this._unwatch?.();
+		this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible(), () => this._handleOnline());
+		this._connect();
+	}
+	stop(code, reason) {
+		this._wanted = false;
+		this.login.reset();
+		this._unwatch?.();
+		this._hangUp(code, reason);
+	}
+	replaceTransport(transport) {
+		this._transport = this._socket.transport = transport;
+		this._fallback.reset();
+		this._isDown = true;
+		this._hangUp();
+		this._connect();
+	}
+	isLive() {
+		return this.needsParams || this._socket.conn?.readyState <= 1;
+	}
+	_isVisible() {
+		return this._socket.reconnectWhenHidden || !isHidden();
+	}
+	_handleOnline() {
+		this._socket._heartbeat.probe();
+		this._handleVisible();
+	}
+	_handleVisible() {
+		this._socket._heartbeat.handleVisible();
+		if (this._isVisible() && !this._timer.isWaiting()) this._connect();
+	}
+	_connect() {
+		if (!this._wanted || this.isLive()) return;
+		this._timer.reset();
+		this._open();
+	}
+	_open() {
+		const attempt = ++this._attempt;
+		this.needsParams = this._isDown = true;
+		this.abandon();
+		if (attempt !== this._attempt) return;
+		this._isDown = false;
+		this._timer.cancel();
+		this._await("the params");
+		const fail = (cause) => this._fail(cause);
+		this.withCredentials((params, token) => {
+			this.params = params;
+			const url = this._socket.endPointURL();
+			const proceed = (isDown) => {
+				if (attempt !== this._attempt) return;
+				if (isDown) this._skipHandshake();
+				else this._dial(url, token);
+			};
+			whenGiven(() => !this._fallback.isActive() && this._outage.lasts(url), proceed, fail);
+		}, fail);
+	}
+	_skipHandshake() {
+		this._fail(new Error("the server is still unavailable"));
+		this._socket._callbacks.call("close", {
+			code: 1006,
+			reason: "",
+			wasClean: false
+		});
+	}
+	withCredentials(then, handleFailure) {
+		const attempt = this._attempt;
+		const calledAt = Date.now();
+		const skipCache = this.login.isStale;
+		this.login.isStale = false;
+		const fail = (cause) => attempt === this._attempt && handleFailure(cause);
+		const withParams = (params) => {
+			const withToken = (token) => {
+				if (attempt !== this._attempt) return;
+				if (skipCache) this.login.skippedAt = calledAt;
+				then(sendable(params), token);
+			};
+			whenGiven(this._socket.authToken, withToken, fail, skipCache);
+		};
+		whenGiven(this._socket.params, withParams, fail, skipCache);
+	}
+	_dial(url, token) {
+		this._socket.transport = this._fallback.choose(this._transport);
+		const conn = this.login.dial(this._socket.transport, url, this.params, token);
+		if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
+		this._hasOpened = false;
+		conn.binaryType = this._socket.binaryType;
+		conn.timeout = this._socket.longpollerTimeout;
+		conn.onopen = () => conn.protocol === "wingbeat.refusal" || this._handleOpen();
+		conn.onerror = (event) => {
+			if (!(this._hasOpened || conn.readyState === 1)) this._deadline.start(0, () => this.abandon());
+			this._handleError(event);
+		};
+		conn.onmessage = (event) => {
+			this._fallback.handleFrame();
+			this._socket._handleFrame(event.data);
+		};
+		conn.onprogress = () => this._socket._heartbeat.handleFrame();
+		conn.onclose = (event) => this._handleClose(event);
+		this._socket.conn = conn;
+		this.needsParams = false;
+		this._await("the connection to open");
+	}
+	_await(awaited) {
+		const ms = this._socket.connectTimeoutMs;
+		this._deadline.start(ms, () => {
+			if (!this._socket.isConnected()) this._fail(new Error(`waited ${ms} ms (connectTimeoutMs) for ${awaited}`));
+		});
+	}
+	_fail(cause) {
+		const attempt = ++this._attempt;
+		this.needsParams = false;
+		this._deadline.cancel();
+		this._timer.scheduleTimeout();
+		this._handleError(cause);
+		if (attempt === this._attempt) this.abandon();
+	}
+	_handleOpen() {
+		this._hasOpened = true;
+		this._deadline.cancel();
+		this._socket.log("transport", `connected to ${publicAddress(this._socket.endPoint)}`);
+		this._socket._established += 1;
+		this._timer.handleSuccess();
+		if (!this._socket.conn?.skipHeartbeat) this._socket._heartbeat.start();
+		this._outage.handleOpen();
+		this._fallback.handleOpen();
+		this._socket._handleOpen();
+	}
+	_handleError(cause) {
+		const attempt = this._attempt;
+		this._socket._report("connection_error", cause);
+		if (attempt === this._attempt) this._down("connection_error");
+	}
+	_handleClose(closed, reason = "connection_closed") {
+		const attempt = this._attempt;
+		this._socket.log("transport", "closed", {
+			code: closed?.code,
+			reason: closed?.reason,
+			wasClean: closed?.wasClean
+		});
+		this._deadline.cancel();
+		this._socket._heartbeat.stop();
+		this._detach();
+		if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
+		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
+		const refusal = this.login.handleClose(closed, this._hasOpened, Boolean(retryAfterMs));
+		const hasAnswered = retryAfterMs || refusal && !this._fallback.isActive();
+		const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
+		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
+		const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
+		this._down(reason);
+		for (const push of unanswered) push.giveUp();
+		this._socket._renewal.handleClose();
+		if (closed?.code === 3003) {
+			if (refusal === "final") closed = {
+				code: 4403,
+				reason: closed.reason,
+				wasClean: true
+			};
+			else {
+				this._socket._report("connection_error", new Error(closed.reason));
+				closed = {
+					code: 1006,
+					reason: "",
+					wasClean: false
+				};
+			}
+		}
+		if (refusal === "final") this._socket._report("token_refused", { reason: closed.reason });
+		this._socket._callbacks.call("close", closed);
+		if (fallsBack && attempt === this._attempt) this._open();
+	}
+	_down(reason) {
+		const attempt = this._attempt;
+		const affected = this._socket.channels.filter((channel) => channel.joinRef() || !this._isDown && !channel.isClosed());
+		this._isDown = !this._socket.isConnected();
+		for (const channel of affected) if (channel.joinRef() || attempt === this._attempt) channel.handleDown({
+			source: "transport",
+			reason
+		});
+		this._socket._disconnect();
+	}
+	_hangUp(code, reason) {
+		const { conn } = this._socket;
+		const attempt = ++this._attempt;
+		this.needsParams = false;
+		this._timer.reset();
+		this._fallback.cancel();
+		this._socket._heartbeat.stop();
+		this._deadline.cancel();
+		if (!conn) return;
+		const hasOpened = conn.readyState !== 0;
+		conn.onerror = ignore;
+		this._awaitClose(conn.bufferedAmount ?? 0);
+		if (code) conn.close(code, reason ?? "");
+		else conn.close();
+		if (hasOpened && attempt === this._attempt) this._down("connection_closed");
+	}
+	_awaitClose(waiting) {
+		this._deadline.start(CLOSE_TIMEOUT_MS, () => {
+			const left = this._socket.conn?.bufferedAmount ?? 0;
+			if (left < waiting) this._awaitClose(left);
+			else this.abandon();
+		});
+	}
+	abandon(closeReason = "", reason) {
+		const conn = this._detach();
+		if (!conn) return;
+		if (conn.readyState <= 1) conn.close(1e3, closeReason);
+		this._handleClose({
+			code: 1006,
+			reason: closeReason,
+			wasClean: false
+		}, reason);
+	}
+	_detach() {
+		const { conn } = this._socket;
+		if (conn) conn.onopen = conn.onerror = conn.onmessage = conn.onclose = ignore;
+		this._socket.conn = null;
+		return conn;
+	}
+};
+// crates/channels/js/wingbeat/heartbeat.js
+const MIN_PROBE_MS = 3e3;
+const BYTES_PER_MS = 2;
+var Heartbeat = class {
+	_socket;
+	_handleTimeout;
+	_deadline = new Deadline();
+	_ref;
+	_hasHeard = false;
+	_queued = 0;
+	_heardAt = 0;
+	_output = 0;
+	_unconfirmed = new Map();
+	_busyAt = 0;
+	_probe = new Deadline();
+	_probeEndsAt = 1e400;
+	_probedAt = -1e400;
+	_hasFailed = false;
+	_pings = new Map();
+	constructor(socket, handleTimeout) {
+		this._socket = socket;
+		this._handleTimeout = handleTimeout;
+	}
+	start() {
+		this._ref = void 0;
+		this._heardAt = Date.now();
+		this._deadline.start(this._socket.heartbeatIntervalMs, () => this._beat(), () => false);
+	}
+	stop() {
+		this._ref = void 0;
+		this._deadline.cancel();
+		this._pings.clear();
+		this._unconfirmed.clear();
+		this._busyAt = 0;
+		this.handleFrame();
+	}
+	probe(patienceMs = 0) {
+		if (!this._socket.isConnected() || this._hasFailed && !this._polls()) return;
+		const now = Date.now();
+		const ms = Math.max(patienceMs, this._probeMs()) + Math.max(this._busyAt - now, this._waiting() / BYTES_PER_MS);
+		if (now + ms >= this._probeEndsAt) return;
+		this._probedAt = now;
+		this._probeEndsAt = now + ms;
+		this._probe.start(ms, () => {
+			this._hasFailed = !this._polls();
+			this._handleTimeout();
+		});
+		this._send(this._socket.makeRef());
+	}
+	handleVisible() {
+		const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
+		const leftMs = this._heardAt + heartbeatIntervalMs + heartbeatTimeoutMs - Date.now();
+		this.probe(this._polls() ? 0 : Math.min(leftMs, heartbeatTimeoutMs));
+	}
+	confirm(ref) {
+		if (Date.now() - this._probedAt >= this._probeMs() && this._unconfirmed.has(ref)) this.probe(this._socket.heartbeatTimeoutMs);
+	}
+	ping(callback) {
+		const since = Date.now();
+		const ref = this._socket.makeRef();
+		this._pings.set(ref, () => callback(Date.now() - since));
+		this._send(ref);
+	}
+	send(conn, frame, ref) {
+		if (!this._polls()) {
+			const size = frame.length ?? frame.byteLength ?? 0;
+			this._output += size;
+			this._busyAt = Math.max(this._busyAt, Date.now()) + size / BYTES_PER_MS;
+			if (ref) this._unconfirmed.set(ref, this._output);
+		}
+		const before = this._waiting();
+		conn.send(frame);
+		this._queued += this._waiting() - before;
+	}
+	handleFrame() {
+		this._hasHeard = true;
+		this._heardAt = Date.now();
+		this._probe.cancel();
+		this._probeEndsAt = 1e400;
+	}
+	handleReply(ref) {
+		if (ref && ref === this._ref) {
+			this._hasFailed = false;
+			this.start();
+		}
+		this._handleArrival(ref);
+		const callback = this._pings.get(ref);
+		this._pings.delete(ref);
+		return callback;
+	}
+	_beat() {
+		this._hasHeard = false;
+		this._ref = this._socket.makeRef();
+		const sent = () => this._queued - this._waiting();
+		const before = this._waiting() ? sent() : 1e400;
+		this._deadline.start(this._socket.heartbeatTimeoutMs, () => this._hasHeard || sent() > before ? this._beat() : this._handleTimeout());
+		this._send(this._ref);
+	}
+	_probeMs() {
+		return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
+	}
+	_handleArrival(ref) {
+		const confirmed = this._unconfirmed.get(ref);
+		if (confirmed === void 0) return;
+		this._busyAt = Math.min(this._busyAt, Date.now() + (this._output - confirmed) / BYTES_PER_MS);
+		for (const earlier of this._unconfirmed.keys()) {
+			this._unconfirmed.delete(earlier);
+			if (earlier === ref) break;
+		}
+	}
+	_polls() {
+		return this._socket.conn?.skipHeartbeat;
+	}
+	_waiting() {
+		return this._socket.conn?.bufferedAmount ?? 0;
+	}
+	_send(ref) {
+		this._socket.push({
+			join_ref: null,
+			ref,
+			topic: "phoenix",
+			event: "heartbeat",
+			payload: {}
+		});
+	}
+};
+// crates/channels/js/wingbeat/renewal.js
+const URGENT_MS = 2e4;
+var Renewal = class {
+	_socket;
+	_running;
+	_next = [];
+	_freshRound = 0;
+	_missedAt = -1e400;
+	_round = 0;
+	_sent;
+	_deadline = new Deadline();
+	constructor(socket) {
+		this._socket = socket;
+	}
+	reauth(waiter) {
+		if (!this._socket.isConnected()) this._missedAt = Date.now();
+		this.request((isRenewed) => {
+			if (isRenewed) this._endPauses();
+			waiter(isRenewed);
+		});
+	}
+	request(waiter, round = 1e400) {
+		if (round < this._freshRound) return waiter(true);
+		if (this._running?.length && round < this._round) this._running.push(waiter);
+		else this._next.push(waiter);
+		if (!this._running) this._begin();
+	}
+	handleMessage({ event, ref, payload }) {
+		const isUrgent = payload?.expires_in_ms < URGENT_MS;
+		if (event === "phx_expiring") {
+			this._socket._connector.login.isStale ||= isUrgent;
+			if (this._running) this._send();
+			else this._begin();
+		} else if (event === "phx_channel_expiring") {
+			for (const channel of this._socket.channels) if (channel.topic === payload?.topic) channel._rights.renew(isUrgent);
+		} else if (this._sent && ref === this._sent.ref) {
+			const { round } = this._sent;
+			if (payload?.status === "error") {
+				this._socket._connector.login.isStale = true;
+				this._socket._report("reauth_error", payload.response);
+			}
+			this._finish(round, payload?.status === "ok");
+		}
+	}
+	handleOpen() {
+		const { login } = this._socket._connector;
+		login.isStale ||= login.skippedAt < this._missedAt;
+		this._missedAt = -1e400;
+		if (login.isStale && !this._running) this._begin();
+	}
+	handleClose() {
+		this._finish(this._round, false);
+	}
+	_begin() {
+		const socket = this._socket;
+		this._running = this._next.splice(0);
+		const round = ++this._round;
+		socket._connector.login.isStale ||= this._running.length > 0;
+		if (!socket.isConnected()) return this._finish(round, false);
+		this._deadline.start(socket.timeout, () => this._finish(round, false));
+		this._send();
+	}
+	_send() {
+		const round = this._round;
+		const socket = this._socket;
+		socket._connector.withCredentials((params, auth_token) => {
+			const payload = {
+				auth_query: queryOf({
+					...params,
+					vsn: socket.vsn
+				}),
+				auth_token
+			};
+			const ref = socket.makeRef();
+			this._sent = {
+				ref,
+				round
+			};
+			if (socket.isConnected()) socket.push({
+				join_ref: null,
+				ref,
+				topic: "phoenix",
+				event: "reauth",
+				payload
+			});
+		}, (cause) => {
+			socket._report("reauth_error", cause);
+			this._finish(round, false);
+		});
+	}
+	_finish(round, isRenewed) {
+		if (round !== this._round || !this._running) return;
+		const waiters = this._running;
+		this._running = void 0;
+		this._deadline.cancel();
+		if (isRenewed && waiters.length) this._freshRound = round;
+		else if (isRenewed) this._endPauses();
+		for (const waiter of waiters) waiter(isRenewed);
+		if (this._next.length && !this._running) this._begin();
+	}
+	_endPauses() {
+		for (const channel of this._socket.channels) channel._rights.endPause();
+	}
+};
+// crates/channels/js/wingbeat/socket.js
+const STATES = [
+	"connecting",
+	"open",
+	"closing",
+	"closed"
+];
+var Socket = class {
+	channels = [];
+	conn = null;
+	_callbacks = new Callbacks();
+	_buffer = [];
+	_ref = 0;
+	_established = 0;
+	_renewal = new Renewal(this);
+	_disconnects = [];
+	_connector;
+	_heartbeat;
+	constructor(endPoint, options = {}) {
+		this.endPoint = `${endPoint.replace(/\/$/, "")}/websocket`;
+		this.transport = options.transport ?? globalThis.WebSocket ?? LongPoll;
+		this.longPollFallbackMs = options.longPollFallbackMs;
+		this.params = callable(options.params ?? {});
+		this.authToken = options.authToken;
+		this.longpollerTimeout = options.longpollerTimeout || 2e4;
+		this.timeout = options.timeout || 1e4;
+		this.connectTimeoutMs = options.connectTimeoutMs || 2e4;
+		this.heartbeatIntervalMs = options.heartbeatIntervalMs || 3e4;
+		this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
+		this.reconnectAfterMs = options.reconnectAfterMs ?? reconnectDelay;
+		this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
+		this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
+		this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
+		this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
+		this.maxBufferedBytes = options.maxBufferedBytes ?? 16777216;
+		this.vsn = options.vsn ?? "2.0.0";
+		this.binaryType = options.binaryType ?? "arraybuffer";
+		const serializer = this.vsn.startsWith("1.") ? SerializerV1 : Serializer;
+		const { encode, decode } = this.transport === LongPoll ? serializer : options;
+		this.encode = encode ?? serializer.encode;
+		this.decode = decode ?? serializer.decode;
+		this.logger = options.logger ?? (options.debug ? console.debug : null);
+		this._connector = new Connector(this, options);
+		this._heartbeat = new Heartbeat(this, () => this._connector.abandon("heartbeat timeout", "heartbeat_timeout"));
+	}
+	connect(params) {
+		this._disconnect(true);
+		if (params) this.params = callable(params);
+		this._connector.start();
+	}
+	disconnect(callback, code, reason) {
+		this._disconnects.push(() => {
+			const { conn } = this;
+			const done = () => {
+				this.off([ref]);
+				callback?.();
+			};
+			const ref = this.onClose(done);
+			this._connector.stop(code, reason);
+			if (!conn) callSafely(done);
+		});
+		for (const channel of this.channels) channel.awaitAnswers();
+		this._disconnect();
+	}
+	reauth() {
+		return new Promise((resolve) => this._renewal.reauth(resolve));
+	}
+	channel(topic, ...[params, options]) {
+		const channel = new Channel(topic, params, this);
+		channel.history = options?.history;
+		this.channels.push(channel);
+		return channel;
+	}
+	push(message, _channel) {
+		const { conn } = this;
+		const isOpen = conn?.readyState === 1 && conn.protocol !== "wingbeat.refusal";
+		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || isControl(message.event) : this._buffer.length < this.maxBufferedMessages;
+		if (hasRoom && isOpen) {
+			this._logMessage("push", message);
+			this.encode(message, (frame) => conn.readyState === 1 && this._heartbeat.send(conn, frame, message.ref));
+		} else if (hasRoom) this._buffer.push(message);
+		return hasRoom;
+	}
+	onOpen(callback) {
+		return this._callbacks.add("open", callback);
+	}
+	onClose(callback) {
+		return this._callbacks.add("close", callback);
+	}
+	onError(callback) {
+		return this._callbacks.add("error", callback);
+	}
+	onMessage(callback) {
+		return this._callbacks.add("message", callback);
+	}
+	off(refs) {
+		this._callbacks.remove((entry) => refs.includes(entry.ref));
+	}
+	ping(callback) {
+		const connected = this.isConnected();
+		if (connected) this._heartbeat.ping(callback);
+		return connected;
+	}
+	isConnected() {
+		return this.conn?.readyState === 1 && this.conn.protocol !== "wingbeat.refusal";
+	}
+	connectionState() {
+		return STATES[this.conn?.readyState ?? (this._connector.needsParams ? 0 : 3)] ?? "closed";
+	}
+	endPointURL() {
+		return endPointURL(this.endPoint, {
+			...this._connector.params ?? this.params,
+			vsn: this.vsn
+		});
+	}
+	protocol() {
+		return this.endPointURL().split(":")[0];
+	}
+	makeRef() {
+		return String(++this._ref);
+	}
+	getLongPollTransport() {
+		return LongPoll;
+	}
+	replaceTransport(transport) {
+		this._connector.replaceTransport(transport);
+	}
+	hasLogger() {
+		return Boolean(this.logger);
+	}
+	log(kind, message, data) {
+		callSafely(() => this.logger?.(kind, message, data));
+	}
+	remove(channel) {
+		this.channels = this.channels.filter((other) => other._id !== channel._id);
+	}
+	leaveOpenTopic(channel) {
+		for (const other of this.channels) if (other._id !== channel._id && other.topic === channel.topic && !other.isClosed() && !other.isLeaving()) other.leave();
+	}
+	_disconnect(now) {
+		if (!this._disconnects.length) return;
+		const waits = this.channels.some((channel) => channel.isWaiting() || channel._awaitsAnswers);
+		if (!now && waits && this._connector.isLive()) return;
+		for (const disconnect of this._disconnects.splice(0)) disconnect();
+	}
+	_handleOpen() {
+		this._renewal.handleOpen();
+		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
+		for (const channel of [...this.channels]) channel.handleOpen();
+		this._callbacks.call("open");
+	}
+	_report(reason, cause) {
+		this.log("transport", reason, kindOf(cause));
+		this._callbacks.call("error", {
+			source: "transport",
+			reason,
+			cause
+		}, this.transport, this._established);
+	}
+	_handleFrame(data) {
+		const { conn } = this;
+		this._heartbeat.handleFrame();
+		try {
+			this.decode(data, (message) => {
+				if (conn === this.conn) this._handleMessage(message);
+			});
+		} catch (error) {
+			this._report("bad_message", error);
+		}
+	}
+	_handleMessage(message) {
+		this._logMessage("receive", message);
+		const finishPing = this._heartbeat.handleReply(message.ref);
+		for (const channel of this.channels) {
+			if (message.topic === "phoenix") channel.followHeartbeat(message.payload?.response ?? {});
+			callSafely(() => channel.handleMessage(message));
+		}
+		this._callbacks.call("message", message);
+		if (finishPing) callSafely(finishPing);
+		if (message.topic === "phoenix") this._renewal.handleMessage(message);
+	}
+	_logMessage(kind, { topic, event, ref, payload }) {
+		if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
+	}
+};
+// crates/channels/js/wingbeat/follow.js
+const MAX_SILENCE_MS = 35e3;
+const MAX_RETRY_MS = 36e5;
+function follow(url, token, onEvent, { onError = () => {} } = {}) {
+	const deadline = new Deadline();
+	let request;
+	let lastId = "";
+	let retryMs = 0;
+	let skipsCache = false;
+	let skippedAt = -1e400;
+	function open() {
+		request = new AbortController();
+		retryMs = 1e3 + Math.random() * 4e3;
+		const { signal } = request;
+		expectInput();
+		read(signal).catch((error) => signal.aborted || fail(error));
+	}
+	async function read(signal) {
+		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
+		const skips = skipsCache;
+		skipsCache = false;
+		const fresh = await (skips ? token(true) : token());
+		if (skips) skippedAt = Date.now();
+		if (fresh) query.set("token", fresh);
+		const response = await fetch(`${url}&${query}`, {
+			headers: { Accept: "text/event-stream" },
+			signal,
+			cache: "no-store"
+		});
+		const { status, body } = response;
+		const isTemporary = status === 403 && (await response.json().catch(() => null))?.retry_after_ms >= 0;
+		skipsCache = isTemporary || (status === 401 || status === 403) && Date.now() - skippedAt >= 3e4;
+		if (isTemporary) throw new Error("the server asks for a later token");
+		if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
+		const reader = body.getReader();
+		const parse = blockParser();
+		while (!signal.aborted) {
+			expectInput();
+			const { value } = await reader.read();
+			if (!value) break;
+			for (const block of parse(value)) if (!signal.aborted) handleBlock(block);
+		}
+		throw new Error("the server has ended the stream");
+	}
+	function handleBlock({ data, event, id, retry }) {
+		if (data && !event) callSafely(onEvent, JSON.parse(data));
+		if (id) lastId = id;
+		if (Number(retry) > 0) retryMs = Math.min(Number(retry), MAX_RETRY_MS);
+	}
+	function expectInput() {
+		deadline.start(MAX_SILENCE_MS, () => fail(new Error(`expected input within ${MAX_SILENCE_MS} ms, got none`)));
+	}
+	function fail(error) {
+		request.abort();
+		deadline.start(retryMs, open, () => false);
+		callSafely(onError, error);
+	}
+	open();
+	return () => {
+		request.abort();
+		deadline.cancel();
+	};
+}
+function blockParser() {
+	const decoder = new TextDecoder();
+	let unfinished = "";
+	let fields = {};
+	return function* (bytes) {
+		const lines = decoder.decode(bytes, { stream: true }).split("\n");
+		lines[0] = unfinished + lines[0];
+		unfinished = lines.pop() ?? "";
+		for (const line of lines) {
+			const [prefix = "", name] = /^(data|event|id|retry): ?/.exec(line) ?? [];
+			if (name) fields[name] = line.slice(prefix.length);
+			if (line) continue;
+			yield fields;
+			fields = {};
+		}
+	};
+}
+export { Channel, LongPoll, Presence, Push, RECONNECT_DELAYS, REJOIN_DELAYS, Serializer, SerializerV1, Socket, Timer, backoff, follow };
