@@ -157,9 +157,9 @@ impl Broadcast {
         self.0.topic.len() + self.0.event.len() + self.0.payload.borrow().len()
     }
 
-    /// The approximate memory that the broadcast takes once it is encoded: the message and one frame, in bytes.
+    /// The approximate memory that the broadcast takes until it is encoded, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of::<BroadcastData>() + 2 * self.len()
+        size_of::<BroadcastData>() + self.len()
     }
 
     /// The frame for clients of this serializer; `None` if it cannot encode the message.

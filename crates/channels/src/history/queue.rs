@@ -166,13 +166,13 @@ mod tests {
         let large = FeedItem::Message(Broadcast::new(Arc::default(), "t".into(), "e", payload, None));
         let memory = ServerMemory::new(128 << 20);
         let mut queues = FeedQueues::new(2, memory.queue());
-        for _ in 0..8 {
+        for _ in 0..16 {
             assert!(!queues.is_full());
             queues.push(&large, WorkerSet::of(0) | WorkerSet::of(1));
         }
         for worker in 0..2 {
             assert_eq!((queues.is_full(), memory.queued_bytes()), (true, 16 << 20));
-            assert_eq!(queues.take_items(worker, Serial::MAX).len(), 8);
+            assert_eq!(queues.take_items(worker, Serial::MAX).len(), 16);
         }
         assert_eq!((queues.is_full(), memory.queued_bytes()), (false, 0));
     }

@@ -39,7 +39,8 @@ impl ReplayCache {
             self.clear();
         }
         let broadcast = record.to_broadcast(&self.context, topic);
-        self.bytes += broadcast.memory_bytes();
+        // The cache also keeps the frame that the replay encodes.
+        self.bytes += broadcast.memory_bytes() + broadcast.len();
         self.broadcasts.insert(record.place(), broadcast.clone());
         broadcast
     }

@@ -20,7 +20,8 @@ pub enum BroadcastError {
     /// The broadcast is too large for the adapter. Nobody got it.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// A worker has ended or its inbox is full. Members on other workers got the broadcast.
+    /// A worker has ended or its inbox is full. Members on other workers got the broadcast. But if the error is
+    /// [`SendError::Busy`] and a [history](crate::Endpoint::with_history) keeps the event, nobody got it.
     #[error("not every worker took the broadcast: {0}")]
     Workers(#[from] SendError),
     /// The broker did not confirm a broadcast to a topic with history in time. If the broker stored it nevertheless,

@@ -59,10 +59,8 @@ impl WorkerEvent {
     #[inline]
     pub(super) fn memory_bytes(&self) -> usize {
         match self {
-            Self::Broadcast(one) | Self::BatchPart(one) | Self::Change(one) | Self::Push(_, one) => {
-                one.memory_bytes() - one.len()
-            }
-            Self::Inbound(all) => all.iter().map(|(_, broadcast)| broadcast.memory_bytes() - broadcast.len()).sum(),
+            Self::Broadcast(one) | Self::BatchPart(one) | Self::Change(one) | Self::Push(_, one) => one.memory_bytes(),
+            Self::Inbound(all) => all.iter().map(|(_, broadcast)| broadcast.memory_bytes()).sum(),
             _ => 0,
         }
     }

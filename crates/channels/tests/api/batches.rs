@@ -171,9 +171,8 @@ fn a_queue_of_the_history_with_little_space_takes_all_and_a_full_one_stops_all()
     // topics in which its worker has no member.
     node.handle.broadcast("room:kept", "said", json!({ "n": 0 })).expect("space");
     expect_batch(&mut clients[0], KEPT, 1);
-    // Almost fill the queue, which holds 128 MiB and counts each message twice: once more for its frame. This topic has
-    // no member, so the bytes are never copied or touched.
-    let almost_all = Payload::Binary(vec![0; (64 << 20) - 1000].into());
+    // Almost fill the queue, which holds 128 MiB. This topic has no member, so the bytes are never copied or touched.
+    let almost_all = Payload::Binary(vec![0; (128 << 20) - 2000].into());
     node.handle.broadcast("room:kept:other", "e", almost_all).expect("space");
     assert_eq!(outcome(&node.post("/api/batch", &batch(MIXED, 60))), ok());
     expect_unavailable(&node.post("/api/batch", &batch(MIXED, 2)));
