@@ -105,7 +105,9 @@ test("bytes, floods and huge messages are refused", limit, async (t) => {
   const [user, start] = [await member(server, "8", "doc:2", []), performance.now()];
   const replies = await Promise.all(Array.from({ length: 500 }, () => user.push("doc:2", "x")));
   const passed = replies.filter(({ reason }) => reason !== "rate_limited").length;
-  assert.ok(passed >= 100 && passed <= 101 + (performance.now() - start) / 50, `${passed}`);
+  assert.ok(passed >= 100 && passed <= 101 + (performance.now() - start) * 0.06, `${passed}`);
+  const longestWait = Math.max(...replies.map((reply) => reply.retry_after_ms ?? 0));
+  assert.ok(longestWait > 0 && longestWait <= 17, `a cursor may move at 60 Hz, but must wait for ${longestWait} ms`);
   user.push("doc:2", "x", "x".repeat(256 * 1024));
   assert.equal(await user.closed, 1009);
 });

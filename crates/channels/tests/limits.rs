@@ -201,6 +201,17 @@ fn pushes_to_a_topic_are_limited() {
 }
 
 #[test]
+fn pushes_do_not_use_up_the_rate_of_renewals() {
+    let server = serve(RateLimits::none());
+    let mut client = server.connect();
+    client.join("1", "slow:1");
+    for event in ["e", "reauth"] {
+        push(&mut client, "slow:1", event, 3);
+        expect_refusal(&mut client, &echo("slow:1", event).0);
+    }
+}
+
+#[test]
 fn pushes_of_an_event_are_limited() {
     let server = serve(RateLimits::none());
     let mut client = server.connect();

@@ -16,8 +16,8 @@ use crate::claims::UserClaims;
 use crate::gate::AccessRules;
 use crate::member::{CLIENT_EVENT, MAX_PUSH_BYTES, Member};
 
-/// How often a connection may push to one topic.
-const PUSHES: Rate = Rate::per_second(20).with_burst(100);
+/// How often a connection may push to one topic: enough for a cursor that moves in each frame at 60 Hz.
+const PUSHES: Rate = Rate::per_second(60).with_burst(100);
 
 /// The socket of the standalone server: one connected client, with the claims of its newest token.
 pub(crate) struct Client {

@@ -132,7 +132,12 @@ impl OpenSocket<'_> {
         let mounted = &self.client.mounted;
         let options = mounted.routes.options(topic)?;
         let of_event = options.event_rate(event).map(|rate| (Limit::Event, Some(event), rate));
-        let of_topic = options.topic_rate().map(|rate| (Limit::Topic, None, rate));
+        let of_topic = match event {
+            // Renewals have a bucket of their own, so that a client that pushes too often does not expire as well.
+            events::REAUTH if of_event.is_some() => None,
+            events::REAUTH => options.topic_rate().map(|rate| (Limit::Topic, Some(event), rate)),
+            _ => options.topic_rate().map(|rate| (Limit::Topic, None, rate)),
+        };
         if of_event.is_none() && of_topic.is_none() {
             return None;
         }

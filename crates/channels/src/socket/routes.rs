@@ -110,6 +110,7 @@ impl RouteOptions {
     }
 
     /// Sets how often one client may push to one topic of this route, with all events together. Default: no limit.
+    /// Only `reauth` is counted apart: at the same rate, unless it has [its own rate](Self::with_event_rate_limit).
     ///
     /// The server counts pushes in one token bucket for each limited topic and event. A bucket outlives its channel, so
     /// that leaving and joining again does not reset the limit. A client may have four times as many buckets as its
