@@ -21,6 +21,7 @@ mod ending;
 mod expiry;
 mod first_state;
 mod full_inbox;
+mod full_mailbox;
 mod full_server;
 mod history;
 mod intercept;

@@ -48,6 +48,9 @@ impl ChannelHandle {
     /// `cast`. To get an answer, use [`call`](Self::call). An info that is sent during `join` arrives after the reply
     /// to the join. If the channel has ended, the info is dropped.
     ///
+    /// While a callback of the channel waits, up to 16,384 infos and broadcasts can queue up. One more ends the channel
+    /// with `phx_error`, although this method returns `Ok`. To send many infos, use `call`, which waits.
+    ///
     /// # Errors
     /// The worker has stopped, or its inbox is full.
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {

@@ -37,7 +37,11 @@ impl Info {
 
     /// Whether the value is a `T`.
     pub fn is<T: 'static>(&self) -> bool {
-        self.0.as_ref().is_some_and(|info| info.is::<T>())
+        self.downcast_ref::<T>().is_some()
+    }
+
+    pub(crate) fn downcast_ref<T: 'static>(&self) -> Option<&T> {
+        self.0.as_ref()?.downcast_ref()
     }
 }
 

@@ -64,21 +64,13 @@ impl OpenSocket<'_> {
             SlotStage::Busy(busy) if is_expiry && matches!(busy.activity, TaskActivity::Handling(..)) => {
                 self.interrupt(index, busy, Reason::Expired, cx);
             }
-            SlotStage::Busy(mut busy) => {
+            SlotStage::Busy(busy) => {
                 // If the channel expires while its `join` waits, the client must first get the reply to the join. So
                 // the expiry is queued in the channel's mailbox, and only the channel's presences end now.
                 if is_expiry {
                     self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
-                let is_end = matches!(notification, Notification::End(_)) && busy.activity.join_ref().is_some();
-                busy.mailbox.push_notification(instance, notification, &self.slots[index].topic, Some(self.client));
-                if !busy.mailbox.may_wait_for_output() {
-                    busy.task.wait = None;
-                }
-                self.slots[index].stage = SlotStage::Busy(busy);
-                if is_end {
-                    self.expect_end(index);
-                }
+                self.keep_notification(index, busy, notification, cx);
             }
             SlotStage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
@@ -89,6 +81,46 @@ impl OpenSocket<'_> {
                 }
             },
             SlotStage::Vacant => {}
+        }
+    }
+
+    /// Puts a notification into the mailbox of a channel whose callback waits. Ends the channel if the mailbox is full,
+    /// because its client would otherwise miss a message without knowing it.
+    fn keep_notification(
+        &mut self,
+        index: usize,
+        mut busy: Box<Busy>,
+        notification: Notification,
+        cx: &mut transport::Context<'_>,
+    ) {
+        // The channel is ending, or does not exist yet. Its notifications must not fill the mailbox of the next join.
+        if busy.activity.join_ref().is_none() {
+            self.slots[index].stage = SlotStage::Busy(busy);
+            return;
+        }
+        let is_end = matches!(notification, Notification::End(_));
+        let is_lost = !busy.mailbox.push_notification(busy.instance, notification);
+        if is_lost || !busy.mailbox.may_wait_for_output() {
+            busy.task.wait = None;
+        }
+        // A notification behind a leave would never have been handled, and the pushes before the leave must still run.
+        if is_lost && !busy.has_end() {
+            if let Some(suppressed) = transport::hooks::count_limit("mailbox_infos") {
+                let _client = self.client.name_in_log();
+                let topic = self.slots[index].topic.as_str();
+                tracing::error!(topic, suppressed, "a channel's mailbox is full of infos or broadcasts; it ends");
+            }
+            if matches!(busy.activity, TaskActivity::Handling(..)) {
+                return self.interrupt(index, busy, Reason::Crashed, cx);
+            }
+        }
+        // A channel that is still in `join` ends after its reply.
+        if is_lost {
+            busy.mailbox.push_notification(busy.instance, Notification::End(&Reason::Crashed));
+        }
+        self.slots[index].stage = SlotStage::Busy(busy);
+        if is_end || is_lost {
+            self.expect_end(index);
         }
     }
 

@@ -9,19 +9,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use wingbeat_phoenix::{Message, MessageBuf, Ref, Topic, events};
-use wingbeat_transport::hooks::count_limit;
+use wingbeat_phoenix::{Message, MessageBuf, Ref, events};
 
 use crate::channel::{FiredAlarm, Info, QueuedWork};
-use crate::delivery::Intercepted;
-use crate::socket::{Client, MountOptions};
+use crate::delivery::{Broadcast, Intercepted};
+use crate::socket::MountOptions;
 
-/// How many infos and intercepted broadcasts may wait for one channel. Further ones are dropped, and an error is
-/// logged. Alarms do not count, because the channel has set them and must get them.
+/// How many infos and broadcasts may wait for one channel. One more ends the channel. Alarms do not count, because the
+/// channel has set them and must get them.
 const MAX_INFOS: usize = 16_384;
 
-/// How many bytes the payloads of the intercepted broadcasts in one mailbox may take. Further broadcasts are dropped,
-/// but a single broadcast of any size is always kept.
+/// How many bytes the payloads of the intercepted and subscribed broadcasts in one mailbox may take. More end the
+/// channel, but a single broadcast may have any size.
 const MAX_BROADCAST_BYTES: usize = 16 << 20;
 
 /// The largest leave that may enter a full mailbox. One leave is always let in: if it were refused, the client would
@@ -36,8 +35,8 @@ pub(super) enum Notification {
     Alarm(FiredAlarm),
     /// A broadcast that the channel intercepts.
     Broadcast(Arc<Intercepted>),
-    /// The channel must end: its room has ended or has removed the member, or the client has missed a change of the
-    /// room.
+    /// The channel must end: its room has ended or has removed the member, the client has missed a change of the
+    /// room, or the mailbox has overflowed.
     End(&'static crate::reason::Reason),
     /// The client has renewed the credentials of its socket.
     Renewal,
@@ -54,7 +53,8 @@ impl Notification {
     fn broadcast_bytes(&self) -> usize {
         match self {
             Self::Broadcast(intercepted) => intercepted.payload().borrow().len(),
-            Self::Info(_) | Self::Alarm(_) | Self::End(_) | Self::Renewal => 0,
+            Self::Info(info) => info.downcast_ref().map_or(0, |it: &Broadcast| it.payload().borrow().len()),
+            Self::Alarm(_) | Self::End(_) | Self::Renewal => 0,
         }
     }
 }
@@ -74,10 +74,6 @@ pub(super) struct Mailbox {
     /// The number of infos and broadcasts, and the size of the broadcasts in bytes.
     infos: usize,
     broadcast_bytes: usize,
-    /// The number of infos and broadcasts that were dropped since the callback began to wait.
-    dropped: u64,
-    /// Whether the first dropped info or broadcast was logged.
-    is_logged: bool,
 }
 
 impl Mailbox {
@@ -120,55 +116,23 @@ impl Mailbox {
         })
     }
 
-    /// Adds a notification if there is space for it. An alarm, an end or a renewal always has space. The first dropped
-    /// notification is logged, and the later ones are only counted.
-    pub(super) fn push_notification(
-        &mut self,
-        instance: u32,
-        notification: Notification,
-        topic: &Topic,
-        client: Option<&Client>,
-    ) -> bool {
-        // Several renewals in a row become one. Renewals count towards no limit, and could otherwise fill the mailbox.
-        if matches!(notification, Notification::Renewal)
-            && matches!(self.items.back(), Some(MailboxItem::Notification(to, Notification::Renewal)) if *to == instance)
+    /// Adds a notification if there is space for it. An alarm, an end or a renewal always has space.
+    pub(super) fn push_notification(&mut self, instance: u32, notification: Notification) -> bool {
+        use Notification::{Alarm, End, Renewal};
+        // Several renewals or ends in a row become one. They count towards no limit, and could otherwise pile up.
+        if let Some(MailboxItem::Notification(to, last)) = self.items.back()
+            && *to == instance
+            && matches!((last, &notification), (Renewal, Renewal) | (End(_), End(_)))
         {
             return true;
         }
         let bytes = notification.broadcast_bytes();
         let has_bytes = bytes == 0 || self.broadcast_bytes == 0 || self.broadcast_bytes + bytes <= MAX_BROADCAST_BYTES;
-        if matches!(notification, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal)
-            || self.infos < MAX_INFOS && has_bytes
-        {
+        let has_space = matches!(notification, Alarm(_) | End(_) | Renewal) || self.infos < MAX_INFOS && has_bytes;
+        if has_space {
             self.put(MailboxItem::Notification(instance, notification));
-            return true;
         }
-        if self.dropped == 0
-            && let Some(suppressed) = count_limit("mailbox_infos")
-        {
-            self.is_logged = true;
-            let _client = client.map(Client::name_in_log);
-            tracing::error!(
-                topic = topic.as_str(),
-                suppressed,
-                "a channel's mailbox is full; infos or broadcasts are dropped"
-            );
-        }
-        self.dropped += 1;
-        false
-    }
-
-    /// Logs how many infos and broadcasts were dropped.
-    pub(super) fn report_dropped(&mut self, topic: &Topic, client: &Client) {
-        let dropped = std::mem::take(&mut self.dropped);
-        if std::mem::take(&mut self.is_logged) && dropped > 1 {
-            let _client = client.name_in_log();
-            tracing::error!(
-                topic = topic.as_str(),
-                dropped,
-                "a channel's mailbox was full; so many infos or broadcasts were dropped"
-            );
-        }
+        has_space
     }
 
     /// Removes and returns all `phx_join` messages. The other items stay, in their order.
@@ -259,8 +223,6 @@ impl Mailbox {
         earlier.leaves += self.leaves;
         earlier.infos += self.infos;
         earlier.broadcast_bytes += self.broadcast_bytes;
-        earlier.dropped += self.dropped;
-        earlier.is_logged |= self.is_logged;
         *self = earlier;
     }
 
@@ -276,8 +238,7 @@ impl Mailbox {
 
     /// Whether the handling of this mailbox may pause until a slow client has read its output. It may if the mailbox
     /// has messages of the client, and its infos and broadcasts are below half of their limits. A longer pause could
-    /// make the mailbox drop those, which the client would not notice. It is better to let the output overflow, which
-    /// the client does notice.
+    /// overflow the mailbox and end the channel, although the output may still have space.
     pub(super) fn may_wait_for_output(&self) -> bool {
         self.messages > 0 && self.infos < MAX_INFOS / 2 && self.broadcast_bytes < MAX_BROADCAST_BYTES / 2
     }
@@ -307,12 +268,10 @@ mod tests {
     #[test]
     fn an_alarm_has_space_when_infos_have_none() {
         let mut mailbox = Mailbox::default();
-        let topic = Topic::from("t");
-        let push =
-            |mailbox: &mut Mailbox, n| mailbox.push_notification(n, Notification::Info(Info::new(n)), &topic, None);
+        let push = |mailbox: &mut Mailbox, n| mailbox.push_notification(n, Notification::Info(Info::new(n)));
         while push(&mut mailbox, 1) {}
         let alarm = FiredAlarm { instance: 1, kind: AlarmKind::Expiry, alive: std::sync::Weak::new() };
-        assert!(mailbox.push_notification(1, Notification::Alarm(alarm), &topic, None));
+        assert!(mailbox.push_notification(1, Notification::Alarm(alarm)));
         assert_eq!(mailbox.infos, MAX_INFOS);
         assert!(matches!(mailbox.pop(), Some(MailboxItem::Notification(_, Notification::Info(_)))));
         assert!(push(&mut mailbox, 2) && !push(&mut mailbox, 3));
@@ -330,15 +289,15 @@ mod tests {
     #[test]
     fn ch_a12_broadcasts_that_wait_have_a_budget_of_bytes() {
         let mut mailbox = Mailbox::default();
-        let topic = Topic::from("t");
         let push = |mailbox: &mut Mailbox, bytes: usize| {
             let payload = Payload::Binary(vec![0; bytes].into());
-            mailbox.push_notification(1, Notification::Broadcast(Arc::new(Intercepted::of(payload))), &topic, None)
+            mailbox.push_notification(1, Notification::Broadcast(Arc::new(Intercepted::of(payload))))
         };
         assert!(push(&mut mailbox, MAX_BROADCAST_BYTES + 1), "a single one");
         assert!(!push(&mut mailbox, 1) && !push(&mut mailbox, 1));
-        assert!(mailbox.push_notification(1, Notification::Info(Info::new(())), &topic, None));
-        assert_eq!(mailbox.dropped, 2);
+        assert!(mailbox.push_notification(1, Notification::Info(Info::new(()))));
+        let subscribed = Broadcast::new(Arc::default(), "t".into(), "e", Payload::empty(), None);
+        assert!(!mailbox.push_notification(1, Notification::Info(Info::new(subscribed))));
         while mailbox.pop().is_some() {}
         assert_eq!((mailbox.infos, mailbox.broadcast_bytes), (0, 0));
         let half = MAX_BROADCAST_BYTES / 2;
@@ -347,8 +306,8 @@ mod tests {
 
     #[test]
     fn a_mailbox_that_was_long_gives_its_memory_back() {
-        let (mut mailbox, topic) = (Mailbox::default(), Topic::from("t"));
-        while mailbox.push_notification(1, Notification::Info(Info::new(())), &topic, None) {}
+        let mut mailbox = Mailbox::default();
+        while mailbox.push_notification(1, Notification::Info(Info::new(()))) {}
         (100..MAX_INFOS).for_each(|_| drop(mailbox.pop()));
         assert!(mailbox.items.len() == 100 && mailbox.items.capacity() <= 400, "{}", mailbox.items.capacity());
     }

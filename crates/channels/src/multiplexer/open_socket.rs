@@ -266,7 +266,6 @@ impl OpenSocket<'_> {
     /// Handles the items that have waited in the mailbox of `topic`. If a callback has to wait again, or the client
     /// does not read the replies, the remaining items stay in the mailbox.
     pub(super) fn open_mailbox(&mut self, topic: &Topic, mut mailbox: Mailbox, cx: &mut transport::Context<'_>) {
-        mailbox.report_dropped(topic, self.client);
         while !mailbox.is_empty() {
             if let Some(index) = self.slots.find(topic) {
                 if matches!(self.slots[index].stage, SlotStage::Idle(..))
