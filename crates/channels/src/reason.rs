@@ -46,14 +46,17 @@ pub enum Reason {
     /// `phx_error` and rejoins with new ones. If its whole socket expired
     /// ([`Socket::expires_at`](crate::Socket::expires_at)), the connection is closed instead.
     Expired,
-    /// A callback panicked, an overloaded worker could not take a [push](crate::Context::push), or the client sent an
-    /// event that the channel does not know.
+    /// A callback panicked, an overloaded worker could not take a [push](crate::Context::push), too many
+    /// [infos](crate::ChannelHandle::info) have queued up, or the client sent an event that the channel does not know.
     Crashed,
     /// The channel ended itself for this reason. The client gets `phx_error` and rejoins.
     Other(Cow<'static, str>),
 }
 
 impl Reason {
+    /// The reason with which a member of a room ends if its client must join again.
+    pub(crate) const ROOM_ENDED: &'static Self = &Self::Other(Cow::Borrowed("room ended"));
+
     /// Whether the client gets `phx_close` rather than `phx_error`.
     pub(crate) fn is_graceful(&self) -> bool {
         match self {
@@ -79,6 +82,7 @@ impl Reason {
     pub(crate) fn error(&self) -> &'static str {
         match self {
             Self::Expired => "token_expired",
+            _ if self == Self::ROOM_ENDED => "room unavailable",
             _ => "channel_crash",
         }
     }

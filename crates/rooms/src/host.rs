@@ -17,6 +17,7 @@ use crate::cluster::wire::SessionId;
 use crate::member::Member;
 use crate::node::NodeRooms;
 use crate::queue::QueueTicket;
+use crate::refused::warn_of_dropped_request;
 use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomRequest, WaitingCaller};
 use crate::runner::Runner;
 use crate::slot::{OfferResult, RoomSlot};
@@ -135,6 +136,7 @@ impl EnvelopeHandler<'_> {
         let now = Instant::now();
         self.queued.retain(|(deadline, slot, ticket)| {
             if let Some(request) = (*deadline <= now).then(|| slot.withdraw(*ticket)).flatten() {
+                warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
                 request.miss(None);
             }
             now < *deadline && slot.is_queued(*ticket)

@@ -14,7 +14,7 @@ use crate::cluster::wire::SessionId;
 use crate::instance::RoomKind;
 use crate::member::Member;
 use crate::node::NodeRooms;
-use crate::refused::ServerRefusal;
+use crate::refused::{ServerRefusal, warn_of_dropped_request};
 use crate::request::{CallOrigin, ChannelLocation, LocatedMember, RoomAnswer, RoomRequest, WaitingCaller};
 use crate::room::Room;
 use crate::runner::Runner;
@@ -240,7 +240,10 @@ async fn wait_here(slot: &RoomSlot, offered: OfferResult, answer: oneshot::Recei
     let mut pending = WithdrawGuard::new(slot, offered);
     match as_task(timeout(slot.kind.options.timeout, answer)).await {
         Ok(answer) => answer.ok(),
-        Err(_) => pending.give_up().then_some(RoomAnswer::MISS),
+        Err(_) => pending.give_up().then(|| {
+            warn_of_dropped_request(&slot.topic, "it timed out in the room's queue");
+            RoomAnswer::MISS
+        }),
     }
 }
 
@@ -255,6 +258,7 @@ async fn as_task<T>(answer: impl Future<Output = T>) -> T {
 impl RemoteRoom {
     async fn call(&self, member: u64, call: Payload) -> Option<RoomAnswer> {
         let Some(cluster) = self.node.cluster.get().filter(|cluster| !cluster.wire.is_silent(self.session)) else {
+            warn_of_dropped_request(&self.topic, "the room's node does not answer");
             return Some(RoomAnswer::MISS);
         };
         let call =

@@ -2,6 +2,7 @@
 //! not change. `sse/answer.rs` of the channels crate lists the reasons after which a client of server-sent events
 //! retries.
 
+use wingbeat_base::warn_throttled;
 use wingbeat_channels::{Outcome, Refusal, hooks};
 use wingbeat_transport::hooks::{count_limit, note_limit};
 
@@ -43,6 +44,11 @@ impl ServerRefusal {
             Self::NotSaved => "not saved",
         }
     }
+}
+
+/// Logs that a request is dropped before its room has begun it. If it is the call of a member, the member joins again.
+pub(crate) fn warn_of_dropped_request(topic: &str, cause: &str) {
+    warn_throttled!(topic, cause, "a request to a room is dropped; the room or its node may be overloaded");
 }
 
 /// The conversion also counts the refusal in the metrics, and logs it if a limit is the cause.

@@ -111,7 +111,7 @@ fn a_call_that_has_waited_for_its_whole_time_is_dropped_and_no_later_one_of_its_
         bob.push("add", json!({ "n": 3 }));
         node.call(Edit::Add { n: 4 }).await.unwrap_err();
         assert_reply!(bob, late, "error");
-        assert_push!(bob, "phx_error", within = 4 * SECOND);
+        assert_push!(bob, "phx_error", { "reason": "room unavailable" }, within = 4 * SECOND);
         assert_eq!(node.join().await.0["items"], json!([1]));
         refute_push!(ann, "phx_error");
     });
@@ -158,7 +158,7 @@ fn a_member_whose_call_finds_the_default_queue_full_joins_again() {
             let refused = bob.push("add", json!({ "n": 2 }));
             bob.push("add", json!({ "n": 3 }));
             assert_reply!(bob, refused, "error", { "reason": "room busy" });
-            assert_push!(bob, "phx_error");
+            assert_push!(bob, "phx_error", { "reason": "room unavailable" });
         };
         tokio::join!(crowd, late);
         assert_eq!(node.join().await.0["items"], json!([1]));

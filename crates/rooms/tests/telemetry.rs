@@ -64,6 +64,20 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
     each_lasting_cause_of_a_missing_lease_is_one_line(&log);
     log.take();
     a_callback_that_outlasts_the_drain_is_logged_as_a_loss(&log);
+    log.take();
+    a_member_that_a_slow_room_turns_away_is_logged(&log);
+}
+
+fn a_member_that_a_slow_room_turns_away_is_logged(log: &LogBuffer) {
+    alone(RoomOptions::new(), async |node, _| {
+        let members = [node.join().await.1, node.join().await.1];
+        for member in &members {
+            member.push("slow", serde_json::json!({ "n": 1, "ms": 8000 }));
+        }
+        sleep(9 * SECOND).await;
+    });
+    let lines = log.text();
+    assert!(lines.contains(r#"topic="list:1" cause="it timed out in the room's queue""#), "{lines}");
 }
 
 fn a_callback_that_outlasts_the_drain_is_logged_as_a_loss(log: &LogBuffer) {

@@ -5,12 +5,12 @@
 //! the join has its reply. From then on the channel is a member like any other, and broadcasts go directly to its
 //! connection.
 
-use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{SendError, Turn};
 
@@ -22,9 +22,6 @@ use crate::reason::Reason;
 /// The most broadcasts that may wait for the reply to one join, and their size in bytes. Beyond either limit, the
 /// channel ends with `phx_error` right after its reply.
 const MAX_BACKLOG: (usize, usize) = (16_384, 16 << 20);
-
-/// The reason with which a channel ends if its client must join again.
-static FAILURE: Reason = Reason::Other(Cow::Borrowed("room ended"));
 
 /// One channel as a room sees it. Its methods take effect on the channel's worker, in order with broadcasts.
 #[derive(Clone, Debug)]
@@ -82,7 +79,9 @@ impl Recipient {
     /// Sends `event` to this client only. The payload is an object or bytes.
     pub fn push(&self, event: &str, payload: Payload) {
         let broadcast = self.0.local.broadcast(self.0.topic.clone(), event, payload, None);
-        if self.0.post(WorkerEvent::Push(self.clone(), broadcast)).is_err() {
+        if self.0.post(WorkerEvent::Push(self.clone(), broadcast)) == Err(SendError::Busy) {
+            let topic = self.0.topic.as_str();
+            warn_throttled!(topic, "a worker's inbox has no space for a push of a room; its member joins again");
             self.fail();
         }
     }
@@ -141,7 +140,7 @@ impl Recipient {
                 turn.info(id.connection, Box::new(SocketCommand::LateKick(topic.clone())));
             }
             (RecipientStage::Joined(index), _) => {
-                let reason = if let RecipientEnding::InOrder(reason) = ending { reason } else { &FAILURE };
+                let reason = if let RecipientEnding::InOrder(reason) = ending { reason } else { Reason::ROOM_ENDED };
                 registry.mute_one(topic, *index, *id);
                 turn.info(id.connection, Box::new(SocketCommand::End(id.instance, reason)));
             }
@@ -191,6 +190,8 @@ impl RecipientStage {
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
         if backlog.len() > MAX_BACKLOG.0 || *bytes > MAX_BACKLOG.1 {
+            let topic = broadcast.topic().as_str();
+            warn_throttled!(topic, "too many messages of a room wait for the reply to a join; its member joins again");
             *self = Self::Ended(RecipientEnding::Failure, Vec::new());
         }
     }

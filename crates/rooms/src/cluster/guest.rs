@@ -20,6 +20,7 @@ use super::snapshots::PART_BYTES;
 use super::wire::{SessionId, Wire};
 use crate::Map;
 use crate::member::Member;
+use crate::refused::warn_of_dropped_request;
 use crate::request::{CallOrigin, RoomAnswer};
 
 /// How often a waiting join checks whether the owner has stopped answering.
@@ -74,6 +75,7 @@ impl Drop for SentRequestGuard<'_> {
             && self.guest.wire.cancel_call(waiting.session, SendLane::of(topic), self.id)
             && let Some(recipient) = member.and_then(|member| state.member(topic, member))
         {
+            warn_of_dropped_request(topic, "it was not sent to the room's node in time");
             recipient.fail();
         }
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use wingbeat_base::LogThrottle;
+use wingbeat_base::{LogThrottle, warn_throttled};
 use wingbeat_channels::hooks::{EXTENSION_EVENT, ROOMS_GONE_AFTER, ROOMS_HEARTBEAT};
 use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
@@ -210,6 +210,9 @@ impl Wire {
         {
             let body = body.and_then(Payload::as_binary).cloned().unwrap_or_else(|| Bytes::copy_from_slice(bytes));
             let is_queued = queue.push(lane, MessagePiece { message: message.to_static(), kind, body, stream: None });
+            if !is_queued {
+                warn_throttled!(node = &*session.node, "a message of a room is dropped: the queue to a node is full");
+            }
             self.send_queued(id, session);
             return is_queued;
         }
