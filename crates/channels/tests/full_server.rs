@@ -5,8 +5,8 @@ use std::sync::mpsc;
 
 use serde_json::{Value, json};
 use wingbeat_channels::{
-    ApiOptions, Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, LongPollOptions, MountOptions,
-    Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, not_found,
+    ApiOptions, Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, LongPollOptions,
+    MountOptions, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_testkit::{Peer, eventually};
 use wingbeat_transport::Listener;
@@ -118,6 +118,43 @@ fn refused_clients_keep_no_connection_and_leave_space_for_the_posts_of_sessions(
     let posts: Vec<_> =
         sessions.iter().map(|(_, it)| ask("POST", token(it.body.as_ref()).as_str().expect("a token"))).collect();
     assert!(posts.iter().all(|(_, response)| response.status == 200));
+}
+
+#[test]
+fn idle_http_connections_leave_memory_for_websockets() {
+    let (running, _) = start(|config| config.memory_bytes = 4 << 20);
+    let stay_idle = |_| {
+        let mut peer = Peer::connect(running.local_addr());
+        if peer.ask("GET /page HTTP/1.1\r\nHost: h\r\n\r\n").all("connection") == ["close"] {
+            peer.expect_fin();
+            return None;
+        }
+        Some(peer)
+    };
+    let idle: Vec<_> = (0..100).filter_map(stay_idle).collect();
+    assert!((50..60).contains(&idle.len()), "{}", idle.len());
+    let mut members = [(); 20].map(|()| Peer::open(running.local_addr(), PATH));
+    assert!(members.iter_mut().all(|member| join(member, "news")["status"] == "ok"));
+}
+
+#[test]
+fn a_loop_on_a_worker_notifies_20_000_inboxes_with_256_mib() {
+    let mut config = Config::new().with_listener(listener()).with_threads(1);
+    config.transport.memory_bytes = 256 << 20;
+    let endpoint = Endpoint::new(config).socket::<Anyone>("/socket").with_history("inbox:*", History::new());
+    let handle = endpoint.handle();
+    let running = Started::of(endpoint.start(not_found()).expect("it starts"));
+    let mut member = Peer::open(running.local_addr(), PATH);
+    let online = ["inbox:0", "inbox:19999"];
+    assert!(online.iter().all(|topic| join(&mut member, topic)["status"] == "ok"));
+    let (report, refused) = mpsc::channel();
+    let notice = Payload::json(&json!({ "text": "x".repeat(1000) })).expect("JSON");
+    let send = move |user| handle.broadcast(format!("inbox:{user}").as_str(), "notice", notice.clone());
+    let notify = async move { report.send((0..20_000).map(send).filter(Result::is_err).count()) };
+    let workers = running.workers();
+    workers.run(workers.ids().next().expect("one"), move |_| drop(tokio::spawn(notify))).expect("space");
+    assert_eq!(refused.recv(), Ok(0));
+    assert!(online.iter().all(|topic| member.recv_text().contains(topic)));
 }
 
 #[test]

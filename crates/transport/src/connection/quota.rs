@@ -122,6 +122,12 @@ impl ConnectionQuota {
             })
     }
 
+    /// Whether an HTTP connection may stay open after a response of the application. Idle connections must leave the
+    /// last eighth of the memory for clients, because each takes as much as several WebSockets.
+    pub(crate) fn has_space_for_idle(&self) -> bool {
+        self.memory.client_bytes() < self.memory.max_client_bytes(Newcomer::Client) / 8 * 7
+    }
+
     /// Returns a permit that counts only towards the server's total, not for an address. A refusal is not logged.
     pub(crate) fn try_take(&self) -> Option<ConnectionPermit> {
         if self.taken.fetch_add(1, Ordering::Relaxed) < self.most {

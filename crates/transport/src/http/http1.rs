@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 
+use http::header::{CONNECTION, HeaderValue};
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
@@ -114,12 +115,16 @@ impl Http1Connection {
         async move {
             match answer {
                 Either::Left((of_application, routed)) => {
-                    let response = of_application.await;
+                    let mut response = of_application.await;
                     let place = |counted_for| self.place(counted_for);
                     if let Some(refusal) = routed.and_then(|routed| routed.finish(&response, place)) {
                         return Ok(refusal.map(Either::Right));
                     }
                     let server = self.context.server.clone();
+                    // An upgrade keeps its own `Connection` header.
+                    if !server.quota.has_space_for_idle() {
+                        response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
+                    }
                     return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 }
                 Either::Right(of_mount) => {
