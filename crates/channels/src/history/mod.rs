@@ -15,7 +15,7 @@
 //! sends it no new messages of the history until the replay has sent it all that the worker has delivered. So no
 //! message is lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
-//! The broker drops old entries of the log, whatever their topic. The module `carrier` appends checkpoints of the
+//! The broker drops old entries of the log, whatever their topic. The module `checkpoints` appends checkpoints of the
 //! histories, so that a node that starts later gets the same messages as the running nodes have. [`LogUpkeep`] then
 //! trims the log. The log also carries the [`revocations`] of tokens, which a node keeps apart from its histories.
 //!
@@ -24,7 +24,7 @@
 //! to the workers, `cluster/driver` to the broker, and `multiplexer/recovery.rs` to clients.
 
 mod authors;
-mod carrier;
+mod checkpoints;
 mod clock;
 mod cursor;
 mod entry;
@@ -56,7 +56,7 @@ mod unkept;
 mod unread;
 mod upkeep;
 
-pub(crate) use carrier::LogShare;
+pub(crate) use checkpoints::LogShare;
 pub(crate) use clock::now;
 pub(crate) use entry::LogMessage;
 pub use entry::log_entry;

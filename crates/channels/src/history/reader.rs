@@ -319,7 +319,7 @@ impl SharedLogReader {
 mod tests {
     use std::time::SystemTime;
 
-    use super::super::carrier::LogShare;
+    use super::super::checkpoints::LogShare;
     use super::super::entry::EntryContent;
     use super::super::feed::FeedSource;
     use super::super::note::Note;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
-use super::carrier::{CheckpointKeeper, LiveContent, LogShare, ReadContext};
+use super::checkpoints::{CheckpointKeeper, LiveContent, LogShare, ReadContext};
 use super::marks::{Marks, PositionCheck};
 use super::memory::{HistoryMemory, KeptRecord, Losses};
 use super::moment::Moment;
@@ -84,7 +84,7 @@ pub(crate) struct LogState {
     /// The place in the log of the newest message, or of the newest entry if that entry has no messages.
     last: LogPlace,
     replayed: ReplayCache,
-    pub(super) carrier: CheckpointKeeper,
+    pub(super) checkpoints: CheckpointKeeper,
     pub(super) revocations: Revocations,
     /// The index of the history whose messages go to `revocations`. Its memory stays empty.
     of_revocations: Option<usize>,
@@ -111,7 +111,7 @@ impl LogState {
             memories: patterns.histories.iter().map(memory).collect(),
             last,
             replayed: ReplayCache::new(context),
-            carrier: CheckpointKeeper::new(&patterns.summaries, last.offset, share, epoch),
+            checkpoints: CheckpointKeeper::new(&patterns.summaries, last.offset, share, epoch),
             revocations: Revocations::new(lasting),
             of_revocations,
         }
@@ -121,7 +121,7 @@ impl LogState {
     /// random identifiers) of the entries that the node had read.
     pub(super) fn restart(&mut self, empty: Self) -> Marks {
         let former = std::mem::replace(self, empty);
-        self.carrier.share = former.carrier.share;
+        self.checkpoints.share = former.checkpoints.share;
         self.revocations = former.revocations;
         self.revocations.handle_restart();
         former.marks
@@ -166,12 +166,12 @@ impl LogState {
     /// decode it.
     pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: ReadContext) {
         self.last = reading.place;
-        let Self { marks, memories, carrier, revocations, of_revocations, .. } = self;
+        let Self { marks, memories, checkpoints, revocations, of_revocations, .. } = self;
         let revocations = of_revocations.map(|_| revocations);
         match note.zip(marks.runs()) {
-            Some((Note::Histories(holdings), _)) => carrier.handle_histories(&holdings, reading),
-            Some((Note::Claim { id, seen, of }, _)) => carrier.handle_claim(id, seen, of, memories, reading),
-            Some((Note::Part(part), runs)) => carrier.handle_part(&part, memories, revocations, runs, reading),
+            Some((Note::Histories(holdings), _)) => checkpoints.handle_histories(&holdings, reading),
+            Some((Note::Claim { id, seen, of }, _)) => checkpoints.handle_claim(id, seen, of, memories, reading),
+            Some((Note::Part(part), runs)) => checkpoints.handle_part(&part, memories, revocations, runs, reading),
             Some((Note::Strays { broadcasts, patterns: of_strays, .. }, _)) => {
                 for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
                     if of_strays.iter().any(|pattern| history.overlaps(pattern)) {
@@ -190,7 +190,7 @@ impl LogState {
     /// The next part of this node's checkpoint, see [`CheckpointKeeper::poll_part`].
     pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<Note> {
         let revocations = self.of_revocations.map(|index| (index, &self.revocations));
-        self.carrier.poll_part(&self.memories, revocations, self.marks.runs()?, max_bytes, now)
+        self.checkpoints.poll_part(&self.memories, revocations, self.marks.runs()?, max_bytes, now)
     }
 
     /// Drops what has expired, and describes the rest of each history.
@@ -205,7 +205,7 @@ impl LogState {
                 true => (self.revocations.bytes(), self.revocations.oldest_offset(), &no_runs),
                 false => (memory.bytes(), memory.oldest_offset(), runs),
             };
-            let bytes = bytes as u64 + self.carrier.overhead_bytes(index, runs);
+            let bytes = bytes as u64 + self.checkpoints.overhead_bytes(index, runs);
             LiveContent { bytes, expired_bytes: memory.expired_bytes() as u64, oldest, has_revocations }
         };
         self.memories.iter_mut().enumerate().map(describe).collect()
@@ -214,8 +214,8 @@ impl LogState {
     /// Drops the oldest messages of the largest history until all checkpoints fit into the log's share of the broker.
     /// Returns whether that was necessary.
     pub(super) fn shorten(&mut self) -> bool {
-        let window = self.carrier.small_window().unwrap_or(usize::MAX);
-        let max_bytes = window - self.revocations.bytes().min(self.carrier.max_revocation_bytes());
+        let window = self.checkpoints.small_window().unwrap_or(usize::MAX);
+        let max_bytes = window - self.revocations.bytes().min(self.checkpoints.max_revocation_bytes());
         let count = self.memories.len();
         self.memories.iter_mut().for_each(|memory| memory.limit_losses(max_bytes / count));
         let mut has_shortened = false;
@@ -231,9 +231,9 @@ impl LogState {
     /// repairs the log without delay.
     pub(super) fn handle_first(&mut self, first: u64, is_last_check: bool, now: Moment) {
         let contents = self.contents(now);
-        self.carrier.handle_first(first, &contents);
+        self.checkpoints.handle_first(first, &contents);
         if is_last_check {
-            self.carrier.skip_delays();
+            self.checkpoints.skip_delays();
             self.revocations.request_check();
         }
         self.check_revocations(now.instant);
@@ -242,7 +242,7 @@ impl LogState {
     /// Finds the revocations that the log lacks. Call this only after the node has read the old entries.
     pub(super) fn check_revocations(&mut self, now: Instant) {
         if let Some(index) = self.of_revocations {
-            self.carrier.check_revocations(index, &mut self.revocations, now);
+            self.checkpoints.check_revocations(index, &mut self.revocations, now);
         }
     }
 

@@ -86,7 +86,7 @@ impl LogUpkeep {
             return UpkeepStep::Wait(self.look_at);
         }
         self.look_at = now.instant + TRIM_INTERVAL;
-        let checkpoint = feed.state().carrier.newest_checkpoint();
+        let checkpoint = feed.state().checkpoints.newest_checkpoint();
         if feed.trim_offset(now).is_none() && checkpoint == self.checkpoint && now.instant < self.bounds_at {
             return UpkeepStep::Wait(self.look_at);
         }
@@ -119,7 +119,7 @@ impl LogUpkeep {
     /// The broker has refused an entry for lack of space, perhaps because its limit was lowered.
     pub(crate) fn handle_full(&mut self, feed: &Feed, now: Instant) {
         self.capacity_at = self.capacity_at.min(now + TRIM_INTERVAL);
-        feed.state().carrier.handle_full(now);
+        feed.state().checkpoints.handle_full(now);
     }
 
     /// The node shuts down. It may be the last one that has what the log has dropped.

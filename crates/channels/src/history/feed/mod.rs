@@ -20,7 +20,7 @@ use wingbeat_phoenix::{Payload, Topic};
 
 pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
-use super::carrier::LogShare;
+use super::checkpoints::LogShare;
 use super::entry::LogMessage;
 use super::marks::Marks;
 use super::moment::Moment;

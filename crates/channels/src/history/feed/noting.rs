@@ -35,12 +35,12 @@ impl Feed {
     /// Then call [`poll_note`](Self::poll_note).
     pub(crate) fn handle_time(&self, now: Instant) -> Instant {
         let (state, since) = (self.state(), *self.live_since.get_or_init(|| now));
-        if !self.is_settled() && !state.carrier.awaits_checkpoint(since, now) {
+        if !self.is_settled() && !state.checkpoints.awaits_checkpoint(since, now) {
             self.is_settled.store(true, Ordering::Release);
         }
         let is_idle = self.is_settled()
-            && !state.carrier.is_busy(now)
-            && !state.carrier.is_overdue(now)
+            && !state.checkpoints.is_busy(now)
+            && !state.checkpoints.is_overdue(now)
             && self.strays.lock().is_empty();
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
@@ -63,11 +63,13 @@ impl Feed {
         let part_bytes = max_entry_bytes.min(MAX_PART_BYTES);
         let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
-            .or_else(|| state.carrier.poll_histories(now.instant))
+            .or_else(|| state.checkpoints.poll_histories(now.instant))
             .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
             // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
             // messages, and would delay the checkpoint that it waits for.
-            .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(&contents, now.instant, &mut random))?)?;
+            .or_else(|| {
+                self.is_settled().then(|| state.checkpoints.poll_claim(&contents, now.instant, &mut random))?
+            })?;
         drop(state);
         encode(&note, max_entry_bytes, now, random())
     }
@@ -75,7 +77,7 @@ impl Feed {
     /// The announcement of this node's histories, as the first entry of an empty log; `None` if the node has no
     /// histories.
     pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
-        let note = self.state().carrier.histories_note()?;
+        let note = self.state().checkpoints.histories_note()?;
         encode(&note, max_entry_bytes, now, random)
     }
 
@@ -89,8 +91,10 @@ impl Feed {
     pub(crate) fn is_writing(&self, now: Moment) -> bool {
         let mut state = self.state();
         let contents = state.contents(now);
-        let must_repair = state.carrier.must_repair(&contents, now.instant) || state.revocations.is_writing();
-        state.carrier.is_writing(now.instant) || (must_repair && self.is_settled()) || !self.strays.lock().is_empty()
+        let must_repair = state.checkpoints.must_repair(&contents, now.instant) || state.revocations.is_writing();
+        state.checkpoints.is_writing(now.instant)
+            || (must_repair && self.is_settled())
+            || !self.strays.lock().is_empty()
     }
 
     /// Records that a broadcast with this topic and event has bypassed the log, although `history` should keep it. Call

@@ -7,7 +7,7 @@ use wingbeat_phoenix::{Topic, events};
 use super::Feed;
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::history::carrier::{ENTRY_OVERHEAD, ReadContext};
+use crate::history::checkpoints::{ENTRY_OVERHEAD, ReadContext};
 use crate::history::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::marks::Marks;
 use crate::history::moment::Moment;
@@ -68,7 +68,7 @@ impl Feed {
             |sent_at| if is_live { Duration::ZERO } else { now.wall.duration_since(sent_at).unwrap_or_default() };
         let readable = entry.as_ref().map_or(&[][..], |entry| &entry.messages);
         let sent_at = readable.last().map_or(SystemTime::UNIX_EPOCH, |message| message.sent_at);
-        state.carrier.handle_entry(readable.iter().map(LogMessage::len).sum(), age_of(sent_at), now.instant);
+        state.checkpoints.handle_entry(readable.iter().map(LogMessage::len).sum(), age_of(sent_at), now.instant);
         if is_first {
             post(FeedItem::Resume(position));
         }
@@ -82,7 +82,7 @@ impl Feed {
             }
         };
         if messages.is_empty() {
-            state.carrier.count(ENTRY_OVERHEAD);
+            state.checkpoints.count(ENTRY_OVERHEAD);
             post(FeedItem::Passed(position));
         }
         let mut unreadable = None;
@@ -101,7 +101,7 @@ impl Feed {
                 }
             };
             let age = age_of(message.sent_at);
-            state.carrier.handle_age(age);
+            state.checkpoints.handle_age(age);
             let reading = ReadContext { place: position.place, age, now };
             let bytes = message.len() + if position.place.index == 1 { ENTRY_OVERHEAD } else { 0 };
             if let Some(payload) = Note::payload_of(&envelope) {
@@ -109,7 +109,7 @@ impl Feed {
                 post(if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) });
                 continue;
             }
-            state.carrier.count(bytes);
+            state.checkpoints.count(bytes);
             if let Some(broadcast) = self.add_message(&mut state, &message, &envelope, position, reading, is_live) {
                 if broadcast.event() == events::DISCONNECT {
                     state.revocations.handle_logout(broadcast.topic());
@@ -126,7 +126,7 @@ impl Feed {
     fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: ReadContext) -> bool {
         match note {
             Some(Note::Claim { .. } | Note::Part(_)) => {}
-            _ => state.carrier.count(bytes),
+            _ => state.checkpoints.count(bytes),
         }
         // `strays` lists the topics whose broadcasts have bypassed the log. `handle_read` removes them from that list
         // before `state` records their gap. No join misses the gap: a join that no longer finds its topic in `strays`

@@ -54,7 +54,7 @@ impl Feed {
         now: Moment,
     ) -> Result<(), TooManyRevocations> {
         let mut state = self.state();
-        let all_bytes = state.carrier.max_revocation_bytes();
+        let all_bytes = state.checkpoints.max_revocation_bytes();
         let max_bytes = if has_topic { all_bytes / 4 * 3 } else { all_bytes };
         state.revocations.expire(now);
         match state.revocations.has_space(keys, max_bytes) {

@@ -15,7 +15,7 @@ impl Feed {
     pub(crate) fn log_limits(&self, now: Moment) -> LogLimits {
         let mut state = self.state();
         let contents = state.contents(now);
-        state.carrier.limits(&contents, now.instant)
+        state.checkpoints.limits(&contents, now.instant)
     }
 
     /// The most bytes of messages in one entry. The broker would refuse a larger one, or it could push the checkpoints
@@ -26,12 +26,12 @@ impl Feed {
 
     /// Whether the outbox must hold broadcasts back until a checkpoint is complete.
     pub(crate) fn holds_broadcasts(&self, now: Instant) -> bool {
-        self.state().carrier.is_overdue(now)
+        self.state().checkpoints.is_overdue(now)
     }
 
     /// The broker has answered the call to drop the entries before the offset `first`.
     pub(crate) fn handle_trimmed(&self, first: u64) {
-        self.state().carrier.handle_trimmed(first);
+        self.state().checkpoints.handle_trimmed(first);
     }
 
     /// The offset before which the broker should drop all entries now.
@@ -40,24 +40,24 @@ impl Feed {
         state.check_revocations(now.instant);
         let contents = state.contents(now);
         self.note_bytes(&state);
-        state.carrier.trim_offset(&contents, now.instant).filter(|_| self.is_settled())
+        state.checkpoints.trim_offset(&contents, now.instant).filter(|_| self.is_settled())
     }
 
     pub(in crate::history) fn handle_capacity(&self, capacity: LogCapacity) {
         let mut state = self.state();
-        state.carrier.share.capacity = capacity;
+        state.checkpoints.share.capacity = capacity;
         self.fit_share(&mut state);
     }
 
     /// Call this when the histories have grown, or the share has changed.
     pub(super) fn fit_share(&self, state: &mut LogState) {
-        let of_broker = state.carrier.share.capacity.entry_bytes.unwrap_or(usize::MAX).saturating_sub(HEAD_BYTES);
+        let of_broker = state.checkpoints.share.capacity.entry_bytes.unwrap_or(usize::MAX).saturating_sub(HEAD_BYTES);
         self.max_entry_bytes
-            .store(of_broker.min(state.carrier.small_window().unwrap_or(usize::MAX)), Ordering::Relaxed);
+            .store(of_broker.min(state.checkpoints.small_window().unwrap_or(usize::MAX)), Ordering::Relaxed);
         if state.shorten() && !self.has_shortened.swap(true, Ordering::Relaxed) {
             tracing::warn!(
-                share_bytes = state.carrier.share_bytes(),
-                needed_bytes = state.carrier.needed().max_bytes,
+                share_bytes = state.checkpoints.share_bytes(),
+                needed_bytes = state.checkpoints.needed().max_bytes,
                 "the shared log is too small for the histories, so they drop their oldest messages early, and more \
                  clients are told of a gap. Give the broker more space, or set WINGBEAT_SHARED_LOG_SIZE"
             );

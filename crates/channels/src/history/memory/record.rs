@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Numbers are big-endian, and times are in nanoseconds. The expiry counts from a moment of this node, and "sent at"
-//! from 1970. A [checkpoint](crate::history::carrier) stores all that follows the expiry, so that part must keep its
+//! from 1970. A [checkpoint](crate::history::checkpoints) stores all that follows the expiry, so that part must keep its
 //! form.
 
 use std::sync::Arc;

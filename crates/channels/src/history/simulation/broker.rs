@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::envelope::Envelope;
-use crate::history::carrier::ENTRY_OVERHEAD;
+use crate::history::checkpoints::ENTRY_OVERHEAD;
 use crate::history::note::{CheckpointPart, Note};
 use crate::history::{LogBounds, LogEntry};
 

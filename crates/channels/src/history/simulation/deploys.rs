@@ -235,7 +235,7 @@ fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_claim_that_has
     }
     broker.trim(3);
     while node.read(&broker, world) {}
-    assert_eq!(node.feed.state().carrier.newest_checkpoint(), 4);
+    assert_eq!(node.feed.state().checkpoints.newest_checkpoint(), 4);
 }
 
 #[test]
