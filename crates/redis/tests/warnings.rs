@@ -77,7 +77,7 @@ async fn a_node_warns_of_what_is_wrong_and_of_nothing_else_under_load() {
     assert!(!log.contains("maxmemory-policy"), "a warning is not repeated: {log}");
 
     phoenix_causes_one_warning_for_each_reason(&server).await;
-    a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(&server).await;
+    a_full_redis_is_reported_once_and_so_is_a_broadcast_that_is_given_up(&server).await;
     a_shard_that_is_down_is_two_lines().await;
 }
 
@@ -139,7 +139,7 @@ async fn phoenix_causes_one_warning_for_each_reason(server: &Server) {
         timeout(PATIENCE, subscription.recv()).await.expect("a broadcast comes").expect("no lag");
     }
     let log = take_log();
-    let [name, unknown, history] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
+    let [name, unknown, history] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 4 lines: {log}") };
     assert!(name.contains("check the name of the PubSub") && name.contains(r#""phx:Elixir.MyApp.PubSub""#), "{log}");
     assert!(unknown.contains("the struct MyApp.User") && !unknown.contains("not-for-clients"), "{log}");
     assert!(history.contains("a history does not keep broadcasts from Phoenix"), "{log}");
@@ -151,7 +151,7 @@ fn config() -> Config {
 }
 
 /// This check takes 45 s, because a node tries for that long to append a broadcast.
-async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(server: &Server) {
+async fn a_full_redis_is_reported_once_and_so_is_a_broadcast_that_is_given_up(server: &Server) {
     let endpoint = Endpoint::new(config()).with_history("chat:*", History::new());
     let endpoint = endpoint.with_adapter(Redis::connect(server.url()));
     let handle = endpoint.handle();
@@ -165,7 +165,8 @@ async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(serv
     run::<()>(server, "CONFIG SET maxmemory 0").expect("it is allowed");
     handle.broadcast_confirmed("chat:1", "said", json!({})).await.expect("there is space again");
     let log = take_log_until("accepts the shared log again").await;
-    let [refused, given_up, _] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
+    let [full, refused, given_up, _] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 4 lines: {log}") };
+    assert!(full.contains("WINGBEAT_SHARED_LOG_SIZE"), "{log}");
     assert!(refused.contains("the broker refuses the shared log") && refused.contains("maxmemory"), "{log}");
     assert!(given_up.contains("giving up broadcasts") && given_up.contains("total=1"), "{log}");
 }

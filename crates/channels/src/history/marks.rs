@@ -84,6 +84,14 @@ impl Marks {
         }
     }
 
+    /// Whether this log certainly lacks the entry of `position`. Of a trimmed entry, only the runs can tell: they are
+    /// complete from the end of the oldest one.
+    pub(super) fn has_lost(&self, position: Position) -> bool {
+        let offset = position.place.offset;
+        let has_runs = matches!(self, Self::Each { runs, .. } if runs.newest().any(|run| run.last_offset < offset));
+        (has_runs || self.get(offset).is_some()) && self.check(position) != PositionCheck::Known
+    }
+
     /// The position of `place`: the place in the log, together with the mark (the random identifier) of its entry.
     pub(crate) fn position(&self, place: LogPlace) -> Position {
         Position { mark: self.get(place.offset).unwrap_or(NO_MARK), place }

@@ -29,7 +29,6 @@ mod clock;
 mod cursor;
 mod entry;
 mod feed;
-mod former;
 #[cfg(feature = "testing")]
 mod fuzzing;
 mod log;
@@ -56,7 +55,7 @@ mod unkept;
 mod unread;
 mod upkeep;
 
-pub(crate) use checkpoints::LogShare;
+pub(crate) use checkpoints::{LogShare, WritePermit};
 pub(crate) use clock::now;
 pub(crate) use entry::LogMessage;
 pub use entry::log_entry;

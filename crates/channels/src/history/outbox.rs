@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use wingbeat_transport::hooks::QueueAccount;
 
+use super::checkpoints::ENTRY_OVERHEAD;
 use super::entry::{EntryContent, LogMessage};
 use super::feed::FullQueue;
 use super::log::{NewEntry, max_quiet};
@@ -308,15 +309,20 @@ impl<C> Outbox<C> {
         self.waiting.len() + sending + usize::from(self.notice.is_some())
     }
 
+    /// How far the node's appends are ahead of its reader.
+    pub(crate) fn unread_bytes(&self) -> u64 {
+        self.unread.lock().bytes()
+    }
+
     fn last_call(&mut self) -> &mut PendingCall<C> {
         if self.has_sent_note { &mut self.notes } else { &mut self.broadcasts }
     }
 
     fn broadcasts_due_at(&self, now: Instant) -> Instant {
         match self.broadcasts.retry_at {
+            at if self.notice.is_some() || !self.broadcasts.entries.is_empty() => at.unwrap_or(now),
+            _ if self.holds_broadcasts => now + RETRY_DELAY,
             Some(at) => at,
-            None if self.notice.is_some() || !self.broadcasts.entries.is_empty() => now,
-            None if self.holds_broadcasts => now + RETRY_DELAY,
             None if self.waiting.is_empty() => self.entry_due_at,
             None => now,
         }
@@ -325,12 +331,12 @@ impl<C> Outbox<C> {
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
         let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
         let mut expired = Vec::new();
-        self.notes.entries.retain(|note| !is_expired(note.since));
-        while self.broadcasts.entries.front().is_some_and(|next| is_expired(next.since))
-            && let Some(pending) = self.broadcasts.entries.pop_front()
-        {
-            self.unread.lock().forget_unconfirmed(pending.mark);
-            expired.extend(pending.confirms);
+        for entries in [&mut self.notes.entries, &mut self.broadcasts.entries] {
+            let count = entries.iter().take_while(|next| is_expired(next.since)).count();
+            for pending in entries.drain(..count) {
+                self.unread.lock().forget_unconfirmed(pending.mark);
+                expired.extend(pending.confirms);
+            }
         }
         while self.waiting.front().is_some_and(|next| is_expired(next.since)) {
             expired.extend(self.pop_waiting().map(|next| next.confirm));
@@ -350,6 +356,7 @@ impl<C> Outbox<C> {
             let mut note = self.new_entry(None, messages, now, random());
             // In a full broker, nodes need their notes to get ready, to keep revocations, and to compact the log.
             note.entry.frees_space = true;
+            self.unread.lock().add(note.mark, note.entry.entry.len() + ENTRY_OVERHEAD);
             self.notes.entries.push_back(note);
         }
     }
@@ -360,7 +367,7 @@ impl<C> Outbox<C> {
             // A log loses its end, so an empty entry that follows shows such a loss.
             if last.has_senders_id && self.broadcasts.retry_at.is_some() {
                 let witness = self.new_entry(None, Vec::new(), last.since, random());
-                self.unread.lock().add(witness.mark);
+                self.unread.lock().add(witness.mark, ENTRY_OVERHEAD);
                 self.broadcasts.entries.push_back(witness);
             }
         } else if self.notice.is_some() || self.waiting.is_empty() {
@@ -374,7 +381,7 @@ impl<C> Outbox<C> {
                 && let Some(pending) = self.take_entry(&mut *random)
             {
                 bytes += pending.entry.entry.len();
-                self.unread.lock().add(pending.mark);
+                self.unread.lock().add(pending.mark, pending.entry.entry.len() + ENTRY_OVERHEAD);
                 self.broadcasts.entries.push_back(pending);
             }
         }

@@ -15,8 +15,11 @@
 //! The bounds (the first and the last offset of the log) also show whether the log has lost an entry of this node. If
 //! the broker confirmed an entry before the reader asked for the bounds, that entry must be within the bounds.
 //!
+//! After a failover or a restore, older positions are still valid in the log, so clients that were away cannot detect
+//! the loss. A node that had read the lost entries appends a [notice](ReadStep::Notice), which empties all histories.
+//!
 //! A log can also drop its oldest entries before a slow node has read them. The node has then [fallen
-//! behind](Loss::Behind).
+//! behind](Loss::Behind), and appends no notice.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,12 +28,11 @@ use parking_lot::Mutex;
 
 use super::cursor::{EntryMatch, LogCursor};
 use super::feed::{Feed, Unreadable};
-use super::former::FormerLog;
 use super::log::{LogBounds, LogEntry};
 use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
 use super::unread::UnreadEntries;
-use crate::delivery::Broadcast;
+use crate::delivery::{Broadcast, Position};
 use crate::times::MAX_OUTAGE;
 
 /// How often the reader checks whether a worker with a full queue has caught up.
@@ -56,8 +58,8 @@ pub(crate) struct SharedLogReader {
     was_empty: bool,
     is_live: bool,
     losses: Vec<Loss>,
-    /// What the node remembers of the previous log, while it reads a replaced log from the start.
-    former: Option<FormerLog>,
+    /// The last position that the node had read, while it reads the log from the start again.
+    former: Option<Position>,
     unread: Arc<Mutex<UnreadEntries>>,
     /// When the reader last asked the broker for the log's bounds: its first and last offset.
     asked_at: Instant,
@@ -165,8 +167,9 @@ impl SharedLogReader {
 
     /// What the task that reads the log must do next.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
-        if let Some(id) = self.former.take_if(|_| self.is_live).and_then(|former| former.into_notice(&feed.state())) {
-            return ReadStep::Notice { id };
+        if let Some(last) = self.former.take_if(|_| self.is_live).filter(|last| feed.state().marks.has_lost(*last)) {
+            // Nodes that have lost the same entries choose the same id, so the broker appends only one notice.
+            return ReadStep::Notice { id: (u64::from(last.mark) << 32) ^ last.place.offset };
         }
         if let Some(id) = self.check_unread(now) {
             return ReadStep::Notice { id };
@@ -238,7 +241,7 @@ impl SharedLogReader {
             // new one, so a node that started over each time would never get ready.
             if !self.is_live && cursor.skip_to(offset) {
                 feed.restart(cursor.after());
-                self.unread.lock().forget_confirmed_before(now.instant);
+                self.unread.lock().clear();
             }
             match cursor.take(entry) {
                 EntryMatch::Next(entry, mark) => {
@@ -252,7 +255,6 @@ impl SharedLogReader {
                         }
                     }
                     self.needs_after = self.needs_after.max(Some(offset));
-                    self.former.iter_mut().for_each(|former| former.handle_entry(offset, mark));
                     self.unread.lock().handle_read(mark);
                     let is_first = std::mem::take(&mut self.was_empty);
                     self.is_live |= is_first;
@@ -306,11 +308,16 @@ impl SharedLogReader {
 
     /// Forgets the entries that the node has read, because it has fallen behind, or the broker now has another log.
     fn forget_log(&mut self, feed: &Feed, is_behind: bool, now: Instant) {
-        if self.cursor.take().is_some() && std::mem::take(&mut self.is_live) {
+        if self.cursor.take().is_some_and(|cursor| cursor.has_read()) {
+            self.former.get_or_insert(feed.state().last());
+            // The log may have trimmed even an entry whose confirmation is still on its way.
+            self.unread.lock().clear();
+        }
+        if std::mem::take(&mut self.is_live) {
             // After so long, the former log would have dropped what this node has missed. The new log cannot show that.
             let is_late = feed.has_unkept() && now > self.read_at + MAX_OUTAGE;
             self.losses.extend((!is_behind).then_some(if is_late { Loss::Behind } else { Loss::OtherLog }));
-            self.former = Some(FormerLog::new(feed.restart(0)));
+            feed.restart(0);
         }
     }
 }

@@ -78,7 +78,7 @@ impl Patterns {
 /// The log as far as this node has read it.
 #[derive(Debug)]
 pub(crate) struct LogState {
-    marks: Marks,
+    pub(super) marks: Marks,
     /// The kept messages of each history, by [`HistoryId`].
     memories: Box<[HistoryMemory]>,
     /// The place in the log of the newest message, or of the newest entry if that entry has no messages.
@@ -117,14 +117,12 @@ impl LogState {
         }
     }
 
-    /// Replaces the state by `empty`, except for the revocations and the broker's capacity. Returns the marks (the
-    /// random identifiers) of the entries that the node had read.
-    pub(super) fn restart(&mut self, empty: Self) -> Marks {
+    /// Replaces the state by `empty`, except for the revocations and the broker's capacity.
+    pub(super) fn restart(&mut self, empty: Self) {
         let former = std::mem::replace(self, empty);
         self.checkpoints.share = former.checkpoints.share;
         self.revocations = former.revocations;
         self.revocations.handle_restart();
-        former.marks
     }
 
     /// The position of the newest message that the node has read.

@@ -13,42 +13,52 @@ use super::outbox::MAX_CALL_ENTRIES;
 /// unnoticed.
 const MAX_ENTRIES: usize = 65_536;
 
-/// How far an entry can be from its expected place. After a failure, the entries of one call may change their order.
-const MAX_DISORDER: usize = MAX_CALL_ENTRIES + 1;
+/// How far an entry can be from its expected place. After a failure, a call and a note may change their order.
+const MAX_DISORDER: usize = MAX_CALL_ENTRIES + 2;
 
 /// The entries that this node has appended to the shared log and not read back yet; see the [module](self). The
 /// [`Outbox`](super::Outbox) adds entries, and the [`SharedLogReader`](super::SharedLogReader) removes them.
 #[derive(Debug, Default)]
 pub(super) struct UnreadEntries {
-    /// The entries, in the order of the log. The unconfirmed ones come last.
+    /// The entries, in the order in which the node has made them.
     entries: VecDeque<UnreadEntry>,
+    /// The size of all entries that were ever added.
+    total_bytes: u64,
 }
 
 #[derive(Debug)]
 struct UnreadEntry {
     mark: u32,
+    bytes_before: u64,
     confirmed_at: Option<Instant>,
 }
 
 impl UnreadEntries {
     /// Call this when the node begins to append an entry, because the node may read the entry back before the broker's
     /// confirmation arrives.
-    pub(super) fn add(&mut self, mark: u32) {
+    pub(super) fn add(&mut self, mark: u32, bytes: usize) {
         if self.entries.len() < MAX_ENTRIES {
-            self.entries.push_back(UnreadEntry { mark, confirmed_at: None });
+            self.entries.push_back(UnreadEntry { mark, bytes_before: self.total_bytes, confirmed_at: None });
         }
+        self.total_bytes += bytes as u64;
+    }
+
+    /// The size of the node's entries from the oldest one that is confirmed and unread.
+    pub(super) fn bytes(&self) -> u64 {
+        let oldest = self.entries.iter().find(|entry| entry.confirmed_at.is_some());
+        oldest.map_or(0, |entry| self.total_bytes - entry.bytes_before)
     }
 
     pub(super) fn handle_confirmed(&mut self, mark: u32, now: Instant) {
-        if let Some(index) = self.find_unconfirmed(mark) {
-            self.entries[index].confirmed_at = Some(now);
+        if let Some(entry) = self.entries.iter_mut().rfind(|entry| entry.mark == mark) {
+            entry.confirmed_at = Some(now);
         }
     }
 
     /// Stops tracking an entry that is being appended. That entry may never reach the log, which does not count as a
     /// loss.
     pub(super) fn forget_unconfirmed(&mut self, mark: u32) {
-        if let Some(index) = self.find_unconfirmed(mark) {
+        if let Some(index) = self.entries.iter().rposition(|entry| entry.mark == mark) {
             self.entries.remove(index);
         }
     }
@@ -60,14 +70,10 @@ impl UnreadEntries {
         }
     }
 
-    fn find_unconfirmed(&self, mark: u32) -> Option<usize> {
-        let confirmed = self.entries.partition_point(|entry| entry.confirmed_at.is_some());
-        (confirmed..self.entries.len()).find(|index| self.entries[*index].mark == mark)
-    }
-
     /// The mark (the identifier) of the oldest unread entry, if the broker confirmed that entry before `time`.
     pub(super) fn confirmed_before(&self, time: Instant) -> Option<u32> {
-        self.entries.front().filter(|first| first.confirmed_at.is_some_and(|at| at < time)).map(|first| first.mark)
+        let (mark, confirmed_at) = self.entries.iter().find_map(|entry| Some((entry.mark, entry.confirmed_at?)))?;
+        (confirmed_at < time).then_some(mark)
     }
 
     pub(super) fn forget_confirmed_before(&mut self, time: Instant) {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::feed::Feed;
 use super::log::{LogBounds, LogCapacity};
 use super::moment::Moment;
+use super::summary::HistorySummary;
 
 /// How often the node looks for entries to trim.
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
@@ -68,14 +69,20 @@ impl LogUpkeep {
     }
 
     /// What the task must do next. Unless the reader [is in step](super::SharedLogReader::is_in_step), the node's
-    /// offsets may belong to another log, so the task waits.
-    pub(crate) fn poll_step(&mut self, feed: &Feed, is_in_step: bool, now: Moment) -> UpkeepStep {
+    /// offsets may belong to another log, so the task waits. `running` has the histories of the other nodes.
+    pub(crate) fn poll_step(
+        &mut self,
+        feed: &Feed,
+        is_in_step: bool,
+        running: &[HistorySummary],
+        now: Moment,
+    ) -> UpkeepStep {
         let may_trim = std::mem::take(&mut self.may_trim);
         if !is_in_step {
             self.owes_last_check = false;
             return UpkeepStep::Wait(now.instant + TRIM_INTERVAL);
         }
-        if may_trim && let Some(first) = feed.trim_offset(now) {
+        if may_trim && let Some(first) = feed.trim_offset(running, now) {
             return UpkeepStep::Trim { first };
         }
         if self.capacity_at <= now.instant {
@@ -87,7 +94,7 @@ impl LogUpkeep {
         }
         self.look_at = now.instant + TRIM_INTERVAL;
         let checkpoint = feed.state().checkpoints.newest_checkpoint();
-        if feed.trim_offset(now).is_none() && checkpoint == self.checkpoint && now.instant < self.bounds_at {
+        if feed.trim_offset(running, now).is_none() && checkpoint == self.checkpoint && now.instant < self.bounds_at {
             return UpkeepStep::Wait(self.look_at);
         }
         self.bounds_at = now.instant + BOUNDS_INTERVAL;

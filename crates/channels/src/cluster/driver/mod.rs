@@ -23,7 +23,7 @@ use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
 use crate::envelope::TooLarge;
-use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, now};
+use crate::history::{Feed, LogMessage, LogUpkeep, Moment, NewEntry, Outbox, SendStep, WritePermit, now};
 use crate::telemetry::Telemetry;
 use crate::worker::Removal;
 
@@ -33,6 +33,9 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The time between two warnings that the node has given up appending messages, or has fallen behind the shared log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// The time between two warnings that the broker is full, or does not let the node maintain the log.
+const WARN_OF_SPACE_EVERY: Duration = Duration::from_secs(3_600);
 
 /// Tells the sender of a message whether the broker has appended it to the shared log.
 type ConfirmSender = oneshot::Sender<Result<(), AppendError>>;
@@ -73,6 +76,7 @@ pub(crate) struct SharedLogDriver {
     nodes: Arc<Nodes>,
     telemetry: Arc<Telemetry>,
     outage: Mutex<SharedLogOutage>,
+    full_warnings: LogThrottle,
     confirmed_at: Mutex<Instant>,
     /// The messages that wait for the shared log; `None` once the adapter is closed.
     outbox: Mutex<Option<Outbox<ConfirmSender>>>,
@@ -113,6 +117,7 @@ impl SharedLogDriver {
             nodes,
             telemetry,
             outage: Mutex::default(),
+            full_warnings: LogThrottle::new(WARN_OF_SPACE_EVERY),
             confirmed_at: Mutex::new(Instant::now()),
             outbox: Mutex::new(Some(outbox)),
             filled,
@@ -252,19 +257,26 @@ impl SharedLogDriver {
             let max_entry_bytes = self.max_entry_bytes();
             // Set limits only after reading the old entries. Before that, the node does not know the limits of the
             // other nodes, and must not make the log drop anything.
-            if self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity() {
-                let needed = Some(self.feed.log_limits(now));
+            let permit = if self.has_read.load(Ordering::Relaxed) && self.upkeep.lock().has_asked_capacity() {
+                let unread_bytes = self.outbox.lock().as_ref()?.unread_bytes();
+                let permit = self.feed.poll_permit(self.nodes.count(), max_entry_bytes, unread_bytes, now.instant);
+                // While a revocation is in danger, nothing may drop entries, not even the broadcasts from SQL.
+                let needed = (permit > WritePermit::Revocations).then(|| self.feed.log_limits(now));
                 if std::mem::replace(&mut limits, needed) != needed {
                     self.log.set_limits(needed);
                 }
-            }
-            let look_at = if self.may_settle() { Some(self.queue_note(max_entry_bytes, now)?) } else { None };
+                permit
+            } else if self.feed.has_revocations() {
+                WritePermit::Revocations
+            } else {
+                WritePermit::Broadcasts
+            };
+            let look_at = if self.may_settle() { Some(self.queue_note(permit, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
-            let holds_broadcasts = look_at.is_some() && self.feed.holds_broadcasts(now.instant);
             let step = self.with_outbox(|outbox, now| {
                 outbox.set_max_entry_bytes(max_entry_bytes);
-                outbox.hold_broadcasts(holds_broadcasts);
+                outbox.hold_broadcasts(permit < WritePermit::Broadcasts);
                 outbox.poll_step(now, random_u64)
             });
             match step? {
@@ -306,6 +318,13 @@ impl SharedLogDriver {
             Err(error) => {
                 if let AdapterError::BrokerFull(_) = error {
                     self.upkeep.lock().handle_full(&self.feed, Instant::now());
+                    if self.full_warnings.admit().is_some() {
+                        tracing::warn!(
+                            %error,
+                            "the broker has no space for the shared log. Give it more, or set \
+                             WINGBEAT_SHARED_LOG_SIZE to less than its other data leaves free"
+                        );
+                    }
                 }
                 self.note_failure(SharedLogCall::Append, &error);
                 self.with_outbox(Outbox::handle_failure)?;
@@ -316,11 +335,11 @@ impl SharedLogDriver {
 
     /// Gives the outbox the next message for other nodes, if one is due. Returns when to check again; `None` when the
     /// adapter is closed.
-    fn queue_note(&self, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
+    fn queue_note(&self, permit: WritePermit, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
         let look_at = self.feed.handle_time(now.instant);
         // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
-        let takes_note = self.outbox.lock().as_ref()?.takes_note();
-        if takes_note && let Some(note) = self.feed.poll_note(max_entry_bytes, now, random_u64) {
+        let takes_note = permit > WritePermit::Nothing && self.outbox.lock().as_ref()?.takes_note();
+        if takes_note && let Some(note) = self.feed.poll_note(permit, max_entry_bytes, now, random_u64) {
             self.with_outbox(|outbox, _| outbox.push_note(note))?;
         }
         Some(look_at)

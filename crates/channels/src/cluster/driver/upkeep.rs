@@ -6,11 +6,9 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout_at;
 use wingbeat_base::LogThrottle;
 
-use super::{SharedLogDriver, within};
+use super::{SharedLogDriver, WARN_OF_SPACE_EVERY, within};
+use crate::cluster::adapter::AdapterError;
 use crate::history::{UpkeepStep, now};
-
-/// The time between two warnings that the broker does not trim the log.
-const WARN_OF_TRIM_EVERY: Duration = Duration::from_secs(3_600);
 
 /// How long the broker may take to name the log's bounds. A shutdown waits for this answer.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -22,10 +20,16 @@ impl SharedLogDriver {
     /// Keeps the log within its share of the broker. Never returns.
     pub(super) async fn maintain(&self) {
         let feed = &*self.feed;
-        let trim_warnings = LogThrottle::new(WARN_OF_TRIM_EVERY);
-        let mut has_trim_failed = false;
+        let mut capacity_failures = UpkeepFailures::new(
+            "cannot ask the broker for its size, so the shared log may fill it: check this user's rights in the \
+             broker, or set WINGBEAT_SHARED_LOG_SIZE",
+        );
+        let mut trim_failures = UpkeepFailures::new(
+            "cannot trim the shared log, so it grows up to its limits: check this user's rights in the broker",
+        );
         loop {
-            let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), now());
+            let running = self.nodes.histories();
+            let step = self.upkeep.lock().poll_step(feed, self.is_in_step.load(Ordering::Relaxed), &running, now());
             // The last step, or the time alone, may have made a note due, or may allow a shutdown to continue.
             self.filled.notify_one();
             self.settled.notify_waiters();
@@ -34,24 +38,17 @@ impl SharedLogDriver {
                     drop(timeout_at(until.into(), self.upkeep_due.notified()).await);
                     continue;
                 }
-                UpkeepStep::Capacity => within(UPKEEP_TIMEOUT, self.log.capacity())
-                    .await
-                    .map(|capacity| self.upkeep.lock().handle_capacity(capacity, feed, Instant::now())),
+                UpkeepStep::Capacity => {
+                    let capacity = within(UPKEEP_TIMEOUT, self.log.capacity()).await;
+                    capacity_failures.handle_result(capacity.as_ref().err());
+                    capacity.map(|capacity| self.upkeep.lock().handle_capacity(capacity, feed, Instant::now()))
+                }
                 UpkeepStep::Bounds => within(BOUNDS_TIMEOUT, self.log.bounds())
                     .await
                     .map(|bounds| self.upkeep.lock().handle_bounds(bounds, feed, now())),
                 UpkeepStep::Trim { first } => {
                     let trimmed = within(UPKEEP_TIMEOUT, self.log.trim(first)).await;
-                    // The broker has named its bounds between two trims, so a second failure is no outage.
-                    if std::mem::replace(&mut has_trim_failed, trimmed.is_err())
-                        && let Err(error) = &trimmed
-                        && trim_warnings.admit().is_some()
-                    {
-                        tracing::warn!(
-                            %error,
-                            "cannot trim the shared log, so it grows up to its limits: check this user's rights in the broker"
-                        );
-                    }
+                    trim_failures.handle_result(trimmed.as_ref().err());
                     trimmed.map(|()| feed.handle_trimmed(first))
                 }
             };
@@ -60,6 +57,28 @@ impl SharedLogDriver {
                 tracing::debug!(%error, ?step, "a call to the shared log failed; trying again later");
                 self.upkeep.lock().handle_failure();
             }
+        }
+    }
+}
+
+/// Warns if one kind of call fails twice in a row. That is no outage, because the task pauses while reads fail.
+struct UpkeepFailures {
+    warning: &'static str,
+    throttle: LogThrottle,
+    has_failed: bool,
+}
+
+impl UpkeepFailures {
+    fn new(warning: &'static str) -> Self {
+        Self { warning, throttle: LogThrottle::new(WARN_OF_SPACE_EVERY), has_failed: false }
+    }
+
+    fn handle_result(&mut self, error: Option<&AdapterError>) {
+        if std::mem::replace(&mut self.has_failed, error.is_some())
+            && let Some(error) = error
+            && self.throttle.admit().is_some()
+        {
+            tracing::warn!(%error, "{}", self.warning);
         }
     }
 }

@@ -27,7 +27,7 @@ pub(super) use self::profile::Profile;
 use self::roster::NodeRoster;
 use super::catch_up::{self, CatchUp};
 use crate::envelope::Envelope;
-use crate::history::Feed;
+use crate::history::{Feed, HistorySummary};
 use crate::worker::LocalDelivery;
 
 /// The payload of an envelope in which a node announces itself, or exchanges removals with other nodes.
@@ -121,6 +121,16 @@ impl Nodes {
     /// The nodes whose settings are `wanted`.
     pub(super) fn names(&self, wanted: fn(&Profile) -> bool) -> Vec<String> {
         self.roster.read().others().filter(|(_, node)| wanted(node)).map(|(name, _)| name.to_owned()).collect()
+    }
+
+    /// The number of running nodes, including this one.
+    pub(super) fn count(&self) -> usize {
+        self.roster.read().count()
+    }
+
+    /// The histories of the other running nodes.
+    pub(super) fn histories(&self) -> Vec<HistorySummary> {
+        self.roster.read().others().flat_map(|(_, node)| node.histories.iter().cloned()).collect()
     }
 
     /// The nodes that do not read the shared log.

@@ -6,10 +6,11 @@
 use std::time::{Duration, Instant};
 
 use super::share::WINDOWS_IN_LOG;
-use super::{CheckpointKeeper, CheckpointedHistory, STALL};
+use super::{CheckpointKeeper, CheckpointPhase, CheckpointedHistory, STALL};
 use crate::history::log::LogLimits;
 use crate::history::note::Note;
-use crate::history::revocations::MAX_REVOCATION_BYTES;
+use crate::history::revocations::{MAX_REVOCATION_BYTES, Revocations};
+use crate::history::summary::HistorySummary;
 use crate::times::MAX_OUTAGE;
 
 /// Checkpoints are due when they let the nodes trim this many times their own size.
@@ -23,6 +24,17 @@ const FULL_FOR: Duration = Duration::from_secs(3);
 
 /// The longest time for which broadcasts wait for the next part of an overdue checkpoint.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a node may append now. Each variant includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WritePermit {
+    /// The node must first read back what it has written.
+    Nothing,
+    /// Copies of revocations, and small notes. More could push the last copy of a revocation out of the log.
+    Revocations,
+    Checkpoints,
+    Broadcasts,
+}
 
 /// What this node keeps of one history now.
 #[derive(Clone, Copy, Debug)]
@@ -81,18 +93,44 @@ impl CheckpointKeeper {
 
     /// The broker has refused an entry for lack of space.
     pub(in crate::history) fn handle_full(&mut self, now: Instant) {
-        self.full_until = Some(now + FULL_FOR);
+        self.full_until = now + FULL_FOR;
     }
 
     fn is_full(&self, now: Instant) -> bool {
-        self.full_until.is_some_and(|until| now < until)
+        now < self.full_until
     }
 
     /// Whether broadcasts must wait for a checkpoint that is being written, because they would soon push the previous
     /// one out of the log.
     pub(in crate::history) fn is_overdue(&self, now: Instant) -> bool {
-        self.heard_at.is_some_and(|at| now < at + MAX_PAUSE)
+        now < self.heard_at + MAX_PAUSE
             && self.histories.iter().any(|history| (self.written - history.covered_at.1) / 3 > self.window() / 2)
+    }
+
+    /// Makes the revocations due whose last copy lies too far back in the log. Returns whether other entries must wait
+    /// for the new copies. `docs/internals/cluster.md` explains the distances.
+    pub(in crate::history) fn renew(
+        &self,
+        revocations: &mut Revocations,
+        nodes: u64,
+        entry_bytes: u64,
+        now: Instant,
+    ) -> bool {
+        let bytes = revocations.bytes() as u64;
+        let quarter = self.share_bytes() as u64 / WINDOWS_IN_LOG;
+        let in_flight = entry_bytes.saturating_mul(2 * nodes);
+        let safe = (3 * quarter).saturating_sub(bytes).saturating_sub(in_flight).max(quarter).max(2 * bytes);
+        // A full broker may accept a new copy only after a trim, so the last copy stays in the newer half of the log.
+        let half = self.extent.bytes_from(self.trimmed) / 2;
+        let wanted = safe.min(half.max(16 * nodes * bytes)).max(self.min_trim_bytes());
+        let is_beyond = |offset: u64, distance: u64| self.extent.bytes_from(offset) > distance;
+        if let Some(oldest) = revocations.oldest_offset().filter(|oldest| is_beyond(*oldest, wanted)) {
+            let outdated = oldest.max(self.extent.before_newest(Duration::MAX, wanted / 2, now));
+            revocations.request_check();
+            revocations.check_log(self.extent.first(), outdated + 1, now);
+        }
+        let allowed = if self.is_full(now) { wanted } else { wanted.max(safe) };
+        revocations.oldest_offset().is_some_and(|oldest| is_beyond(oldest, allowed))
     }
 
     /// If a checkpoint is due, returns the message with which this node asks to write it.
@@ -106,11 +144,11 @@ impl CheckpointKeeper {
             return None;
         }
         // Drop a checkpoint whose writer has stopped, because its loaders hold memory.
-        self.current = None;
+        self.phase = CheckpointPhase::Idle;
         let due = (0..contents.len()).filter(|index| self.is_due(*index, contents, now));
         let index = due.min_by_key(|index| self.histories[*index].covered_at)?;
         let id = random();
-        self.claim = Some((id, index, now + STALL));
+        self.phase = CheckpointPhase::Claiming { id, index, stalls_at: now + STALL };
         Some(Note::Claim { id, seen: self.extent.last(), of: self.histories[index].own.clone() })
     }
 
@@ -153,8 +191,14 @@ impl CheckpointKeeper {
         }
     }
 
-    /// The offset before which the broker can drop all entries, if that is worth a call.
-    pub(in crate::history) fn trim_offset(&self, contents: &[LiveContent], now: Instant) -> Option<u64> {
+    /// The offset before which the broker can drop all entries, if that is worth a call. `running` has the histories
+    /// of the other running nodes. Those of stopped nodes count only while the broker has space.
+    pub(in crate::history) fn trim_offset(
+        &self,
+        contents: &[LiveContent],
+        running: &[HistorySummary],
+        now: Instant,
+    ) -> Option<u64> {
         let is_full = self.is_full(now);
         let mut offset = self.needed_from(contents).min(self.kept_for_slow_nodes(now));
         // A checkpoint also says which topics have lost nothing, which spares old positions a gap. Only a full broker
@@ -168,10 +212,12 @@ impl CheckpointKeeper {
             };
             offset = offset.min(history.covered_at.0.max(expired));
         }
-        for (covered, max_age) in self.needs.of_other_nodes() {
+        for (covered, max_age) in self.needs.of_other_nodes(|history| !is_full || running.contains(history)) {
             offset = offset.min(covered.max(self.extent.before_newest(max_age, u64::MAX, now)));
         }
-        offset = self.current.iter().map(|checkpoint| checkpoint.claim.at.0).fold(offset, u64::min);
+        if let CheckpointPhase::Following { checkpoint, .. } = &self.phase {
+            offset = offset.min(checkpoint.claim.at.0);
+        }
         let first = self.extent.first().max(self.trimmed);
         let is_worth = self.bytes_between(first, offset) >= self.min_trim_bytes();
         // Without a history, the node cannot tell what the nodes of a release without announcements need.

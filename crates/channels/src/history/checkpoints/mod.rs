@@ -33,8 +33,10 @@ use std::time::{Duration, Instant};
 
 use wingbeat_base::warn_throttled;
 
+use self::CheckpointPhase::{Claiming, Following, Idle, Missed};
 use self::attempts::CheckpointAttempts;
 pub(super) use self::compaction::LiveContent;
+pub(crate) use self::compaction::WritePermit;
 use self::extent::LogExtent;
 use self::loader::{CheckpointLoader, RevocationLoader};
 use self::needs::LogNeeds;
@@ -84,31 +86,43 @@ pub(super) struct CheckpointKeeper {
     /// The offset before which the node has last trimmed the log.
     trimmed: u64,
     /// Until when the broker counts as full.
-    full_until: Option<Instant>,
+    full_until: Instant,
     /// The claims that seem to have lost. Their rivals may have lost against a claim or a part from before the log's
-    /// oldest entry, so the first part that the node reads decides. `None` after that part.
-    doubtful: Option<Vec<CheckpointClaim>>,
+    /// oldest entry, so the first part of any of them decides.
+    doubtful: Vec<CheckpointClaim>,
     /// The bytes of all log entries that the node has read since the first [`Note`] (a message between nodes), without
     /// the checkpoints.
     written: u64,
     /// The offset of the first [`Note`] (a message between nodes). An older release may have written all before it.
     /// That release keeps the log short, so a checkpoint would push out messages that its nodes need after a rollback.
     first_note: Option<u64>,
-    /// The checkpoint that is being written.
-    current: Option<Checkpoint>,
-    /// The offset of the newest log entry that holds a part of a checkpoint, or with which a node has won the right to
-    /// write one.
+    phase: CheckpointPhase,
+    /// The offset of the newest part or winning claim, and when the node has read it.
     last_part: u64,
-    /// Until this time, a checkpoint counts as being written, and no node asks to write the next one.
-    busy_until: Option<Instant>,
-    /// This node's request to write a checkpoint (a `Note::Claim`), until the node reads it back from the log. Holds
-    /// the request's id, the index of the history, and the time at which the node stops waiting.
-    claim: Option<(u64, usize, Instant)>,
-    /// When [`poll_histories`](Self::poll_histories) was first called. Only that first call asks the other nodes for
-    /// checkpoints, if this node lacks messages.
-    asked_at: Option<Instant>,
-    /// When the node last read a part of a checkpoint, or the entry with which a node has won the right to write one.
-    heard_at: Option<Instant>,
+    heard_at: Instant,
+    /// Whether the node has had its one chance to ask the other nodes for the messages that it lacks.
+    has_asked: bool,
+}
+
+/// Who writes a checkpoint now. Unless the writer makes progress by `stalls_at`, any node may claim the next one.
+#[derive(Debug)]
+enum CheckpointPhase {
+    Idle,
+    /// This node waits to read back its claim for the history with this index.
+    Claiming {
+        id: u64,
+        index: usize,
+        stalls_at: Instant,
+    },
+    /// This node has read the winning claim, which may be its own, and all parts so far.
+    Following {
+        checkpoint: Box<Checkpoint>,
+        stalls_at: Instant,
+    },
+    /// Another node writes a checkpoint whose start this node has missed.
+    Missed {
+        stalls_at: Instant,
+    },
 }
 
 /// The state of the checkpoints for one history of this node.
@@ -169,7 +183,7 @@ pub(super) struct ReadContext {
 impl CheckpointKeeper {
     /// Creates the state for a node that reads the log from the entry after the offset `start`.
     pub(super) fn new(histories: &[HistorySummary], start: u64, share: LogShare, now: Instant) -> Self {
-        let carried = |history: &HistorySummary| CheckpointedHistory {
+        let new_history = |history: &HistorySummary| CheckpointedHistory {
             own: HeldHistory { history: history.clone(), lacks: start },
             loaded: None,
             covered_at: (0, 0),
@@ -179,22 +193,20 @@ impl CheckpointKeeper {
             attempts: CheckpointAttempts::default(),
         };
         Self {
-            histories: histories.iter().map(carried).collect(),
+            histories: histories.iter().map(new_history).collect(),
             needs: LogNeeds::new(histories, share.min_window),
             share,
             extent: LogExtent::new(start, share.min_window / 64, now),
             max_bytes: None,
             trimmed: 0,
-            full_until: None,
-            doubtful: (start > 0).then(Vec::new),
+            full_until: now,
+            doubtful: Vec::new(),
             written: 0,
             first_note: None,
-            current: None,
+            phase: Idle,
             last_part: 0,
-            busy_until: None,
-            claim: None,
-            asked_at: None,
-            heard_at: None,
+            heard_at: now,
+            has_asked: false,
         }
     }
 
@@ -243,18 +255,26 @@ impl CheckpointKeeper {
     /// reading the old entries of the log.
     pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
         // Wait beyond `busy_until`: if the node that writes a checkpoint stops, another node takes over only then.
-        let may_come = now < self.heard_at.max(self.busy_until).map_or(since, |at| at.max(since)) + ANSWER_TIMEOUT;
+        let may_come = now < self.busy_until().unwrap_or(self.heard_at).max(since) + ANSWER_TIMEOUT;
         self.histories.iter().any(CheckpointedHistory::is_lacking) && may_come && now < since + MAX_WAIT
     }
 
     /// Whether any node is writing a checkpoint, or this node has asked to write one.
     pub(super) fn is_busy(&self, now: Instant) -> bool {
-        self.busy_until.max(self.claim.map(|(.., until)| until)).is_some_and(|until| now < until)
+        self.busy_until().is_some_and(|until| now < until)
+    }
+
+    fn busy_until(&self) -> Option<Instant> {
+        match self.phase {
+            Idle => None,
+            Claiming { stalls_at, .. } | Following { stalls_at, .. } | Missed { stalls_at } => Some(stalls_at),
+        }
     }
 
     /// Whether this node is writing a checkpoint, or has asked to write one.
     pub(super) fn is_writing(&self, now: Instant) -> bool {
-        self.is_busy(now) && (self.claim.is_some() || self.current.as_ref().is_some_and(|it| it.writer.is_some()))
+        let has_won = matches!(&self.phase, Following { checkpoint, .. } if checkpoint.writer.is_some());
+        self.is_busy(now) && (has_won || matches!(self.phase, Claiming { .. }))
     }
 
     /// The message that announces this node's histories to the other nodes; `None` if the node has no histories.
@@ -265,8 +285,8 @@ impl CheckpointKeeper {
     /// Returns the [announcement of this node's histories](Self::histories_note) if it is due: the last one in the log
     /// is getting old, or this node is new and lacks messages.
     pub(super) fn poll_histories(&mut self, now: Instant) -> Option<Note> {
-        let asks = self.asked_at.is_none() && self.histories.iter().any(CheckpointedHistory::is_lacking);
-        self.asked_at.get_or_insert(now);
+        let asks = !self.has_asked && self.histories.iter().any(CheckpointedHistory::is_lacking);
+        self.has_asked = true;
         if !asks && self.histories.iter().all(|it| it.named_until.is_some_and(|until| now < until)) {
             return None;
         }
@@ -285,8 +305,9 @@ impl CheckpointKeeper {
         now: Option<Instant>,
     ) -> Option<Note> {
         let now = now.filter(|now| !self.is_overdue(*now));
+        let Following { checkpoint, .. } = &mut self.phase else { return None };
         let Checkpoint { claim: CheckpointClaim { of, at: (_, written), .. }, began_at, writer, .. } =
-            self.current.as_mut()?;
+            &mut **checkpoint;
         let (index, writer) = writer.as_mut()?;
         let rate = BYTES_PER_SECOND.max(of.history.max_bytes / MAX_SPREAD.as_secs());
         let by_time = now.map_or(u64::MAX, |now| (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64);
@@ -330,25 +351,30 @@ impl CheckpointKeeper {
     ) {
         self.first_note.get_or_insert(reading.place.offset);
         self.needs.add(&of.history, reading.age, reading.now.instant);
-        let own = self.claim.take_if(|(own, ..)| *own == id);
         let claim = CheckpointClaim { id, of, at: (reading.place.offset, self.written) };
         if (self.last_part..reading.place.offset).contains(&seen) {
-            self.handle_progress(reading);
-            self.begin(claim, own.map(|(_, index, _)| index), memories, reading);
-        } else if let Some(doubtful) = self.doubtful.as_mut().filter(|doubtful| doubtful.len() < MAX_DOUBTFUL) {
-            doubtful.push(claim);
+            self.begin(claim, memories, reading);
+        } else if matches!(self.phase, Claiming { id: own, .. } if own == id) {
+            self.phase = Idle;
+        } else if self.doubtful.len() < MAX_DOUBTFUL {
+            self.doubtful.push(claim);
         }
     }
 
-    /// Begins the checkpoint of a claim that has won. If this node writes it, `own` is the index of the history.
-    fn begin(&mut self, claim: CheckpointClaim, own: Option<usize>, memories: &[HistoryMemory], reading: ReadContext) {
+    /// Begins the checkpoint of a claim that has won. Any other claim of this node that is still on its way has lost.
+    fn begin(&mut self, claim: CheckpointClaim, memories: &[HistoryMemory], reading: ReadContext) {
         let of = &claim.of;
         let now = reading.now.instant;
         for history in self.histories.iter_mut().filter(|history| history.is_covered_by(of)) {
             history.attempts.handle_claim(history.is_lost, reading.age, now);
         }
         let max_bytes = of.history.max_bytes.min(self.window());
-        let writer = own.map(|index| (index, CheckpointWriter::new(claim.id, reading.place, max_bytes)));
+        let writer = match self.phase {
+            Claiming { id, index, .. } if id == claim.id => {
+                Some((index, CheckpointWriter::new(id, reading.place, max_bytes)))
+            }
+            _ => None,
+        };
         // Load a checkpoint even if its messages have expired: it validates positions from before the log's start.
         let gains = |index: &usize| {
             let (CheckpointedHistory { own, loaded, .. }, start) =
@@ -359,7 +385,8 @@ impl CheckpointKeeper {
         let loaders = (0..memories.len()).filter(|index| writer.is_none() && gains(index));
         let loaders = loaders.map(|index| (index, CheckpointLoader::new(&memories[index]))).collect();
         let revocations = of.history.has_topic(Revocation::TOPIC_PREFIX).then(RevocationLoader::default);
-        self.current = Some(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
+        let checkpoint = Box::new(Checkpoint { claim, revocations, began_at: now, parts: 0, loaders, writer });
+        self.phase = Following { checkpoint, stalls_at: self.handle_progress(reading) };
     }
 
     pub(super) fn handle_part(
@@ -370,18 +397,22 @@ impl CheckpointKeeper {
         runs: &mut MarkRuns,
         reading: ReadContext,
     ) {
-        self.handle_progress(reading);
-        if let Some(claim) = self.doubtful.take().into_iter().flatten().find(|claim| claim.id == part.id) {
-            self.begin(claim, None, memories, reading);
+        let stalls_at = self.handle_progress(reading);
+        if let Some(index) = self.doubtful.iter().position(|claim| claim.id == part.id) {
+            let claim = self.doubtful.swap_remove(index);
+            self.begin(claim, memories, reading);
         }
-        let Some(mut checkpoint) = self.current.take_if(|current| current.claim.id == part.id) else {
-            // The checkpoint of this part began before the first entry that this node has read, or a later checkpoint
-            // has replaced it.
-            self.busy_until.take_if(|_| part.is_last && self.current.is_none());
+        let Following { mut checkpoint, .. } = std::mem::replace(&mut self.phase, Idle) else {
+            self.phase = if part.is_last { Idle } else { Missed { stalls_at } };
             return;
         };
+        if part.id != checkpoint.claim.id {
+            // The writer of this part has stalled, and another node has taken over.
+            self.phase = Following { checkpoint, stalls_at };
+            return;
+        }
+        self.doubtful.clear();
         if part.number != checkpoint.parts {
-            self.busy_until = None;
             return;
         }
         checkpoint.parts += 1;
@@ -393,19 +424,20 @@ impl CheckpointKeeper {
             loaded.inspect_err(|_| warn_malformed()).is_ok()
         });
         match part.is_last {
-            true => self.complete(checkpoint, memories, runs, reading.now.instant),
-            false => self.current = Some(checkpoint),
+            true => self.complete(*checkpoint, memories, runs, reading.now.instant),
+            false => self.phase = Following { checkpoint, stalls_at },
         }
     }
 
-    fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) {
+    /// Records a part or a winning claim. Returns when its writer counts as stalled.
+    fn handle_progress(&mut self, ReadContext { place, age, now }: ReadContext) -> Instant {
         self.last_part = place.offset;
-        (self.busy_until, self.heard_at) = (Some(now.instant + STALL.saturating_sub(age)), Some(now.instant));
+        self.heard_at = now.instant;
+        now.instant + STALL.saturating_sub(age)
     }
 
     fn complete(&mut self, checkpoint: Checkpoint, memories: &mut [HistoryMemory], runs: &mut MarkRuns, now: Instant) {
         let Checkpoint { claim: CheckpointClaim { of, at, .. }, loaders, .. } = checkpoint;
-        self.busy_until = None;
         for (index, loader) in loaders {
             let CheckpointedHistory { own, loaded, .. } = &mut self.histories[index];
             match loader.finish(&mut memories[index], runs, now) {

@@ -63,10 +63,11 @@ impl LogNeeds {
         )
     }
 
-    /// For each history that only other nodes have: the offset of its newest checkpoint, and for how long it needs the
-    /// entries after that.
-    pub(super) fn of_other_nodes(&self) -> impl Iterator<Item = (u64, Duration)> {
-        self.histories.iter().filter(|it| !it.is_own).map(|it| (it.covered, with_margin(it.history.max_age())))
+    /// For each history that only other nodes have and that `counts`: the offset of its newest checkpoint, and for how
+    /// long it needs the entries after that.
+    pub(super) fn of_other_nodes(&self, counts: impl Fn(&HistorySummary) -> bool) -> Vec<(u64, Duration)> {
+        let others = self.histories.iter().filter(|it| !it.is_own && counts(&it.history));
+        others.map(|it| (it.covered, with_margin(it.history.max_age()))).collect()
     }
 
     /// The checkpoint of `history` that was claimed at `offset` is complete.

@@ -8,6 +8,7 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
 
 use super::Feed;
+use crate::history::checkpoints::WritePermit;
 use crate::history::entry::LogMessage;
 use crate::history::moment::Moment;
 use crate::history::note::{Note, PART_OVERHEAD};
@@ -38,10 +39,7 @@ impl Feed {
         if !self.is_settled() && !state.checkpoints.awaits_checkpoint(since, now) {
             self.is_settled.store(true, Ordering::Release);
         }
-        let is_idle = self.is_settled()
-            && !state.checkpoints.is_busy(now)
-            && !state.checkpoints.is_overdue(now)
-            && self.strays.lock().is_empty();
+        let is_idle = self.is_settled() && !state.checkpoints.is_busy(now) && self.strays.lock().is_empty();
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
 
@@ -49,6 +47,7 @@ impl Feed {
     /// Entries of the log may have up to `max_entry_bytes`.
     pub(crate) fn poll_note(
         &self,
+        permit: WritePermit,
         max_entry_bytes: usize,
         now: Moment,
         mut random: impl FnMut() -> u64,
@@ -62,14 +61,14 @@ impl Feed {
         }
         let part_bytes = max_entry_bytes.min(MAX_PART_BYTES);
         let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
+        let may_continue = permit >= WritePermit::Checkpoints;
+        // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
+        // messages, and would delay the checkpoint that it waits for.
+        let may_claim = may_continue && self.is_settled();
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
             .or_else(|| state.checkpoints.poll_histories(now.instant))
-            .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
-            // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
-            // messages, and would delay the checkpoint that it waits for.
-            .or_else(|| {
-                self.is_settled().then(|| state.checkpoints.poll_claim(&contents, now.instant, &mut random))?
-            })?;
+            .or_else(|| may_continue.then(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))?)
+            .or_else(|| may_claim.then(|| state.checkpoints.poll_claim(&contents, now.instant, &mut random))?)?;
         drop(state);
         encode(&note, max_entry_bytes, now, random())
     }

@@ -9,7 +9,6 @@ use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
 use crate::history::checkpoints::{ENTRY_OVERHEAD, ReadContext};
 use crate::history::entry::{EntryContent, EntryError, LogMessage};
-use crate::history::marks::Marks;
 use crate::history::moment::Moment;
 use crate::history::note::Note;
 use crate::history::queue::FeedItem;
@@ -25,16 +24,14 @@ pub(crate) enum Unreadable {
 }
 
 impl Feed {
-    /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks (the random
-    /// identifiers) of the entries that the node had read.
-    pub(in crate::history) fn restart(&self, after: u64) -> Marks {
+    /// Forgets all messages. The next entry is the one after the offset `after`.
+    pub(in crate::history) fn restart(&self, after: u64) {
         let mut state = self.state();
         let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
-        let former = state.restart(empty);
+        state.restart(empty);
         self.note_bytes(&state);
         self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
         self.post(&FeedItem::Pause);
-        former
     }
 
     /// Call this when the node has read all old entries of the log. Tells the workers to deliver new messages from

@@ -8,6 +8,7 @@ use crate::history::entry::HEAD_BYTES;
 use crate::history::log::{LogCapacity, LogLimits};
 use crate::history::moment::Moment;
 use crate::history::state::LogState;
+use crate::history::{HistorySummary, WritePermit};
 
 impl Feed {
     /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
@@ -24,9 +25,19 @@ impl Feed {
         self.max_entry_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the outbox must hold broadcasts back until a checkpoint is complete.
-    pub(crate) fn holds_broadcasts(&self, now: Instant) -> bool {
-        self.state().checkpoints.is_overdue(now)
+    /// What this node may append now, as one of `nodes` that write entries of up to `entry_bytes`. It has yet to read
+    /// back `unread_bytes` of its own, and all nodes together may be ahead by an eighth of the log's share.
+    pub(crate) fn poll_permit(&self, nodes: usize, entry_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
+        let LogState { checkpoints, revocations, .. } = &mut *self.state();
+        if self.has_revocations() && unread_bytes > (checkpoints.share_bytes() / 8 / nodes) as u64 {
+            WritePermit::Nothing
+        } else if checkpoints.renew(revocations, nodes as u64, entry_bytes as u64, now) {
+            WritePermit::Revocations
+        } else if checkpoints.is_overdue(now) {
+            WritePermit::Checkpoints
+        } else {
+            WritePermit::Broadcasts
+        }
     }
 
     /// The broker has answered the call to drop the entries before the offset `first`.
@@ -35,12 +46,12 @@ impl Feed {
     }
 
     /// The offset before which the broker should drop all entries now.
-    pub(in crate::history) fn trim_offset(&self, now: Moment) -> Option<u64> {
+    pub(in crate::history) fn trim_offset(&self, running: &[HistorySummary], now: Moment) -> Option<u64> {
         let mut state = self.state();
         state.check_revocations(now.instant);
         let contents = state.contents(now);
         self.note_bytes(&state);
-        state.checkpoints.trim_offset(&contents, now.instant).filter(|_| self.is_settled())
+        state.checkpoints.trim_offset(&contents, running, now.instant).filter(|_| self.is_settled())
     }
 
     pub(in crate::history) fn handle_capacity(&self, capacity: LogCapacity) {

@@ -196,7 +196,7 @@ impl Revocations {
     }
 
     /// Finds the revocations that must be written back: the log, which begins at the offset `first`, has lost them, or
-    /// the checkpoint at the offset `covered` lacks them.
+    /// their last copy lies before the offset `covered`.
     pub(super) fn check_log(&mut self, first: u64, covered: u64, now: Instant) {
         if self.check_at.is_some_and(|at| now < at) {
             return;

@@ -12,7 +12,7 @@ use crate::history::checkpoints::ENTRY_OVERHEAD;
 use crate::history::note::{CheckpointPart, Note};
 use crate::history::{LogBounds, LogEntry};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct HistoryBroker {
     entries: Vec<Bytes>,
     ids: HashSet<u64>,
@@ -26,6 +26,8 @@ pub(super) struct HistoryBroker {
     pub(super) capacity: LogCapacity,
     /// The size of the log at which the broker is full.
     pub(super) free_bytes: Option<usize>,
+    /// Whether a full broker refuses even the entries that free space, as NATS does.
+    pub(super) refuses_notes: bool,
 }
 
 /// The broker's counts of cut connections and emptied logs at a node's last read. A read fails if they have changed.
@@ -52,7 +54,7 @@ impl HistoryBroker {
     }
 
     pub(super) fn is_full_for(&self, entry: &NewEntry) -> bool {
-        !entry.frees_space && self.free_bytes.is_some_and(|bytes| self.bytes() > bytes)
+        (self.refuses_notes || !entry.frees_space) && self.free_bytes.is_some_and(|bytes| self.bytes() > bytes)
     }
 
     /// Appends an entry, and drops the oldest ones beyond `limits`. Returns whether the entry is new.
@@ -67,6 +69,7 @@ impl HistoryBroker {
         if is_new {
             self.entries.push(bytes.clone());
             let EntryContent { mark, messages } = EntryContent::decode(bytes).expect("a node wrote it");
+            world.reach.notices += u64::from(messages.iter().any(LogMessage::is_notice));
             let number = |message: &LogMessage| {
                 let envelope = Envelope::decode(&message.envelope, usize::MAX).expect("a node wrote it");
                 let note = Note::payload_of(&envelope).and_then(|payload| Note::decode(payload.clone()));
@@ -79,6 +82,7 @@ impl HistoryBroker {
             let numbers = Vec::from_iter(messages.iter().filter(|message| !message.is_notice()).filter_map(number));
             world.truth.add(mark, self.entries.len() as u64, (1..).zip(numbers).collect());
             limits.into_iter().for_each(|limits| self.keep_bytes(limits.max_bytes));
+            self.capacity.log_bytes.into_iter().for_each(|bytes| self.keep_bytes(bytes));
         }
         is_new
     }
@@ -156,6 +160,12 @@ impl HistoryBroker {
             _ => {}
         }
         self.cuts += 1;
+    }
+
+    /// Restarts with the data of an earlier clone.
+    pub(super) fn restore(&mut self, snapshot: Self, world: &mut HistoryWorld) {
+        *self = Self { cuts: self.cuts + 1, ..snapshot };
+        world.truth.head = self.entries.last().map(|entry| (EntryContent::read_mark(entry), self.entries.len() as u64));
     }
 
     pub(super) fn has_dropped(&self) -> bool {

@@ -10,13 +10,15 @@
 
 mod broker;
 mod client;
+mod crashes;
 mod deploys;
 mod hiccups;
 mod node;
+mod notices;
 mod space;
 mod truth;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -82,6 +84,16 @@ enum HistoryFault {
     NoLateLogout,
     /// Broadcasts do not wait for an overdue checkpoint. [`space`] tries this fault.
     NeverHolds,
+    /// Only checkpoints carry revocations forward. [`crashes`] tries this fault and the next two.
+    NeverRenews,
+    /// Other entries do not wait for the new copies of revocations.
+    OvertakesRenewal,
+    /// A node appends however far its reader is behind.
+    WritesBlindly,
+    /// A node reports a loss only if the log still has an entry that it has read. [`space`] tries this and the next.
+    NoticeNeedsOverlap,
+    /// The histories of stopped nodes count in a full broker, too.
+    CountsStoppedNodes,
 }
 
 const FAULTS: [HistoryFault; 10] = [
@@ -110,6 +122,10 @@ struct HistoryWorld {
     topics: Vec<Topic>,
     /// For each message, by its number: its topic, and the client that has sent it and must not get it.
     messages: Vec<(usize, Option<usize>)>,
+    /// The histories of each node that has started, and a reference that lives as long as the node.
+    roster: Vec<(Vec<HistorySummary>, Weak<()>)>,
+    /// The revocations that the broker has confirmed, each with its id.
+    revoked: Vec<(Topic, Revocation)>,
     truth: EntryTree,
     reach: HistoryCoverage,
 }
@@ -127,6 +143,7 @@ struct HistoryCoverage {
     caught_up: u64,
     checkpoints: u64,
     checkpoint_bytes: u64,
+    notices: u64,
 }
 
 impl HistoryCoverage {
@@ -158,6 +175,8 @@ impl HistoryWorld {
             instances: 0,
             topics: TOPICS.map(Topic::from).into(),
             messages: Vec::new(),
+            roster: Vec::new(),
+            revoked: Vec::new(),
             truth: EntryTree::default(),
             reach: HistoryCoverage::default(),
         }
@@ -165,6 +184,15 @@ impl HistoryWorld {
 
     fn has(&self, fault: HistoryFault) -> bool {
         self.fault == Some(fault)
+    }
+
+    /// The histories of each running node.
+    fn running(&self) -> impl Iterator<Item = &Vec<HistorySummary>> {
+        let counts_all = self.has(HistoryFault::CountsStoppedNodes);
+        self.roster
+            .iter()
+            .filter(move |(_, node)| counts_all || node.strong_count() > 0)
+            .map(|(histories, _)| histories)
     }
 
     fn moment(&self) -> Moment {

@@ -25,7 +25,7 @@ const REVOKE_FOR: Duration = Duration::from_secs(86_400);
 enum SentMessage {
     Number(u64),
     Revocation(Topic, Revocation),
-    Logout,
+    Unchecked,
 }
 
 #[derive(Default)]
@@ -55,6 +55,10 @@ pub(super) struct HistoryNode {
     session: ReadSession,
     reads_since: Option<Instant>,
     has_broker: bool,
+    /// The offset of the first entry that the node has read.
+    first_read: Option<u64>,
+    /// Keeps the node in the roster.
+    _running: Arc<()>,
     /// The node has an older release, which cannot read all entries.
     pub(super) is_old: bool,
 }
@@ -73,7 +77,11 @@ impl HistoryNode {
 
     /// A node of this release that has a broker and revocations.
     pub(super) fn with_revocations(history: History, world: &mut HistoryWorld) -> Self {
-        Self { is_old: false, ..Self::with_histories(vec![Revocation::history(REVOKE_FOR)], history, true, world) }
+        Self::revoking_for(REVOKE_FOR, history, world)
+    }
+
+    pub(super) fn revoking_for(lasting: Duration, history: History, world: &mut HistoryWorld) -> Self {
+        Self { is_old: false, ..Self::with_histories(vec![Revocation::history(lasting)], history, true, world) }
     }
 
     fn with_histories(
@@ -86,6 +94,8 @@ impl HistoryNode {
         own_mark.into_iter().for_each(|mark| world.truth.add(mark, 0, Vec::new()));
         others.push((TopicPattern::parse("log:*").expect("a pattern"), history));
         let patterns = Patterns::new(others);
+        let running = Arc::new(());
+        world.roster.push((patterns.summaries().to_vec(), Arc::downgrade(&running)));
         let context = BroadcastContext::default();
         let interests = context.interests.clone();
         let source = own_mark.map_or(FeedSource::Shared(LogShare::without_minimum()), |mark| FeedSource::Own { mark });
@@ -107,6 +117,8 @@ impl HistoryNode {
             session: ReadSession::default(),
             reads_since: None,
             has_broker,
+            first_read: None,
+            _running: running,
             is_old: has_broker && world.random.chance(20),
         }
     }
@@ -130,6 +142,17 @@ impl HistoryNode {
         self.post_events();
     }
 
+    /// Broadcasts a message that fills half of an entry, and that no client checks.
+    pub(super) fn broadcast_large(&mut self, world: &HistoryWorld) {
+        let message = self.message(&world.topics[0], &"x".repeat(MAX_ENTRY_BYTES / 2 - 50), None, world);
+        self.outbox.push(message, SentMessage::Unchecked, world.now).expect("there is space");
+    }
+
+    /// Whether the node has read the old entries of the log.
+    pub(super) fn is_live(&self) -> bool {
+        self.reader.is_live()
+    }
+
     /// Broadcasts `number` to the first topic, with an id that is the same on all nodes.
     pub(super) fn call_with_key(&mut self, number: u64, world: &HistoryWorld) {
         let messages =
@@ -142,7 +165,8 @@ impl HistoryNode {
         let revocation = Revocation::at(world.moment().wall);
         let message = revocation.to_message(id, world.moment().wall).expect("the id is short");
         let logout = self.message(id, events::DISCONNECT, None, world);
-        let messages = vec![(message, SentMessage::Revocation(id.into(), revocation)), (logout, SentMessage::Logout)];
+        let messages =
+            vec![(message, SentMessage::Revocation(id.into(), revocation)), (logout, SentMessage::Unchecked)];
         self.outbox.push_together(messages, None, world.now).expect("there is space");
     }
 
@@ -186,20 +210,48 @@ impl HistoryNode {
         self.reader.is_live() && self.feed.is_settled()
     }
 
-    fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
+    /// Decides what the node may append, and with which limits.
+    fn poll_permit(&mut self, world: &HistoryWorld) -> WritePermit {
+        if !self.reader.is_live() || !self.upkeep.has_asked_capacity() {
+            return if self.feed.has_revocations() { WritePermit::Revocations } else { WritePermit::Broadcasts };
+        }
+        let poll = |unread| self.feed.poll_permit(world.running().count(), MAX_ENTRY_BYTES, unread, world.now);
+        let is_overdue = self.feed.state().checkpoints.is_overdue(world.now);
+        let of_histories = if is_overdue { WritePermit::Checkpoints } else { WritePermit::Broadcasts };
+        let permit = match world.fault {
+            Some(HistoryFault::NeverHolds) => WritePermit::Broadcasts,
+            Some(HistoryFault::NeverRenews) => of_histories,
+            Some(HistoryFault::OvertakesRenewal) => match poll(self.outbox.unread_bytes()) {
+                WritePermit::Revocations => of_histories,
+                permit => permit,
+            },
+            Some(HistoryFault::WritesBlindly) => poll(0),
+            _ => poll(self.outbox.unread_bytes()),
+        };
+        self.limits = (permit > WritePermit::Revocations).then(|| self.feed.log_limits(world.moment()));
+        permit
+    }
+
+    /// The number of messages that are neither confirmed nor given up.
+    pub(super) fn unconfirmed(&self) -> usize {
+        self.outbox.unconfirmed()
+    }
+
+    pub(super) fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
+        let permit = self.poll_permit(world);
         if self.reader.is_live() {
-            self.limits = self.upkeep.has_asked_capacity().then(|| self.feed.log_limits(world.moment()));
             self.feed.handle_time(world.now);
-            if self.outbox.takes_note()
+            if permit > WritePermit::Nothing
+                && self.outbox.takes_note()
                 && !world.has(HistoryFault::NoNotes)
-                && let Some(note) = self.feed.poll_note(MAX_ENTRY_BYTES, world.moment(), || world.random.next_u64())
+                && let Some(note) =
+                    self.feed.poll_note(permit, MAX_ENTRY_BYTES, world.moment(), || world.random.next_u64())
             {
                 self.outbox.push_note(note);
             }
         }
         self.outbox.set_max_entry_bytes(MAX_ENTRY_BYTES);
-        let may_hold = self.reader.is_live() && !world.has(HistoryFault::NeverHolds);
-        self.outbox.hold_broadcasts(may_hold && self.feed.holds_broadcasts(world.now));
+        self.outbox.hold_broadcasts(permit < WritePermit::Broadcasts);
         match self.outbox.poll_step(world.now, || world.random.next_u64()) {
             SendStep::Append { entries, .. } if broker.is_full_for(&entries[0]) => {
                 self.upkeep.handle_full(&self.feed, world.now);
@@ -215,7 +267,7 @@ impl HistoryNode {
         true
     }
 
-    fn handle_confirmed(&mut self, mut are_new: Vec<bool>, world: &HistoryWorld) {
+    fn handle_confirmed(&mut self, mut are_new: Vec<bool>, world: &mut HistoryWorld) {
         if world.has(HistoryFault::ExpectsDuplicates) {
             are_new.fill(true);
         }
@@ -224,15 +276,17 @@ impl HistoryNode {
                 SentMessage::Number(number) => self.confirmed.extend(self.reader.is_live().then_some(number)),
                 SentMessage::Revocation(id, revocation) => {
                     self.feed.handle_confirmed_revocation(&id, revocation, world.moment());
+                    world.revoked.push((id.clone(), revocation));
                     self.logouts.get_mut().push(id);
                 }
-                SentMessage::Logout => {}
+                SentMessage::Unchecked => {}
             }
         }
     }
 
     fn maintain(&mut self, broker: &mut HistoryBroker, world: &HistoryWorld) -> bool {
-        match (self.upkeep.poll_step(&self.feed, self.reader.is_in_step(), world.moment()), broker.bounds()) {
+        let running = Vec::from_iter(world.running().flatten().cloned());
+        match (self.upkeep.poll_step(&self.feed, self.reader.is_in_step(), &running, world.moment()), broker.bounds()) {
             (UpkeepStep::Wait(_), _) => return false,
             (_, None) => self.upkeep.handle_failure(),
             (UpkeepStep::Capacity, _) => self.upkeep.handle_capacity(broker.capacity, &self.feed, world.now),
@@ -254,6 +308,9 @@ impl HistoryNode {
                 None => self.outbox.request_entry(now),
             },
             ReadStep::Notice { .. } if world.has(HistoryFault::NoNotice) => {}
+            ReadStep::Notice { .. }
+                if world.has(HistoryFault::NoticeNeedsOverlap)
+                    && broker.bounds().map(|it| it.last) < self.first_read => {}
             ReadStep::Notice { id } => self.outbox.request_notice(id),
             ReadStep::Bounds => match broker.bounds() {
                 Some(bounds) => self.reader.handle_bounds(bounds, &self.feed, now),
@@ -269,6 +326,7 @@ impl HistoryNode {
                     self.reader.handle_entries(&[], &self.feed, world.moment(), |_| {});
                 }
                 Some(entries) => {
+                    self.first_read.get_or_insert(entries[0].offset);
                     let read = |entry| if self.is_old { of_newer_release(entry) } else { entry };
                     let entries: Vec<_> = entries.into_iter().map(read).collect();
                     self.reader.handle_entries(&entries, &self.feed, world.moment(), |broadcast| {

@@ -217,3 +217,91 @@ fn revocations_that_would_not_fit_are_refused() {
     let now = cluster.world.moment().wall;
     assert!(count > 40 && !(0..count).any(|id| cluster.nodes[0].feed.accept_token(&id.to_string(), None, now)));
 }
+
+/// Restores a snapshot that ends before all that the running node has read. Returns what a client then recovers.
+fn missed_after_restore(fault: Option<HistoryFault>) -> Option<Vec<u64>> {
+    let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+    let position = cluster.nodes[0].feed.state().last();
+    let snapshot = cluster.broker.clone();
+    cluster.send(300);
+    cluster.check_restart();
+    cluster.nodes[0].broadcast(1, None, &mut cluster.world);
+    cluster.nodes[0].revoke("later", &cluster.world);
+    cluster.rest(1);
+    cluster.world.fault = fault;
+    cluster.broker.restore(snapshot, &mut cluster.world);
+    cluster.rest(5);
+    assert_eq!(crashes::check_stored(&cluster.broker, &cluster.world), Ok(()));
+    deploys::missed(&cluster.nodes[0], &cluster.world.topics[1], position)
+}
+
+#[test]
+fn a_snapshot_from_before_a_trim_gives_a_gap() {
+    assert_eq!([None, Some(HistoryFault::NoticeNeedsOverlap)].map(missed_after_restore), [None, Some(Vec::new())]);
+}
+
+#[test]
+fn a_paused_node_that_is_behind_a_trim_appends_a_notice_only_if_the_log_has_lost_what_it_had_read() {
+    for is_restored in [false, true] {
+        let mut cluster = SmallCluster::new(1, History::new(), Some(BROKER_BYTES));
+        let snapshot = cluster.broker.clone();
+        cluster.send(3);
+        let other = HistoryNode::with_revocations(cluster.history, &mut cluster.world);
+        let paused = std::mem::replace(&mut cluster.nodes[0], other);
+        if is_restored {
+            cluster.broker.restore(snapshot, &mut cluster.world);
+        }
+        cluster.send(300);
+        assert!(cluster.broker.bounds().expect("a log").first > paused.feed.state().last().place.offset);
+        cluster.nodes.push(paused);
+        cluster.rest(20);
+        assert_eq!((cluster.nodes[1].losses, cluster.world.reach.notices), (1, u64::from(is_restored)));
+    }
+}
+
+#[test]
+fn only_running_nodes_with_higher_limits_keep_a_full_broker_from_being_trimmed() {
+    for (is_running, fault, expected) in
+        [(false, None, true), (true, None, false), (false, Some(HistoryFault::CountsStoppedNodes), false)]
+    {
+        let mut cluster = SmallCluster::new(1, History::new().with_max_messages(2), None);
+        let lower = HistoryNode::revoking_for(60 * MINUTE, cluster.history, &mut cluster.world);
+        let _higher = is_running.then_some(std::mem::replace(&mut cluster.nodes[0], lower));
+        cluster.world.fault = fault;
+        cluster.broker.free_bytes = Some(30_000);
+        cluster.send(200);
+        cluster.rest(10);
+        assert_eq!([cluster.broker.has_dropped(), cluster.nodes[0].confirmed.len() == 200], [expected; 2]);
+        cluster.check_restart();
+    }
+}
+
+#[test]
+fn a_revocation_keeps_no_expired_entries_in_a_broker_that_refuses_every_entry() {
+    for fault in [None, Some(HistoryFault::NeverRenews)] {
+        let mut cluster = SmallCluster::new(1, History::new().with_max_age(MINUTE), None);
+        cluster.world.fault = fault;
+        cluster.send(200);
+        cluster.broker.refuses_notes = true;
+        cluster.broker.free_bytes = Some(cluster.broker.bytes() * 3 / 4);
+        for _ in 0..100 {
+            cluster.send(1);
+            cluster.rest(1);
+            assert_eq!(crashes::check_stored(&cluster.broker, &cluster.world), Ok(()));
+        }
+        assert_eq!(cluster.nodes[0].unconfirmed() == 0, fault.is_none());
+    }
+}
+
+#[test]
+fn a_burst_in_a_roomy_broker_never_waits_and_needs_few_copies_of_a_revocation() {
+    let mut cluster = SmallCluster::new(1, History::new(), None);
+    let SmallCluster { world, broker, nodes, .. } = &mut cluster;
+    for _ in 0..1_000 {
+        nodes[0].broadcast(0, None, world);
+        while nodes[0].send(broker, world) {}
+        assert_eq!(nodes[0].unconfirmed(), 0);
+        while nodes[0].read(broker, world) {}
+    }
+    assert!(broker.bounds().expect("a log").last < 1_015);
+}

@@ -1,0 +1,107 @@
+//! Nodes send bursts through a small broker that loses nothing. They read late, pause, are killed during checkpoints,
+//! and come back with lower limits. After each step, a node that starts from the broker alone must have every
+//! confirmed revocation. In the end, no broadcast may still wait, and no node may have appended a notice of loss.
+
+use std::collections::HashMap;
+
+use super::*;
+
+const STEPS: usize = 300;
+const SHARE_BYTES: usize = 32_000;
+
+fn new_node(world: &mut HistoryWorld) -> HistoryNode {
+    let divisor = if world.random.chance(20) { 24 } else { 1 };
+    let history = History::new().with_max_messages(120 / divisor as usize);
+    HistoryNode::revoking_for(Duration::from_secs(86_400) / divisor, history, world)
+}
+
+fn rest(seconds: u32, nodes: &mut [HistoryNode], broker: &mut HistoryBroker, world: &mut HistoryWorld) {
+    for _ in 0..seconds {
+        world.now += Duration::from_secs(1);
+        while nodes.iter_mut().fold(false, |works, node| works | node.work(Some(broker), world)) {}
+    }
+}
+
+/// Checks that a node which starts now gets all confirmed revocations. None expires within a schedule.
+pub(super) fn check_stored(broker: &HistoryBroker, world: &HistoryWorld) -> Result<(), String> {
+    let apart = &mut HistoryWorld::new(0, None, world.connection);
+    let mut late = HistoryNode::with_revocations(History::new().with_max_messages(0), apart);
+    while !late.is_live() {
+        apart.now += Duration::from_millis(10);
+        late.read(broker, apart);
+    }
+    let state = late.feed.state();
+    let stored: HashMap<_, _> = state.revocations.after(None).collect();
+    match world.revoked.iter().find(|(id, revocation)| stored.get(id.as_str()) < Some(revocation)) {
+        Some((id, _)) => Err(format!("the log lacks the revocation of {id}")),
+        None => Ok(()),
+    }
+}
+
+fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Result<(), String> {
+    let world = &mut HistoryWorld::new(seed, fault, connection);
+    let broker = &mut HistoryBroker::default();
+    // NATS drops entries at the size of its stream. The other brokers do so at the limit that comes with an append.
+    broker.capacity.log_bytes = world.random.chance(50).then_some(SHARE_BYTES);
+    broker.capacity.broker_bytes = Some(3 * SHARE_BYTES);
+    let mut nodes = Vec::from_iter((0..world.random.within(1..5)).map(|_| new_node(world)));
+    let users = world.random.within(1..32) as usize;
+    rest(3, &mut nodes, broker, world);
+    (0..users).for_each(|user| nodes[0].revoke(&user.to_string(), world));
+    let mut paused = None;
+    let mut checked = None;
+    for _ in 0..STEPS {
+        let most = if world.random.chance(2) { 10_000 } else { 200 };
+        world.now += world.random.upto(Duration::from_millis(most));
+        let index = world.random.index(nodes.len());
+        let node = &mut nodes[index];
+        let mut sends = 1;
+        match world.random.within(0..100) {
+            0..2 => paused = world.random.chance(50).then_some(index),
+            _ if paused == Some(index) => continue,
+            2 => broker.capacity.broker_bytes = Some(2 * SHARE_BYTES),
+            3..6 => node.revoke(&world.random.index(users).to_string(), world),
+            6..8 => sends = 30,
+            8..25 if node.feed.state().checkpoints.is_writing(world.now) => *node = new_node(world),
+            25..60 => while node.read(broker, world) {},
+            _ => sends = 0,
+        }
+        for _ in 0..sends.max(1) {
+            (node.unconfirmed()..6).for_each(|_| node.broadcast_large(world));
+            if sends == 0 {
+                node.work(Some(broker), world)
+            } else {
+                node.send(broker, world)
+            };
+            // An entry that drops no other cannot take a revocation away.
+            let stored = broker.bounds().map(|bounds| (bounds.first, world.revoked.len()));
+            if std::mem::replace(&mut checked, stored) != stored {
+                check_stored(broker, world)?;
+            }
+        }
+    }
+    world.has_faults = false;
+    rest(10, &mut nodes, broker, world);
+    match (nodes.iter().map(HistoryNode::unconfirmed).sum(), world.reach.notices) {
+        (0_usize, 0) => check_stored(broker, world),
+        (waiting, notices) => Err(format!("{waiting} broadcasts still wait, and the log got {notices} notices")),
+    }
+}
+
+#[test]
+fn the_log_always_has_every_revocation_and_each_wait_ends() {
+    let connection = connection();
+    let schedules = env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES) / 20;
+    for seed in env("HISTORY_SEED").map_or(0..schedules, |seed| seed..seed + 1) {
+        run(seed, None, connection).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}"));
+    }
+}
+
+#[test]
+fn each_rule_is_needed() {
+    let connection = connection();
+    for fault in [HistoryFault::NeverRenews, HistoryFault::OvertakesRenewal, HistoryFault::WritesBlindly] {
+        let is_noticed = |seed| run(seed, Some(fault), connection).is_err_and(|broken| broken.contains("lacks"));
+        assert!((0..100).any(is_noticed), "nobody notices {fault:?}");
+    }
+}
