@@ -74,11 +74,6 @@ impl LogLimits {
     pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
         Self { max_age, max_bytes }
     }
-
-    /// The higher of each limit.
-    pub(crate) fn at_least(self, other: Self) -> Self {
-        Self::new(self.max_age.max(other.max_age), self.max_bytes.max(other.max_bytes))
-    }
 }
 
 /// The bounds of the interval at which a node with nothing to send appends an empty entry, so that the log never

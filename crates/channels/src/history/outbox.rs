@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use wingbeat_transport::hooks::QueueAccount;
 
-use super::checkpoints::ENTRY_OVERHEAD;
+use super::checkpoints::{ENTRY_OVERHEAD, WritePermit};
 use super::entry::{EntryContent, LogMessage};
 use super::feed::FullQueue;
 use super::log::{NewEntry, max_quiet};
@@ -88,7 +88,7 @@ pub(crate) struct Outbox<C> {
     entry_due_at: Instant,
     max_quiet: Duration,
     max_entry_bytes: usize,
-    holds_broadcasts: bool,
+    permit: WritePermit,
 }
 
 /// The next step of the task that appends to the log.
@@ -135,12 +135,12 @@ struct PendingEntry<C> {
 }
 
 impl<C> Outbox<C> {
-    /// An outbox for a log that keeps its entries for `max_age`.
-    pub(crate) fn new(max_age: Duration, now: Instant) -> Self {
+    /// An outbox for a log that keeps its entries for `max_age`. Waiting messages count in `account`.
+    pub(crate) fn new(max_age: Duration, account: QueueAccount, now: Instant) -> Self {
         let max_quiet = max_quiet(max_age);
         Self {
             waiting: VecDeque::new(),
-            account: QueueAccount::default(),
+            account,
             added: 0,
             with_id: 0,
             broadcasts: PendingCall { entries: VecDeque::new(), retry_at: None },
@@ -153,13 +153,8 @@ impl<C> Outbox<C> {
             entry_due_at: now + max_quiet,
             max_quiet,
             max_entry_bytes: MAX_ENTRY_BYTES,
-            holds_broadcasts: false,
+            permit: WritePermit::Broadcasts,
         }
-    }
-
-    /// Makes a new outbox count in the memory of a server.
-    pub(crate) fn with_account(self, account: QueueAccount) -> Self {
-        Self { account, ..self }
     }
 
     /// The serial numbers of the messages that are neither confirmed nor given up.
@@ -168,45 +163,29 @@ impl<C> Outbox<C> {
         self.added - messages as u64..self.added
     }
 
-    /// Adds a message. Returns `confirm` if there is no space.
-    pub(crate) fn push(&mut self, message: LogMessage, confirm: C, now: Instant) -> Result<(), C> {
-        let bytes = message.len();
-        if self.reserve(1, bytes).is_err() {
-            return Err(confirm);
-        }
-        self.waiting.push_back(OutboxMessage { message, since: now, confirm, group_bytes: Some(bytes), id: None });
-        Ok(())
-    }
-
     /// Adds all of `messages` or none. They share one entry, so they are also appended or given up together. With an
     /// `id`, the entry has this id and holds no further messages, because the broker drops the whole entry if it knows
     /// the id.
     pub(crate) fn push_together(
         &mut self,
-        messages: Vec<(LogMessage, C)>,
+        messages: impl AsRef<[(LogMessage, C)]> + IntoIterator<Item = (LogMessage, C)>,
         id: Option<u64>,
         now: Instant,
     ) -> Result<(), FullQueue> {
-        if id.is_some() && self.with_id == MAX_WITH_ID {
+        let count = messages.as_ref().len();
+        let bytes: usize = messages.as_ref().iter().map(|(message, _)| message.len()).sum();
+        let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
+        let has_too_many = self.waiting.len() + count > MAX_MESSAGES || (id.is_some() && self.with_id == MAX_WITH_ID);
+        if has_too_many || (is_full && !self.waiting.is_empty()) {
             return Err(FullQueue);
         }
-        let bytes = messages.iter().map(|(message, _)| message.len()).sum();
-        self.reserve(messages.len(), bytes)?;
-        self.with_id += usize::from(id.is_some() && !messages.is_empty());
+        self.account.add(bytes);
+        self.added += count as u64;
+        self.with_id += usize::from(id.is_some() && count > 0);
         let mut group_bytes = Some(bytes);
         for (message, confirm) in messages {
             self.waiting.push_back(OutboxMessage { message, since: now, confirm, group_bytes: group_bytes.take(), id });
         }
-        Ok(())
-    }
-
-    fn reserve(&mut self, messages: usize, bytes: usize) -> Result<(), FullQueue> {
-        let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
-        if self.waiting.len() + messages > MAX_MESSAGES || (is_full && !self.waiting.is_empty()) {
-            return Err(FullQueue);
-        }
-        self.account.add(bytes);
-        self.added += messages as u64;
         Ok(())
     }
 
@@ -220,9 +199,9 @@ impl<C> Outbox<C> {
         self.notice = Some(id);
     }
 
-    /// Whether the outbox has space for a message for other nodes. It holds one at a time.
+    /// Whether the outbox may take a message for other nodes. It holds one at a time.
     pub(crate) fn takes_note(&self) -> bool {
-        self.note.is_none()
+        self.permit > WritePermit::Nothing && self.note.is_none() && self.notes.entries.is_empty()
     }
 
     /// Adds the messages of an entry for other nodes, unless such an entry waits already.
@@ -230,14 +209,10 @@ impl<C> Outbox<C> {
         self.note.get_or_insert(note);
     }
 
-    /// Sets the size of the largest entry that the broker stores.
-    pub(crate) fn set_max_entry_bytes(&mut self, bytes: usize) {
-        self.max_entry_bytes = bytes.min(MAX_ENTRY_BYTES);
-    }
-
-    /// Sets whether broadcasts must wait. Notes still go out.
-    pub(crate) fn hold_broadcasts(&mut self, holds: bool) {
-        self.holds_broadcasts = holds;
+    /// Sets what the next calls may append, and the size of the largest entry that the broker stores.
+    pub(crate) fn set_permit(&mut self, permit: WritePermit, max_entry_bytes: usize) {
+        self.permit = permit;
+        self.max_entry_bytes = max_entry_bytes.min(MAX_ENTRY_BYTES);
     }
 
     /// What the task that appends to the log must do next. `random` returns the id of a new entry.
@@ -321,7 +296,7 @@ impl<C> Outbox<C> {
     fn broadcasts_due_at(&self, now: Instant) -> Instant {
         match self.broadcasts.retry_at {
             at if self.notice.is_some() || !self.broadcasts.entries.is_empty() => at.unwrap_or(now),
-            _ if self.holds_broadcasts => now + RETRY_DELAY,
+            _ if self.permit < WritePermit::Broadcasts => now + RETRY_DELAY,
             Some(at) => at,
             None if self.waiting.is_empty() => self.entry_due_at,
             None => now,
@@ -437,12 +412,12 @@ mod tests {
     #[test]
     fn each_message_is_given_up_after_its_own_45_seconds() {
         let start = Instant::now();
-        let mut outbox = Outbox::new(60 * SECOND, start);
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), start);
         let message = LogMessage { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() };
         let mut given_up = 0;
         for second in 0..100 {
             let now = start + second * SECOND;
-            outbox.push(message.clone(), second, now).expect("there is space");
+            outbox.push_together([(message.clone(), second)], None, now).expect("there is space");
             while let SendStep::GiveUp(sent) = outbox.poll_step(now, || 1) {
                 assert!(sent.iter().all(|sent| (46..=47).contains(&(second - sent))), "{sent:?} at {second}");
                 given_up += sent.len();
@@ -459,7 +434,7 @@ mod tests {
     #[test]
     fn messages_that_are_added_together_share_an_entry() {
         let now = Instant::now();
-        let mut outbox = Outbox::new(60 * SECOND, now);
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
         for count in [1, 3, 9, 2, 1] {
             outbox.push_together(group(count, MAX_ENTRY_BYTES / 5), None, now).expect("there is space");
         }
@@ -478,7 +453,7 @@ mod tests {
 
     /// An outbox in which two messages wait for each of `ids`.
     fn with_groups(ids: &[Option<u64>], now: Instant) -> Outbox<()> {
-        let mut outbox = Outbox::new(60 * SECOND, now);
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
         ids.iter().for_each(|id| outbox.push_together(group(2, 1), *id, now).expect("there is space"));
         outbox
     }
@@ -532,7 +507,7 @@ mod tests {
     #[test]
     fn notes_and_messages_take_turns() {
         let now = Instant::now();
-        let mut outbox = Outbox::new(60 * SECOND, now);
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
         (0..2).for_each(|_| outbox.push_together(group(2, MAX_ENTRY_BYTES), None, now).expect("there is space"));
         let confirmed = [(); 6].map(|()| {
             outbox.push_note(vec![LogMessage::notice()]);
@@ -545,7 +520,7 @@ mod tests {
     #[test]
     fn only_a_few_entries_with_an_id_wait() {
         let now = Instant::now();
-        let mut outbox = Outbox::new(60 * SECOND, now);
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
         assert_eq!((0..1_000).filter(|id| outbox.push_together(group(2, 1), Some(*id), now).is_ok()).count(), 256);
         assert!(outbox.push_together(group(1, 1), None, now).is_ok());
     }
@@ -554,7 +529,7 @@ mod tests {
     fn messages_that_do_not_all_fit_are_all_refused() {
         for (waiting, bytes) in [(MAX_MESSAGES - 2, 0), (5, MAX_BYTES / 8)] {
             let now = Instant::now();
-            let mut outbox = Outbox::new(60 * SECOND, now);
+            let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
             let fits = [waiting, 3, 2].map(|count| outbox.push_together(group(count, bytes), None, now).is_ok());
             assert_eq!((fits, outbox.unconfirmed()), ([true, false, true], waiting + 2));
         }
@@ -563,7 +538,7 @@ mod tests {
     #[test]
     fn a_quiet_node_appends_an_entry_before_the_last_one_expires() {
         let start = Instant::now();
-        let mut outbox = Outbox::<()>::new(60 * SECOND, start);
+        let mut outbox = Outbox::<()>::new(60 * SECOND, QueueAccount::default(), start);
         for (due, mark) in [(start + 20 * SECOND, 7), (start + 40 * SECOND, 8)] {
             assert!(matches!(outbox.poll_step(due - SECOND, || 7), SendStep::Wait(until) if until == due));
             let SendStep::Append { entries, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
@@ -575,7 +550,7 @@ mod tests {
     #[test]
     fn a_small_server_has_a_small_outbox() {
         let now = Instant::now();
-        let mut outbox = Outbox::new(60 * SECOND, now).with_account(ServerMemory::new(16 << 20).queue());
+        let mut outbox = Outbox::new(60 * SECOND, ServerMemory::new(16 << 20).queue(), now);
         assert_eq!((0..8).filter(|_| outbox.push_together(group(1, 1 << 20), None, now).is_ok()).count(), 2);
         next_call(&mut outbox, now);
         assert_eq!(outbox.unconfirmed_numbers(), 0..2);

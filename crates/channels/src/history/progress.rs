@@ -134,7 +134,7 @@ impl WorkerProgress {
             let standing = match delivered {
                 _ if check_at.is_none_or(|at| at > now) => Some(Standing::Ahead { heard, check_at }),
                 None => Some(Standing::Paused),
-                Some(_) if feed.state().check(heard) == PositionCheck::Known => {
+                Some(_) if feed.state().marks.check(heard) == PositionCheck::Known => {
                     Some(Standing::Ahead { heard, check_at: None })
                 }
                 Some(delivered) => {
@@ -242,7 +242,7 @@ impl WorkerProgress {
         for (topic, member, heard, _) in passed {
             self.forget(&topic, member.id);
             let state = feed.state();
-            let is_same_log = state.knows(next) && state.check(heard) == PositionCheck::Known;
+            let is_same_log = state.knows(next) && state.marks.check(heard) == PositionCheck::Known;
             drop(state);
             if !is_same_log {
                 members.send_gap(&topic, &member, self.reached(feed).unwrap_or(next));

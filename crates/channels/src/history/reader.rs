@@ -326,6 +326,8 @@ impl SharedLogReader {
 mod tests {
     use std::time::SystemTime;
 
+    use wingbeat_transport::hooks::QueueAccount;
+
     use super::super::checkpoints::LogShare;
     use super::super::entry::EntryContent;
     use super::super::feed::FeedSource;
@@ -352,7 +354,8 @@ mod tests {
             now.instant,
         );
         let feed = feed.with_unkept_since(has_unkept.then_some(now.wall));
-        let mut reader = SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, now.instant), now.instant);
+        let mut reader =
+            SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, QueueAccount::default(), now.instant), now.instant);
         let entry =
             |offset| LogEntry { offset, entry: EntryContent { mark: offset as u32, messages: Vec::new() }.encode() };
         for &answer in answers {
@@ -381,7 +384,10 @@ mod tests {
             let source = FeedSource::Shared(LogShare::without_minimum());
             let feed = Feed::new(Patterns::new(Vec::new()), source, Arc::default(), start.instant);
             let feed = feed.with_unkept_since(Some(start.wall));
-            let mut reader = SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, start.instant), start.instant);
+            let mut reader = SharedLogReader::new(
+                &Outbox::<()>::new(Duration::ZERO, QueueAccount::default(), start.instant),
+                start.instant,
+            );
             let now = Moment { instant: start.instant + waited, ..start };
             let messages = Vec::from_iter(sent_at.map(|at| Note::Histories(Vec::new()).encode(1, at)));
             let entry = EntryContent { mark: 1, messages }.encode();

@@ -87,7 +87,7 @@ pub(crate) struct LogState {
     pub(super) checkpoints: CheckpointKeeper,
     pub(super) revocations: Revocations,
     /// The index of the history whose messages go to `revocations`. Its memory stays empty.
-    of_revocations: Option<usize>,
+    pub(super) of_revocations: Option<usize>,
 }
 
 impl LogState {
@@ -115,14 +115,6 @@ impl LogState {
             revocations: Revocations::new(lasting),
             of_revocations,
         }
-    }
-
-    /// Replaces the state by `empty`, except for the revocations and the broker's capacity.
-    pub(super) fn restart(&mut self, empty: Self) {
-        let former = std::mem::replace(self, empty);
-        self.checkpoints.share = former.checkpoints.share;
-        self.revocations = former.revocations;
-        self.revocations.handle_restart();
     }
 
     /// The position of the newest message that the node has read.
@@ -229,18 +221,9 @@ impl LogState {
     /// repairs the log without delay.
     pub(super) fn handle_first(&mut self, first: u64, is_last_check: bool, now: Moment) {
         let contents = self.contents(now);
-        self.checkpoints.handle_first(first, &contents);
+        self.checkpoints.handle_first(first, is_last_check, &contents);
         if is_last_check {
-            self.checkpoints.skip_delays();
             self.revocations.request_check();
-        }
-        self.check_revocations(now.instant);
-    }
-
-    /// Finds the revocations that the log lacks. Call this only after the node has read the old entries.
-    pub(super) fn check_revocations(&mut self, now: Instant) {
-        if let Some(index) = self.of_revocations {
-            self.checkpoints.check_revocations(index, &mut self.revocations, now);
         }
     }
 
@@ -318,10 +301,5 @@ impl LogState {
         let memory = &mut self.memories[index];
         memory.expire(now);
         patterns.summaries[index].describe(&mut memory.all(topic, self.last))
-    }
-
-    /// Whether `position`, which a client has sent, belongs to this log.
-    pub(crate) fn check(&self, position: Position) -> PositionCheck {
-        self.marks.check(position)
     }
 }

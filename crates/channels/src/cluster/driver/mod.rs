@@ -109,7 +109,7 @@ impl SharedLogDriver {
         log.set_limits(None);
         nodes.set_log(feed.clone(), filled.clone());
         let max_age = feed.patterns().max_age().max(min_age);
-        let outbox = Outbox::new(max_age, Instant::now()).with_account(feed.context().memory.queue());
+        let outbox = Outbox::new(max_age, feed.context().memory.queue(), Instant::now());
         let driver = Arc::new(Self {
             log,
             feed,
@@ -159,7 +159,7 @@ impl SharedLogDriver {
     /// Adds a message to the outbox. The returned receiver gets the result.
     pub(crate) fn push(&self, message: LogMessage) -> Result<ConfirmReceiver, AdapterError> {
         let (confirm, confirmed) = oneshot::channel();
-        let pushed = self.with_outbox(|outbox, now| outbox.push(message, confirm, now));
+        let pushed = self.with_outbox(|outbox, now| outbox.push_together([(message, confirm)], None, now));
         pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
         self.filled.notify_one();
         Ok(confirmed)
@@ -175,7 +175,7 @@ impl SharedLogDriver {
         // All messages have the same result, so one receiver is enough.
         let (confirm, confirmed) = oneshot::channel();
         let confirms = std::iter::once(confirm).chain(std::iter::repeat_with(|| oneshot::channel().0));
-        let messages = messages.into_iter().zip(confirms).collect();
+        let messages: Vec<_> = messages.into_iter().zip(confirms).collect();
         let pushed = self.with_outbox(|outbox, now| outbox.push_together(messages, id, now));
         pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
         self.filled.notify_one();
@@ -267,19 +267,16 @@ impl SharedLogDriver {
                 }
                 permit
             } else if self.feed.has_revocations() {
+                // The node cannot tell yet whether a broadcast would push a revocation out of the log.
                 WritePermit::Revocations
             } else {
                 WritePermit::Broadcasts
             };
+            self.outbox.lock().as_mut()?.set_permit(permit, max_entry_bytes);
             let look_at = if self.may_settle() { Some(self.queue_note(permit, max_entry_bytes, now)?) } else { None };
             self.note_liveness();
             self.settled.notify_waiters();
-            let step = self.with_outbox(|outbox, now| {
-                outbox.set_max_entry_bytes(max_entry_bytes);
-                outbox.hold_broadcasts(permit < WritePermit::Broadcasts);
-                outbox.poll_step(now, random_u64)
-            });
-            match step? {
+            match self.with_outbox(|outbox, now| outbox.poll_step(now, random_u64))? {
                 SendStep::Wait(until) => {
                     let until = look_at.map_or(until, |at| at.min(until));
                     drop(timeout_at(until.into(), self.filled.notified()).await);
@@ -338,7 +335,7 @@ impl SharedLogDriver {
     fn queue_note(&self, permit: WritePermit, max_entry_bytes: usize, now: Moment) -> Option<Instant> {
         let look_at = self.feed.handle_time(now.instant);
         // Do not hold the outbox's lock during `poll_note`, because workers would wait for the lock.
-        let takes_note = permit > WritePermit::Nothing && self.outbox.lock().as_ref()?.takes_note();
+        let takes_note = self.outbox.lock().as_ref()?.takes_note();
         if takes_note && let Some(note) = self.feed.poll_note(permit, max_entry_bytes, now, random_u64) {
             self.with_outbox(|outbox, _| outbox.push_note(note))?;
         }

@@ -73,12 +73,24 @@ impl UpkeepFailures {
         Self { warning, throttle: LogThrottle::new(WARN_OF_SPACE_EVERY), has_failed: false }
     }
 
-    fn handle_result(&mut self, error: Option<&AdapterError>) {
-        if std::mem::replace(&mut self.has_failed, error.is_some())
-            && let Some(error) = error
-            && self.throttle.admit().is_some()
-        {
-            tracing::warn!(%error, "{}", self.warning);
-        }
+    /// Returns whether the node has warned.
+    fn handle_result(&mut self, error: Option<&AdapterError>) -> bool {
+        let had_failed = std::mem::replace(&mut self.has_failed, error.is_some());
+        let Some(error) = error.filter(|_| had_failed && self.throttle.admit().is_some()) else { return false };
+        tracing::warn!(%error, "{}", self.warning);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_keeps_failing_causes_one_warning() {
+        let mut failures = UpkeepFailures::new("the remedy");
+        let warned =
+            [true, false, true, true, true].map(|fails| failures.handle_result(fails.then_some(&AdapterError::Full)));
+        assert_eq!(warned, [false, false, false, true, false]);
     }
 }

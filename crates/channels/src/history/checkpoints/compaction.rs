@@ -53,7 +53,8 @@ pub(in crate::history) struct LiveContent {
 impl CheckpointKeeper {
     /// The limits with which the log has space for the histories of all nodes, however full these are.
     pub(in crate::history) fn needed(&self) -> LogLimits {
-        self.needs.limits().at_least(self.share.of_unkept)
+        let LogLimits { max_age, max_bytes } = self.needs.limits();
+        LogLimits::new(max_age.max(self.share.of_unkept.max_age), max_bytes.max(self.share.of_unkept.max_bytes))
     }
 
     /// The size of the [share](super::share), in bytes.
@@ -107,10 +108,11 @@ impl CheckpointKeeper {
             && self.histories.iter().any(|history| (self.written - history.covered_at.1) / 3 > self.window() / 2)
     }
 
-    /// Makes the revocations due whose last copy lies too far back in the log. Returns whether other entries must wait
-    /// for the new copies. `docs/internals/cluster.md` explains the distances.
+    /// Makes the revocations due whose last copy is lost, or lies too far back; `docs/internals/cluster.md` explains
+    /// the distances. Returns whether other entries must wait for the new copies. `index` is that of their history.
     pub(in crate::history) fn renew(
         &self,
+        index: usize,
         revocations: &mut Revocations,
         nodes: u64,
         entry_bytes: u64,
@@ -124,11 +126,12 @@ impl CheckpointKeeper {
         let half = self.extent.bytes_from(self.trimmed) / 2;
         let wanted = safe.min(half.max(16 * nodes * bytes)).max(self.min_trim_bytes());
         let is_beyond = |offset: u64, distance: u64| self.extent.bytes_from(offset) > distance;
+        let mut covered = self.histories[index].covered_at.0;
         if let Some(oldest) = revocations.oldest_offset().filter(|oldest| is_beyond(*oldest, wanted)) {
-            let outdated = oldest.max(self.extent.before_newest(Duration::MAX, wanted / 2, now));
+            covered = covered.max(oldest + 1).max(self.extent.before_newest(Duration::MAX, wanted / 2, now));
             revocations.request_check();
-            revocations.check_log(self.extent.first(), outdated + 1, now);
         }
+        revocations.check_log(self.extent.first(), covered, now);
         let allowed = if self.is_full(now) { wanted } else { wanted.max(safe) };
         revocations.oldest_offset().is_some_and(|oldest| is_beyond(oldest, allowed))
     }
@@ -152,10 +155,14 @@ impl CheckpointKeeper {
         Some(Note::Claim { id, seen: self.extent.last(), of: self.histories[index].own.clone() })
     }
 
-    /// Whether this node is about to write a checkpoint of messages that the log has dropped.
-    pub(in crate::history) fn must_repair(&self, contents: &[LiveContent], now: Instant) -> bool {
-        let is_due = |index: usize| self.histories[index].is_lost && self.is_due(index, contents, now);
-        !self.is_busy(now) && (0..contents.len()).any(is_due)
+    /// Whether this node writes a checkpoint, has claimed one, or must claim one for messages that the log has dropped.
+    pub(in crate::history) fn is_writing(&self, contents: &[LiveContent], now: Instant) -> bool {
+        let must_repair = |index: usize| self.histories[index].is_lost && self.is_due(index, contents, now);
+        match &self.phase {
+            _ if !self.is_busy(now) => (0..contents.len()).any(must_repair),
+            CheckpointPhase::Following { checkpoint, .. } => checkpoint.writer.is_some(),
+            phase => matches!(phase, CheckpointPhase::Claiming { .. }),
+        }
     }
 
     fn is_due(&self, index: usize, contents: &[LiveContent], now: Instant) -> bool {
@@ -182,12 +189,15 @@ impl CheckpointKeeper {
     }
 
     /// The broker has reported the offset of its oldest entry. Finds the histories whose messages are now neither in
-    /// the log nor in a whole checkpoint.
-    pub(in crate::history) fn handle_first(&mut self, first: u64, contents: &[LiveContent]) {
+    /// the log nor in a whole checkpoint. After the last check before a shutdown, each gets one more attempt at once.
+    pub(in crate::history) fn handle_first(&mut self, first: u64, is_last_check: bool, contents: &[LiveContent]) {
         self.extent.set_first(first);
         let has_dropped_note = self.first_note.is_some_and(|offset| offset < first);
         for (history, content) in self.histories.iter_mut().zip(contents) {
             history.is_lost = has_dropped_note && !content.has_revocations && history.needed_from(content) < first;
+            if is_last_check {
+                history.attempts.skip_delay();
+            }
         }
     }
 

@@ -107,22 +107,14 @@ pub(super) struct CheckpointKeeper {
 /// Who writes a checkpoint now. Unless the writer makes progress by `stalls_at`, any node may claim the next one.
 #[derive(Debug)]
 enum CheckpointPhase {
+    /// The last checkpoint is whole, or was given up.
     Idle,
     /// This node waits to read back its claim for the history with this index.
-    Claiming {
-        id: u64,
-        index: usize,
-        stalls_at: Instant,
-    },
+    Claiming { id: u64, index: usize, stalls_at: Instant },
     /// This node has read the winning claim, which may be its own, and all parts so far.
-    Following {
-        checkpoint: Box<Checkpoint>,
-        stalls_at: Instant,
-    },
+    Following { checkpoint: Box<Checkpoint>, stalls_at: Instant },
     /// Another node writes a checkpoint whose start this node has missed.
-    Missed {
-        stalls_at: Instant,
-    },
+    Missed { stalls_at: Instant },
 }
 
 /// The state of the checkpoints for one history of this node.
@@ -210,9 +202,13 @@ impl CheckpointKeeper {
         }
     }
 
-    /// Call this for each entry of the log, with its size and its age.
+    /// Call this after the messages of each entry of the log, with its size and its age.
     pub(super) fn handle_entry(&mut self, bytes: usize, age: Duration, now: Instant) {
-        self.extent.push((bytes + ENTRY_OVERHEAD) as u64, age, now);
+        let bytes = (bytes + ENTRY_OVERHEAD) as u64;
+        self.extent.push(bytes, age, now);
+        if self.first_note.is_some() && self.last_part != self.extent.last() {
+            self.written += bytes;
+        }
     }
 
     /// The offset at which the newest whole checkpoint of any history of this node was claimed, or 0.
@@ -223,24 +219,6 @@ impl CheckpointKeeper {
     /// What a checkpoint of the history with this index takes beside its content, in bytes.
     pub(super) fn overhead_bytes(&self, index: usize, runs: &MarkRuns) -> u64 {
         writer::overhead_bytes(runs, self.histories[index].own.history.max_bytes.min(self.window()))
-    }
-
-    /// Finds the revocations that the log lacks. `index` is that of their history.
-    pub(super) fn check_revocations(&self, index: usize, revocations: &mut Revocations, now: Instant) {
-        revocations.check_log(self.extent.first(), self.histories[index].covered_at.0, now);
-    }
-
-    /// Allows each history one more checkpoint at once, even if the last ones have failed.
-    pub(super) fn skip_delays(&mut self) {
-        self.histories.iter_mut().for_each(|history| history.attempts.skip_delay());
-    }
-
-    /// Counts bytes that the node has read from the log and that belong to no checkpoint. Enough of them make the next
-    /// checkpoint due.
-    pub(super) fn count(&mut self, bytes: usize) {
-        if self.first_note.is_some() {
-            self.written += bytes as u64;
-        }
     }
 
     /// Call this with the age of each message in the log. If a history keeps messages for less than `age`, this node
@@ -271,12 +249,6 @@ impl CheckpointKeeper {
         }
     }
 
-    /// Whether this node is writing a checkpoint, or has asked to write one.
-    pub(super) fn is_writing(&self, now: Instant) -> bool {
-        let has_won = matches!(&self.phase, Following { checkpoint, .. } if checkpoint.writer.is_some());
-        self.is_busy(now) && (has_won || matches!(self.phase, Claiming { .. }))
-    }
-
     /// The message that announces this node's histories to the other nodes; `None` if the node has no histories.
     pub(super) fn histories_note(&self) -> Option<Note> {
         (!self.histories.is_empty()).then(|| Note::Histories(self.histories.iter().map(|it| it.own.clone()).collect()))
@@ -304,7 +276,6 @@ impl CheckpointKeeper {
         max_bytes: usize,
         now: Option<Instant>,
     ) -> Option<Note> {
-        let now = now.filter(|now| !self.is_overdue(*now));
         let Following { checkpoint, .. } = &mut self.phase else { return None };
         let Checkpoint { claim: CheckpointClaim { of, at: (_, written), .. }, began_at, writer, .. } =
             &mut **checkpoint;

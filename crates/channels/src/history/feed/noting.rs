@@ -54,13 +54,13 @@ impl Feed {
     ) -> Option<Vec<LogMessage>> {
         let mut state = self.state();
         let contents = state.contents(now);
-        state.check_revocations(now.instant);
         let lost = state.revocations.take_due(max_entry_bytes.min(MAX_WRITE_BACK_BYTES), now, &mut random);
         if !lost.is_empty() {
             return Some(lost);
         }
         let part_bytes = max_entry_bytes.min(MAX_PART_BYTES);
-        let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
+        let is_urgent = permit < WritePermit::Broadcasts || self.is_ending.load(Ordering::Relaxed);
+        let paced_at = (!is_urgent).then_some(now.instant);
         let may_continue = permit >= WritePermit::Checkpoints;
         // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
         // messages, and would delay the checkpoint that it waits for.
@@ -90,10 +90,8 @@ impl Feed {
     pub(crate) fn is_writing(&self, now: Moment) -> bool {
         let mut state = self.state();
         let contents = state.contents(now);
-        let must_repair = state.checkpoints.must_repair(&contents, now.instant) || state.revocations.is_writing();
-        state.checkpoints.is_writing(now.instant)
-            || (must_repair && self.is_settled())
-            || !self.strays.lock().is_empty()
+        let is_writing = state.checkpoints.is_writing(&contents, now.instant) || state.revocations.is_writing();
+        (is_writing && self.is_settled()) || !self.strays.lock().is_empty()
     }
 
     /// Records that a broadcast with this topic and event has bypassed the log, although `history` should keep it. Call

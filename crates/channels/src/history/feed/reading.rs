@@ -7,7 +7,7 @@ use wingbeat_phoenix::{Topic, events};
 use super::Feed;
 use crate::delivery::{Broadcast, LogPlace, Position, Stamp};
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::history::checkpoints::{ENTRY_OVERHEAD, ReadContext};
+use crate::history::checkpoints::ReadContext;
 use crate::history::entry::{EntryContent, EntryError, LogMessage};
 use crate::history::moment::Moment;
 use crate::history::note::Note;
@@ -24,11 +24,14 @@ pub(crate) enum Unreadable {
 }
 
 impl Feed {
-    /// Forgets all messages. The next entry is the one after the offset `after`.
+    /// Forgets all but the revocations and the broker's capacity. The next entry is the one after the offset `after`.
     pub(in crate::history) fn restart(&self, after: u64) {
         let mut state = self.state();
         let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
-        state.restart(empty);
+        let former = std::mem::replace(&mut *state, empty);
+        state.checkpoints.share = former.checkpoints.share;
+        state.revocations = former.revocations;
+        state.revocations.handle_restart();
         self.note_bytes(&state);
         self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
         self.post(&FeedItem::Pause);
@@ -63,27 +66,22 @@ impl Feed {
         // has the age zero.
         let age_of =
             |sent_at| if is_live { Duration::ZERO } else { now.wall.duration_since(sent_at).unwrap_or_default() };
-        let readable = entry.as_ref().map_or(&[][..], |entry| &entry.messages);
-        let sent_at = readable.last().map_or(SystemTime::UNIX_EPOCH, |message| message.sent_at);
-        state.checkpoints.handle_entry(readable.iter().map(LogMessage::len).sum(), age_of(sent_at), now.instant);
         if is_first {
             post(FeedItem::Resume(position));
         }
-        let messages = match entry {
-            Ok(EntryContent { messages, .. }) => messages,
+        let mut unreadable = None;
+        match &entry {
+            Ok(entry) if entry.messages.is_empty() => post(FeedItem::Passed(position)),
+            Ok(_) => {}
             Err(error) => {
                 position.place = LogPlace::end_of(position.place.offset);
                 state.skip(position.place);
                 post(FeedItem::Gap(position));
-                return Some(Unreadable::Entry(error));
+                unreadable = Some(Unreadable::Entry(*error));
             }
-        };
-        if messages.is_empty() {
-            state.checkpoints.count(ENTRY_OVERHEAD);
-            post(FeedItem::Passed(position));
         }
-        let mut unreadable = None;
-        for message in messages {
+        let messages = entry.map(|entry| entry.messages).unwrap_or_default();
+        for message in &messages {
             position.place.index += 1;
             let envelope = match Envelope::decode(&message.envelope, usize::MAX) {
                 Ok(envelope) => envelope,
@@ -100,14 +98,12 @@ impl Feed {
             let age = age_of(message.sent_at);
             state.checkpoints.handle_age(age);
             let reading = ReadContext { place: position.place, age, now };
-            let bytes = message.len() + if position.place.index == 1 { ENTRY_OVERHEAD } else { 0 };
             if let Some(payload) = Note::payload_of(&envelope) {
-                let is_gap = self.add_note(&mut state, Note::decode(payload.clone()), bytes, reading);
+                let is_gap = self.add_note(&mut state, Note::decode(payload.clone()), reading);
                 post(if is_gap { FeedItem::Gap(position) } else { FeedItem::Passed(position) });
                 continue;
             }
-            state.checkpoints.count(bytes);
-            if let Some(broadcast) = self.add_message(&mut state, &message, &envelope, position, reading, is_live) {
+            if let Some(broadcast) = self.add_message(&mut state, message, &envelope, position, reading, is_live) {
                 if broadcast.event() == events::DISCONNECT {
                     state.revocations.handle_logout(broadcast.topic());
                 }
@@ -115,16 +111,14 @@ impl Feed {
                 self.post(&FeedItem::Message(broadcast));
             }
         }
+        let sent_at = messages.last().map_or(SystemTime::UNIX_EPOCH, |message| message.sent_at);
+        state.checkpoints.handle_entry(messages.iter().map(LogMessage::len).sum(), age_of(sent_at), now.instant);
         self.fit_share(&mut state);
         unreadable
     }
 
     /// Handles a message between nodes. Returns whether the clients that are connected to this node must get a gap.
-    fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: ReadContext) -> bool {
-        match note {
-            Some(Note::Claim { .. } | Note::Part(_)) => {}
-            _ => state.checkpoints.count(bytes),
-        }
+    fn add_note(&self, state: &mut LogState, note: Option<Note>, reading: ReadContext) -> bool {
         // `strays` lists the topics whose broadcasts have bypassed the log. `handle_read` removes them from that list
         // before `state` records their gap. No join misses the gap: a join that no longer finds its topic in `strays`
         // waits for the lock of `state`, which the caller holds.

@@ -28,10 +28,11 @@ impl Feed {
     /// What this node may append now, as one of `nodes` that write entries of up to `entry_bytes`. It has yet to read
     /// back `unread_bytes` of its own, and all nodes together may be ahead by an eighth of the log's share.
     pub(crate) fn poll_permit(&self, nodes: usize, entry_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
-        let LogState { checkpoints, revocations, .. } = &mut *self.state();
-        if self.has_revocations() && unread_bytes > (checkpoints.share_bytes() / 8 / nodes) as u64 {
+        let LogState { checkpoints, revocations, of_revocations, .. } = &mut *self.state();
+        let renew = |index| checkpoints.renew(index, revocations, nodes as u64, entry_bytes as u64, now);
+        if of_revocations.is_some() && unread_bytes > (checkpoints.share_bytes() / 8 / nodes) as u64 {
             WritePermit::Nothing
-        } else if checkpoints.renew(revocations, nodes as u64, entry_bytes as u64, now) {
+        } else if of_revocations.is_some_and(renew) {
             WritePermit::Revocations
         } else if checkpoints.is_overdue(now) {
             WritePermit::Checkpoints
@@ -48,7 +49,6 @@ impl Feed {
     /// The offset before which the broker should drop all entries now.
     pub(in crate::history) fn trim_offset(&self, running: &[HistorySummary], now: Moment) -> Option<u64> {
         let mut state = self.state();
-        state.check_revocations(now.instant);
         let contents = state.contents(now);
         self.note_bytes(&state);
         state.checkpoints.trim_offset(&contents, running, now.instant).filter(|_| self.is_settled())

@@ -103,7 +103,7 @@ impl Revocations {
 
     /// Whether a revocation may still have to be written back, or read back.
     pub(super) fn is_writing(&self) -> bool {
-        self.next_due.is_some() && self.by_id.values().any(|known| known.due_at.is_some())
+        self.by_id.values().any(|known| self.check_at.is_none() || known.due_at.is_some())
     }
 
     /// The revocations in the order of their ids, beginning after `id` if that is given.

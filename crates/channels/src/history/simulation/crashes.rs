@@ -62,7 +62,7 @@ fn run(seed: u64, fault: Option<HistoryFault>, connection: ConnectionId) -> Resu
             2 => broker.capacity.broker_bytes = Some(2 * SHARE_BYTES),
             3..6 => node.revoke(&world.random.index(users).to_string(), world),
             6..8 => sends = 30,
-            8..25 if node.feed.state().checkpoints.is_writing(world.now) => *node = new_node(world),
+            8..25 if node.feed.state().checkpoints.is_writing(&[], world.now) => *node = new_node(world),
             25..60 => while node.read(broker, world) {},
             _ => sends = 0,
         }

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use wingbeat_phoenix::events;
+use wingbeat_transport::hooks::QueueAccount;
 
 use super::*;
 use crate::delivery::Interests;
@@ -102,7 +103,7 @@ impl HistoryNode {
         let feed = Feed::new(patterns, source, Arc::new(context), world.now);
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
-        let outbox = Outbox::new(feed.patterns().max_age(), world.now);
+        let outbox = Outbox::new(feed.patterns().max_age(), QueueAccount::default(), world.now);
         Self {
             feed,
             interests,
@@ -130,7 +131,10 @@ impl HistoryNode {
         let (topic, event, except) = (world.topics[topic].clone(), number.to_string(), from.map(|(_, id)| id));
         if self.has_broker {
             let message = self.message(&topic, &event, except, world);
-            return self.outbox.push(message, SentMessage::Number(number), world.now).expect("there is space");
+            return self
+                .outbox
+                .push_together([(message, SentMessage::Number(number))], None, world.now)
+                .expect("there is space");
         }
         let history = self.feed.patterns().find(&topic).expect("it has one");
         let message = KeptBroadcast { history, topic: &topic, event: &event, payload: Payload::empty() };
@@ -145,7 +149,7 @@ impl HistoryNode {
     /// Broadcasts a message that fills half of an entry, and that no client checks.
     pub(super) fn broadcast_large(&mut self, world: &HistoryWorld) {
         let message = self.message(&world.topics[0], &"x".repeat(MAX_ENTRY_BYTES / 2 - 50), None, world);
-        self.outbox.push(message, SentMessage::Unchecked, world.now).expect("there is space");
+        self.outbox.push_together([(message, SentMessage::Unchecked)], None, world.now).expect("there is space");
     }
 
     /// Whether the node has read the old entries of the log.
@@ -219,7 +223,7 @@ impl HistoryNode {
         let is_overdue = self.feed.state().checkpoints.is_overdue(world.now);
         let of_histories = if is_overdue { WritePermit::Checkpoints } else { WritePermit::Broadcasts };
         let permit = match world.fault {
-            Some(HistoryFault::NeverHolds) => WritePermit::Broadcasts,
+            Some(HistoryFault::NeverHolds) => poll(0).max(WritePermit::Broadcasts),
             Some(HistoryFault::NeverRenews) => of_histories,
             Some(HistoryFault::OvertakesRenewal) => match poll(self.outbox.unread_bytes()) {
                 WritePermit::Revocations => of_histories,
@@ -239,10 +243,10 @@ impl HistoryNode {
 
     pub(super) fn send(&mut self, broker: &mut HistoryBroker, world: &mut HistoryWorld) -> bool {
         let permit = self.poll_permit(world);
+        self.outbox.set_permit(permit, MAX_ENTRY_BYTES);
         if self.reader.is_live() {
             self.feed.handle_time(world.now);
-            if permit > WritePermit::Nothing
-                && self.outbox.takes_note()
+            if self.outbox.takes_note()
                 && !world.has(HistoryFault::NoNotes)
                 && let Some(note) =
                     self.feed.poll_note(permit, MAX_ENTRY_BYTES, world.moment(), || world.random.next_u64())
@@ -250,8 +254,6 @@ impl HistoryNode {
                 self.outbox.push_note(note);
             }
         }
-        self.outbox.set_max_entry_bytes(MAX_ENTRY_BYTES);
-        self.outbox.hold_broadcasts(permit < WritePermit::Broadcasts);
         match self.outbox.poll_step(world.now, || world.random.next_u64()) {
             SendStep::Append { entries, .. } if broker.is_full_for(&entries[0]) => {
                 self.upkeep.handle_full(&self.feed, world.now);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use wingbeat_phoenix::TopicPattern;
+use wingbeat_transport::hooks::QueueAccount;
 
 use crate::history::entry::EntryContent;
 use crate::history::feed::{Feed, FeedSource};
@@ -18,7 +19,10 @@ use crate::history::{LogBounds, LogEntry, LogShare};
 fn node() -> (SharedLogReader, Feed) {
     let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);
     (
-        SharedLogReader::new(&Outbox::<()>::new(Duration::ZERO, Instant::now()), Instant::now()),
+        SharedLogReader::new(
+            &Outbox::<()>::new(Duration::ZERO, QueueAccount::default(), Instant::now()),
+            Instant::now(),
+        ),
         Feed::new(patterns, FeedSource::Shared(LogShare::without_minimum()), Arc::default(), Instant::now()),
     )
 }
@@ -78,7 +82,7 @@ fn nodes_share_a_notice_only_if_they_have_lost_the_same() {
 #[test]
 fn a_notice_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
     let (start, hour) = (Instant::now(), Duration::from_secs(3_600));
-    let mut outbox = Outbox::<()>::new(hour, start);
+    let mut outbox = Outbox::<()>::new(hour, QueueAccount::default(), start);
     outbox.request_notice(9);
     assert!(matches!(outbox.poll_step(start, || 7), SendStep::Append { .. }));
     outbox.handle_failure(start);
