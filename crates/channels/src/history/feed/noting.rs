@@ -8,6 +8,7 @@ use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::Topic;
 
 use super::Feed;
+use crate::history::checkpoints::WritePermit;
 use crate::history::entry::LogMessage;
 use crate::history::moment::Moment;
 use crate::history::note::{Note, PART_OVERHEAD};
@@ -35,13 +36,10 @@ impl Feed {
     /// Then call [`poll_note`](Self::poll_note).
     pub(crate) fn handle_time(&self, now: Instant) -> Instant {
         let (state, since) = (self.state(), *self.live_since.get_or_init(|| now));
-        if !self.is_settled() && !state.carrier.awaits_checkpoint(since, now) {
+        if !self.is_settled() && !state.checkpoints.awaits_checkpoint(since, now) {
             self.is_settled.store(true, Ordering::Release);
         }
-        let is_idle = self.is_settled()
-            && !state.carrier.is_busy(now)
-            && !state.carrier.is_overdue(now)
-            && self.strays.lock().is_empty();
+        let is_idle = self.is_settled() && !state.checkpoints.is_busy(now) && self.strays.lock().is_empty();
         now + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }
     }
 
@@ -49,25 +47,28 @@ impl Feed {
     /// Entries of the log may have up to `max_entry_bytes`.
     pub(crate) fn poll_note(
         &self,
+        permit: WritePermit,
         max_entry_bytes: usize,
         now: Moment,
         mut random: impl FnMut() -> u64,
     ) -> Option<Vec<LogMessage>> {
         let mut state = self.state();
         let contents = state.contents(now);
-        state.check_revocations(now.instant);
         let lost = state.revocations.take_due(max_entry_bytes.min(MAX_WRITE_BACK_BYTES), now, &mut random);
         if !lost.is_empty() {
             return Some(lost);
         }
         let part_bytes = max_entry_bytes.min(MAX_PART_BYTES);
-        let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
+        let is_urgent = permit < WritePermit::Broadcasts || self.is_ending.load(Ordering::Relaxed);
+        let paced_at = (!is_urgent).then_some(now.instant);
+        let may_continue = permit >= WritePermit::Checkpoints;
+        // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
+        // messages, and would delay the checkpoint that it waits for.
+        let may_claim = may_continue && self.is_settled();
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
-            .or_else(|| state.carrier.poll_histories(now.instant))
-            .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
-            // Do not ask to write a checkpoint while this node still waits for one. Its own checkpoint would lack
-            // messages, and would delay the checkpoint that it waits for.
-            .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(&contents, now.instant, &mut random))?)?;
+            .or_else(|| state.checkpoints.poll_histories(now.instant))
+            .or_else(|| may_continue.then(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))?)
+            .or_else(|| may_claim.then(|| state.checkpoints.poll_claim(&contents, now.instant, &mut random))?)?;
         drop(state);
         encode(&note, max_entry_bytes, now, random())
     }
@@ -75,7 +76,7 @@ impl Feed {
     /// The announcement of this node's histories, as the first entry of an empty log; `None` if the node has no
     /// histories.
     pub(crate) fn first_note(&self, max_entry_bytes: usize, now: Moment, random: u64) -> Option<Vec<LogMessage>> {
-        let note = self.state().carrier.histories_note()?;
+        let note = self.state().checkpoints.histories_note()?;
         encode(&note, max_entry_bytes, now, random)
     }
 
@@ -89,8 +90,8 @@ impl Feed {
     pub(crate) fn is_writing(&self, now: Moment) -> bool {
         let mut state = self.state();
         let contents = state.contents(now);
-        let must_repair = state.carrier.must_repair(&contents, now.instant) || state.revocations.is_writing();
-        state.carrier.is_writing(now.instant) || (must_repair && self.is_settled()) || !self.strays.lock().is_empty()
+        let is_writing = state.checkpoints.is_writing(&contents, now.instant) || state.revocations.is_writing();
+        (is_writing && self.is_settled()) || !self.strays.lock().is_empty()
     }
 
     /// Records that a broadcast with this topic and event has bypassed the log, although `history` should keep it. Call

@@ -8,6 +8,7 @@ use crate::history::entry::HEAD_BYTES;
 use crate::history::log::{LogCapacity, LogLimits};
 use crate::history::moment::Moment;
 use crate::history::state::LogState;
+use crate::history::{HistorySummary, WritePermit};
 
 impl Feed {
     /// How much the shared log must keep for this node, and for all nodes that have announced their histories in the
@@ -15,7 +16,7 @@ impl Feed {
     pub(crate) fn log_limits(&self, now: Moment) -> LogLimits {
         let mut state = self.state();
         let contents = state.contents(now);
-        state.carrier.limits(&contents, now.instant)
+        state.checkpoints.limits(&contents, now.instant)
     }
 
     /// The most bytes of messages in one entry. The broker would refuse a larger one, or it could push the checkpoints
@@ -24,40 +25,50 @@ impl Feed {
         self.max_entry_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the outbox must hold broadcasts back until a checkpoint is complete.
-    pub(crate) fn holds_broadcasts(&self, now: Instant) -> bool {
-        self.state().carrier.is_overdue(now)
+    /// What this node may append now, as one of `nodes` that write entries of up to `entry_bytes`. It has yet to read
+    /// back `unread_bytes` of its own, and all nodes together may be ahead by an eighth of the log's share.
+    pub(crate) fn poll_permit(&self, nodes: usize, entry_bytes: usize, unread_bytes: u64, now: Instant) -> WritePermit {
+        let LogState { checkpoints, revocations, of_revocations, .. } = &mut *self.state();
+        let renew = |index| checkpoints.renew(index, revocations, nodes as u64, entry_bytes as u64, now);
+        if of_revocations.is_some() && unread_bytes > (checkpoints.share_bytes() / 8 / nodes) as u64 {
+            WritePermit::Nothing
+        } else if of_revocations.is_some_and(renew) {
+            WritePermit::Revocations
+        } else if checkpoints.is_overdue(now) {
+            WritePermit::Checkpoints
+        } else {
+            WritePermit::Broadcasts
+        }
     }
 
     /// The broker has answered the call to drop the entries before the offset `first`.
     pub(crate) fn handle_trimmed(&self, first: u64) {
-        self.state().carrier.handle_trimmed(first);
+        self.state().checkpoints.handle_trimmed(first);
     }
 
     /// The offset before which the broker should drop all entries now.
-    pub(in crate::history) fn trim_offset(&self, now: Moment) -> Option<u64> {
+    pub(in crate::history) fn trim_offset(&self, running: &[HistorySummary], now: Moment) -> Option<u64> {
         let mut state = self.state();
-        state.check_revocations(now.instant);
         let contents = state.contents(now);
         self.note_bytes(&state);
-        state.carrier.trim_offset(&contents, now.instant).filter(|_| self.is_settled())
+        state.checkpoints.trim_offset(&contents, running, now.instant).filter(|_| self.is_settled())
     }
 
     pub(in crate::history) fn handle_capacity(&self, capacity: LogCapacity) {
         let mut state = self.state();
-        state.carrier.share.capacity = capacity;
+        state.checkpoints.share.capacity = capacity;
         self.fit_share(&mut state);
     }
 
     /// Call this when the histories have grown, or the share has changed.
     pub(super) fn fit_share(&self, state: &mut LogState) {
-        let of_broker = state.carrier.share.capacity.entry_bytes.unwrap_or(usize::MAX).saturating_sub(HEAD_BYTES);
+        let of_broker = state.checkpoints.share.capacity.entry_bytes.unwrap_or(usize::MAX).saturating_sub(HEAD_BYTES);
         self.max_entry_bytes
-            .store(of_broker.min(state.carrier.small_window().unwrap_or(usize::MAX)), Ordering::Relaxed);
+            .store(of_broker.min(state.checkpoints.small_window().unwrap_or(usize::MAX)), Ordering::Relaxed);
         if state.shorten() && !self.has_shortened.swap(true, Ordering::Relaxed) {
             tracing::warn!(
-                share_bytes = state.carrier.share_bytes(),
-                needed_bytes = state.carrier.needed().max_bytes,
+                share_bytes = state.checkpoints.share_bytes(),
+                needed_bytes = state.checkpoints.needed().max_bytes,
                 "the shared log is too small for the histories, so they drop their oldest messages early, and more \
                  clients are told of a gap. Give the broker more space, or set WINGBEAT_SHARED_LOG_SIZE"
             );

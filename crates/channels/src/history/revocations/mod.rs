@@ -103,7 +103,7 @@ impl Revocations {
 
     /// Whether a revocation may still have to be written back, or read back.
     pub(super) fn is_writing(&self) -> bool {
-        self.next_due.is_some() && self.by_id.values().any(|known| known.due_at.is_some())
+        self.by_id.values().any(|known| self.check_at.is_none() || known.due_at.is_some())
     }
 
     /// The revocations in the order of their ids, beginning after `id` if that is given.
@@ -196,7 +196,7 @@ impl Revocations {
     }
 
     /// Finds the revocations that must be written back: the log, which begins at the offset `first`, has lost them, or
-    /// the checkpoint at the offset `covered` lacks them.
+    /// their last copy lies before the offset `covered`.
     pub(super) fn check_log(&mut self, first: u64, covered: u64, now: Instant) {
         if self.check_at.is_some_and(|at| now < at) {
             return;

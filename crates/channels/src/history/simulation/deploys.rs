@@ -110,7 +110,7 @@ fn new_node(history: History, world: &mut HistoryWorld) -> HistoryNode {
 /// The sorted numbers of the messages that a client with the position `after` recovers; `None` for a gap.
 pub(super) fn missed(node: &HistoryNode, topic: &Topic, after: Position) -> Option<Vec<u64>> {
     let (history, mut state) = (node.feed.patterns().find(topic)?, node.feed.state());
-    let end = Some(state.last()).filter(|_| state.check(after) == PositionCheck::Known)?;
+    let end = Some(state.last()).filter(|_| state.marks.check(after) == PositionCheck::Known)?;
     let missed = state.next_missed(history, topic, after.place, end, |_| true)?;
     let mut numbers = Vec::from_iter(missed.iter().map(|it| it.event().parse::<u64>().expect("a number")));
     numbers.sort_unstable();
@@ -235,7 +235,7 @@ fn a_new_node_finds_the_checkpoint_although_the_log_begins_with_a_claim_that_has
     }
     broker.trim(3);
     while node.read(&broker, world) {}
-    assert_eq!(node.feed.state().carrier.newest_checkpoint(), 4);
+    assert_eq!(node.feed.state().checkpoints.newest_checkpoint(), 4);
 }
 
 #[test]
