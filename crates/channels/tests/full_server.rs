@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::mpsc;
 
 use serde_json::{Value, json};
+use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::{
     ApiOptions, Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, LongPollOptions,
     MountOptions, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic, not_found,
@@ -139,11 +140,21 @@ fn idle_http_connections_leave_memory_for_websockets() {
 
 #[test]
 fn a_loop_on_a_worker_notifies_20_000_inboxes_with_256_mib() {
+    notify_20_000_inboxes(|endpoint| endpoint);
+}
+
+#[test]
+fn a_loop_on_a_worker_notifies_20_000_inboxes_through_a_broker() {
+    notify_20_000_inboxes(|endpoint| endpoint.with_adapter(Hub::new().node("a")));
+}
+
+fn notify_20_000_inboxes(configure: fn(Endpoint) -> Endpoint) {
     let mut config = Config::new().with_listener(listener()).with_threads(1);
     config.transport.memory_bytes = 256 << 20;
-    let endpoint = Endpoint::new(config).socket::<Anyone>("/socket").with_history("inbox:*", History::new());
+    let endpoint = configure(Endpoint::new(config).socket::<Anyone>("/socket").with_history("inbox:*", History::new()));
     let handle = endpoint.handle();
     let running = Started::of(endpoint.start(not_found()).expect("it starts"));
+    eventually("the node is ready", || handle.is_ready());
     let mut member = Peer::open(running.local_addr(), PATH);
     let online = ["inbox:0", "inbox:19999"];
     assert!(online.iter().all(|topic| join(&mut member, topic)["status"] == "ok"));

@@ -28,8 +28,8 @@ use super::unread::UnreadEntries;
 
 /// How many messages may wait, and their size in bytes. Beyond it, or if the server is short of memory, a broadcast is
 /// refused, and no client gets it.
-const MAX_MESSAGES: usize = 10_000;
-const MAX_BYTES: usize = 8 << 20;
+const MAX_MESSAGES: usize = 65_536;
+const MAX_BYTES: usize = 64 << 20;
 
 /// How many entries may wait whose id the sender has chosen. Some adapters need a round trip for each, and all later
 /// messages wait for it.
