@@ -195,6 +195,9 @@ impl Channel {
     ///
     /// Earlier pushes are sent first, even if the join is still running. These pushes fail if the running join fails,
     /// or if the channel has no connection and waits for its next attempt to join.
+    ///
+    /// Answers to questions that are ready are sent first, too. You can join the topic again at once, and a Wingbeat
+    /// server still handles the earlier pushes.
     pub fn leave(&self) -> Push {
         let (answer, push) = Push::new();
         self.send(DriverCommand::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });

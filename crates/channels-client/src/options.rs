@@ -224,6 +224,19 @@ impl ClientSocketOptions {
     }
 
     /// Sets the time between heartbeats and how long the server may take to reply to one.
+    ///
+    /// The client also tests a doubtful connection with an extra heartbeat, and reconnects if nothing arrives in time.
+    /// A test takes longer while the client's own output may still be on its way.
+    ///
+    /// | a test begins when | limit for a WebSocket | limit for long poll |
+    /// |---|---|---|
+    /// | the page is online again | 3 s | 3 s |
+    /// | the page is visible again after a minute without a message | 3 s | 3 s |
+    /// | the page is visible again sooner | up to `timeout` | 3 s |
+    /// | a push, a join or a leave times out | `timeout` | no test |
+    ///
+    /// Outside of a browser, and with long poll, a join or a leave that times out starts the test of 3 s instead. The
+    /// JavaScript client follows the table, but begins the last test after half of the push's timeout.
     #[must_use]
     pub fn with_heartbeat(self, interval: Duration, timeout: Duration) -> Self {
         Self { heartbeat_interval: interval, heartbeat_timeout: timeout, ..self }
@@ -248,6 +261,8 @@ impl ClientSocketOptions {
     }
 
     /// Sets how many pushes per channel may wait for the join, and how many bytes may wait to be written.
+    ///
+    /// Joins, leaves, renewals of a login and heartbeats are sent even if the buffer is full.
     #[must_use]
     pub fn with_max_buffered(self, pushes: usize, bytes: usize) -> Self {
         Self { max_buffered_pushes: pushes, max_buffered_bytes: bytes, ..self }

@@ -161,6 +161,9 @@ impl Socket {
     ///
     /// If the server stops reading or answering, the connection's `write_timeout` and `close_timeout` limit the wait.
     /// With long poll, `long_poll_timeout` does. In a browser, the wait ends after 5 s in which nothing could be sent.
+    ///
+    /// `close_timeout` also applies to a close with 1000. Answers to questions that are ready are sent before the
+    /// close.
     pub async fn disconnect(&self) {
         self.disconnect_with(CloseCode::NORMAL, "").await;
     }

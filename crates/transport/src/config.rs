@@ -56,6 +56,10 @@ pub struct Config {
     /// How long an HTTP/1.1 connection stays open after a response, until the head of its next request is complete.
     /// Default: 620 s; at most a year. Keep it above the idle timeout of your load balancer, which may otherwise send a
     /// request while the server closes the connection. HTTP/2 has [`Http2Config::idle_timeout`].
+    ///
+    /// When 75% of a connection limit is in use, the timeout of new HTTP connections falls to 30 s, so that idle ones
+    /// do not keep clients out. In the last eighth of the [memory](Self::memory_bytes) for clients, the server closes
+    /// an HTTP/1.1 connection as soon as one of your routes has answered.
     pub http_idle_timeout: Duration,
     /// The maximum size of a request head, including its URL. Default: 16 KiB. Beyond it: 431.
     pub max_head_bytes: usize,
@@ -80,7 +84,7 @@ pub struct Config {
     /// neither a cgroup nor the application has stated the memory, they may fill the machine instead.
     ///
     /// Three parts each have a quarter of the memory, and shrink to a sixteenth as clients come. One is for the
-    /// [output](Self::output_budget_bytes), and one for the server's own queues. The third is the budget for input:
+    /// [output](Self::output_budget_bytes), and one for the server's own queues. The third is the input budget:
     /// messages that are arriving or wait to be handled, and the bodies that mounts read from clients. A message above
     /// 64 KiB waits for about 10 s until its whole size fits. After that, the server closes the connection with 1013,
     /// or refuses the request with [`BodyError::Busy`](crate::BodyError::Busy). Up to 16 KiB for each connection do not

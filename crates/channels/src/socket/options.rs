@@ -129,6 +129,19 @@ pub struct MountOptions {
     /// each gets a full period of its own. They must begin within 60 s, or within one period if that is longer. In a
     /// drain, they must begin within one period. Until its queued events are handled, the connection counts towards the
     /// limits on connections. `terminate` also gets a full period, but does not run if a callback was cancelled.
+    ///
+    /// If the connection has ended before the drain, its queued events get at most one period more. If the client
+    /// leaves and stays connected, they have no time limit, until a new join of the topic arrives more than one period
+    /// after the leave. The channel keeps its presences until they are handled.
+    ///
+    /// The server drops the queued events in these cases:
+    ///
+    /// - The client joins again without a leave.
+    /// - The client is logged out or kicked, or its login expires, even after the close.
+    /// - The server closes the connection because the client broke a rule, or because the node fell behind.
+    /// - A callback panics or stops the channel, or too many infos queue up.
+    /// - The queue is so full that the server pauses reading for too long.
+    /// - The input budget overflows, and this client has the longest queue.
     pub shutdown_grace: Duration,
     /// How messages are compressed if the client offers it. Default: `None`, no compression. A broadcast is compressed
     /// once for all clients that get it.

@@ -36,6 +36,14 @@ pub struct SocketOptions {
     ///
     /// If the process is stopped or a callback blocks the worker, this pause does not count towards the timeouts of
     /// connections. It does not postpone the end of a drain or the expiry of credentials.
+    ///
+    /// Output that never has to wait proves little, because the system of a frozen program accepts it too. For an open
+    /// raw connection, it counts as a sign of life from 16 KiB in 30 s.
+    ///
+    /// For data in the TCP send buffer, the server asks the kernel about the peer's progress. Linux reports it through
+    /// netlink. macOS, FreeBSD and NetBSD report only how much data is left, as does Linux if a sandbox forbids
+    /// netlink. There, the server can need twice the timeout of channels, or twice one that you have set, to notice a
+    /// peer that has vanished. Windows and the remaining systems report nothing, so a slow reader can look silent.
     pub idle_timeout: Option<Duration>,
     /// The close code for a silent peer. Default: 1001.
     pub idle_close: CloseCode,
