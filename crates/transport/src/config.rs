@@ -1,5 +1,5 @@
 //! The options of a server: its addresses, limits and timeouts, with their defaults. The docs of each field repeat its
-//! default, and the crate's `README.md` those of the limits.
+//! default.
 
 use std::net::SocketAddr;
 use std::time::Duration;

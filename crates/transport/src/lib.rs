@@ -1,32 +1,4 @@
-//! The WebSocket server. Each of its worker threads reads and writes the sockets of its own connections.
-//!
-//! A connection is a struct in the slab of its worker, not a task, so an idle one takes some hundred bytes and needs no
-//! lock. Only its worker reads, writes or changes it; other threads send commands to the worker's inbox. What is sent
-//! to a connection in one turn of the worker, a pass over its ready connections, usually leaves in one write.
-//! [`Config`] and [`SocketOptions`] limit all memory that a peer can fill.
-//!
-//! # The path of a message
-//!
-//! ```text
-//! server/event_loop         a socket is ready: read it
-//! connection/reading        into the shared buffer, or into the memory of a large message
-//! worker/messages           decode the bytes, deliver each message
-//!   handler                   Handler::handle_message: the application
-//!     context                   Context::send: its answer
-//!       output/answers            append its frame to the buffer of this turn
-//! connection/writing        after the messages: write the frames
-//! output                    queue what the socket does not accept, in the worker's store
-//! stream                    TCP, TLS, Unix socket or memory
-//! ```
-//!
-//! Messages from other connections and threads arrive through `worker/turn` and `worker/inbox`. `connection/sending`
-//! adds them to the output.
-//!
-//! # Layers
-//!
-//! From the top: `server`, `http` and `mount`; `worker`, `handler`, `context` and `handle`; `connection`; `output`;
-//! `stream`; `system`. A file imports nothing from a layer above its own. `xtask/tests/layering.rs` checks this.
-
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 /// Generates builder methods. Each method sets the fields that have the same names as its arguments. An optional field

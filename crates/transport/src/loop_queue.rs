@@ -12,7 +12,7 @@ use crate::closed::{Cause, Closed};
 use crate::context::Context;
 
 /// How many received messages may wait for the task of a `WebSocket`. The docs of `WebSocket::waiting_messages` and
-/// `README.md` repeat this number.
+/// `docs/guide/handlers.md` repeat this number.
 const MAX_WAITING: usize = 16;
 
 /// Once the large messages in the queue have this many bytes in total, the server stops reading until the task has

@@ -1,5 +1,5 @@
-//! The options of a connection, with their defaults. The docs of each field repeat its default; the crate's `README.md`
-//! and `docs/guide/limits.md` repeat those of the limits.
+//! The options of a connection, with their defaults. The docs of each field repeat its default, and
+//! `docs/guide/limits.md` repeats those of the limits.
 
 pub(crate) mod drain;
 pub(crate) mod keep_alive;
