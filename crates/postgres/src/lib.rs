@@ -80,6 +80,12 @@ impl Postgres {
     /// - `host=/run/postgresql dbname=shop`
     ///
     /// It also takes the URLs of Ecto and SQLAlchemy, such as `ecto://shop@10.0.0.5/shop?pool_size=10`.
+    /// It accepts the schemes `ecto://`, `postgresql+DRIVER://` and `postgis://`, and the parameters `ssl` and
+    /// `socket_dir`. It ignores the options of pools and drivers, such as `pool_size`.
+    ///
+    /// With `ecto://`, `ssl=true` verifies the server's certificate. Add `sslrootcert=FILE` for your own authority, or
+    /// `sslmode=require` to skip the check. With other schemes, `ssl=true` means `sslmode=require`, as in `psql`. In
+    /// any other conflict, the node uses the stricter of `ssl` and `sslmode`.
     ///
     /// Of several hosts, the adapter uses the first that is a primary, so it follows a failover. If the string is
     /// malformed, the endpoint does not start.
