@@ -1,80 +1,12 @@
-//! WebSockets (RFC 6455) and Phoenix channels in Rust. This crate re-exports the others.
+#![doc = include_str!("../README.md")]
 //!
-//! A [`Socket`] decides who may connect, a [`Channel`] handles the events of a topic, and an [`Endpoint`] serves both:
-//!
-//! ```no_run
-//! use serde::Deserialize;
-//! use wingbeat::prelude::*;
-//!
-//! /// Who is connecting.
-//! struct CharacterSocket {
-//!     character_id: Option<u64>,
-//! }
-//!
-//! impl Socket for CharacterSocket {
-//!     type State = ();
-//!
-//!     fn channels(routes: &mut Routes<Self>) {
-//!         routes.channel::<ChatChannel>("chat:*");
-//!     }
-//!
-//!     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-//!         let character_id = match params.get("token") {
-//!             Some(token) => Some(cx.tokens().verify("character socket", token)?),
-//!             None => None, // a guest
-//!         };
-//!         Ok(Self { character_id })
-//!     }
-//!
-//!     fn id(&self) -> Option<String> {
-//!         self.character_id.map(|id| format!("characters:{id}"))
-//!     }
-//! }
-//!
-//! /// One character's stay in one topic.
-//! struct ChatChannel {
-//!     character_id: u64,
-//! }
-//!
-//! #[derive(Deserialize)]
-//! #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-//! enum Said {
-//!     Broadcast { message: String },
-//! }
-//!
-//! impl Channel for ChatChannel {
-//!     type Socket = CharacterSocket;
-//!     type In = Said;
-//!
-//!     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-//!         let character_id = cx.socket().character_id.ok_or(Refusal::reason("character required"))?;
-//!         Ok(Self { character_id }.into())
-//!     }
-//!
-//!     async fn handle_in(&mut self, Said::Broadcast { message }: Said, cx: &mut Context<Self>) -> Outcome {
-//!         cx.broadcast("broadcast", json!({ "message": message, "from": self.character_id }));
-//!         Outcome::NoReply
-//!     }
-//! }
-//!
-//! #[tokio::main]
-//! async fn main() -> Result<(), Error> {
-//!     wingbeat::log::init(); // warnings are shown on standard error
-//!     let wingbeat = Endpoint::new(Config::from_env()?).socket::<CharacterSocket>("/socket");
-//!     let _handle = wingbeat.handle(); // broadcast, disconnect, list from HTTP routes and jobs
-//!     wingbeat.serve_until_signal(not_found()).await // or an axum router
-//! }
-//! ```
-//!
+//! A [`Socket`] decides who may connect, a [`Channel`] handles the events of a topic, and an [`Endpoint`] serves both.
 //! The table [Ways to send](Context#ways-to-send) shows how a channel, a room or a route reaches clients.
 //!
 //! Clients connect with npm `phoenix`, or with the module served at `/wingbeat.js`.
 //!
 //! For WebSockets without channels, see [`transport`]. The crates [`websocket`] and [`phoenix`] implement the two
 //! protocols without IO.
-//!
-//! Other modules need the feature of their label, such as `nats` or `testing`. The repository has the guides in
-//! `docs/guide`; begin with `docs/guide/tutorial.md`.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
