@@ -184,6 +184,7 @@ fn the_browser_client_is_one_file_with_an_etag() {
     let request = |tags: &str| format!("GET /wingbeat.js HTTP/1.1\r\nhost: h\r\nif-none-match: {tags}\r\n\r\n");
     let answer = ask(server.running.local_addr(), &request("\"older\""));
     assert!(answer.contains("\nexport { Channel, ") && !answer.contains("\nimport "), "{answer}");
+    let answer = answer.to_lowercase();
     let etag = answer.lines().find_map(|line| line.strip_prefix("etag: ")).expect("a tag");
     for tags in [etag, &format!("\"older\", W/{etag}")] {
         assert_eq!(answer_of(&server, &request(tags)), (304, String::new()), "{tags}");

@@ -153,7 +153,7 @@ fn notify_20_000_inboxes(configure: fn(Endpoint) -> Endpoint) {
     config.transport.memory_bytes = 256 << 20;
     let endpoint = configure(Endpoint::new(config).socket::<Anyone>("/socket").with_history("inbox:*", History::new()));
     let handle = endpoint.handle();
-    let running = Started::of(endpoint.start(not_found()).expect("it starts"));
+    let running = Started::in_real_time(endpoint.start(not_found()).expect("it starts"));
     eventually("the node is ready", || handle.is_ready());
     let mut member = Peer::open(running.local_addr(), PATH);
     let online = ["inbox:0", "inbox:19999"];
