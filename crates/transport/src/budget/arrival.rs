@@ -105,13 +105,10 @@ impl ArrivingMessage {
             self.paced_bytes = received_bytes;
             return self.decide(|ledger, key| {
                 ledger.end_stuck_holders();
-                ledger.try_to_admit(key);
                 // In a long queue, each message comes first just before its time is over. It then needs more time to
                 // collect its memory, or only the smallest messages would get through.
                 let max_wait = if ledger.is_next(key) { max_wait * 3 / 2 } else { max_wait };
-                if elapsed >= max_wait && ledger.accounts[key].state == MessageState::Waiting {
-                    ledger.refuse(key);
-                }
+                if elapsed >= max_wait { ledger.end_wait(key) } else { ledger.try_to_admit(key) }
             });
         }
         if is_paused || received_bytes >= self.paced_bytes + PACE_BYTES.min(self.reserved_bytes / 32) {

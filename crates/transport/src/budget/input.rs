@@ -59,7 +59,7 @@ impl InputBudgets {
 
 impl InputBudget {
     /// The memory that is in use or reserved.
-    #[cfg(any(test, feature = "metrics"))]
+    #[cfg(feature = "metrics")]
     pub(crate) fn used_bytes(&self) -> usize {
         self.ledger.lock().sum.bytes
     }

@@ -236,6 +236,16 @@ impl InputLedger {
         self.decided.push(key);
     }
 
+    /// Refuses a message that has waited too long. Unless new messages wait, a begun one first gets what older ones
+    /// have only reserved ahead.
+    pub(super) fn end_wait(&mut self, key: usize) {
+        self.accounts[key].may_grow &= matches!(self.waiting.keys().next_back(), Some(QueuePlace::New { .. }));
+        self.try_to_admit(key);
+        if self.accounts[key].state == MessageState::Waiting {
+            self.refuse(key);
+        }
+    }
+
     /// Whether the message of this account is the next to be admitted.
     pub(super) fn is_next(&self, key: usize) -> bool {
         self.waiting.values().next() == Some(&key)

@@ -113,11 +113,11 @@ fn a_slow_sender_loses_its_reservation_only_while_others_wait() {
 }
 
 #[test]
-fn the_oldest_message_of_unknown_size_may_always_finish() {
+fn a_begun_message_that_fits_is_not_refused_and_the_oldest_may_always_finish() {
     let budget = budget();
     let mut uploads = [(); 5].map(|()| Upload::begin(&budget, None));
     assert!(uploads.iter_mut().all(|upload| upload.send(1900 * KB) == Admitted));
-    assert_eq!([1, 2].map(|index| uploads[index].send(2 * MB)), [Admitted, Waiting]);
+    assert_eq!([uploads[4].send(3 * MB), uploads[4].run(15 * SECOND, 0, false)], [Waiting, Admitted]);
     assert!((0..7).all(|_| uploads[0].send(MB) == Admitted));
 }
 
