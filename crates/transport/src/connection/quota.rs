@@ -122,7 +122,7 @@ impl ConnectionQuota {
             })
     }
 
-    /// Whether an HTTP connection may stay open after a response of the application. Idle connections must leave the
+    /// Whether an HTTP connection may stay open without a request. Idle connections must leave the
     /// last eighth of the memory for clients, because each takes as much as several WebSockets.
     pub(crate) fn has_space_for_idle(&self) -> bool {
         self.memory.client_bytes() < self.memory.max_client_bytes(Newcomer::Client) / 8 * 7

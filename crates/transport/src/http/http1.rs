@@ -121,21 +121,29 @@ impl Http1Connection {
                         return Ok(refusal.map(Either::Right));
                     }
                     let server = self.context.server.clone();
-                    // An upgrade keeps its own `Connection` header.
-                    if !server.quota.has_space_for_idle() {
-                        response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
-                    }
+                    self.close_if_full(&mut response);
                     return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 }
                 Either::Right(of_mount) => {
                     let mut response = of_mount.await;
                     let Some(fed) = FedResponse::take(&mut response, version) else {
+                        // A client that a mount serves comes back at once, with its next poll or call.
+                        if response.status().is_client_error() {
+                            self.close_if_full(&mut response);
+                        }
                         return Ok(response.map(Either::Right));
                     };
                     *self.fed.lock() = Some(Box::new(fed));
                 }
             }
             pending().await
+        }
+    }
+
+    /// Ends the connection after `response` if the server has no memory for idle ones. An upgrade keeps its header.
+    fn close_if_full<B>(&self, response: &mut http::Response<B>) {
+        if !self.context.server.quota.has_space_for_idle() {
+            response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
         }
     }
 

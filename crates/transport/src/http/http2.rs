@@ -29,13 +29,18 @@ use crate::server::descriptors::RESERVE_TIME;
 /// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
 pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
 
+/// The idle timeout of a connection that opens while the server has no memory for idle ones.
+const FULL_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl HttpContext {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
     ///
     /// The task lives as long as the connection's WebSockets, so it captures only the values that it needs. The future
     /// of an `async fn` would also keep space for all its arguments, and for the arguments of its callers.
     pub(super) fn spawn_http2(self, mut io: RewoundStream, source: RequestSource, permit: HttpPermit) {
-        let idle_timeout = self.server.config.http2.idle_timeout.min(self.max_idle_timeout(&permit));
+        let max_idle_timeout =
+            if self.server.quota.has_space_for_idle() { self.max_idle_timeout(&permit) } else { FULL_IDLE_TIMEOUT };
+        let idle_timeout = self.server.config.http2.idle_timeout.min(max_idle_timeout);
         let Self { application, server, worker, mut stop } = self;
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
         let (counts, is_in_reserve) = (Arc::new(StreamCounts::default()), source.is_in_reserve);
