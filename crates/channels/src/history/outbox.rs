@@ -26,10 +26,11 @@ use super::log::{NewEntry, max_quiet};
 use super::marks::to_mark;
 use super::unread::UnreadEntries;
 
-/// How many messages may wait, and their size in bytes. Beyond it, or if the server is short of memory, a broadcast is
-/// refused, and no client gets it.
-const MAX_MESSAGES: usize = 65_536;
-const MAX_BYTES: usize = 64 << 20;
+/// The memory of waiting messages beyond which a broadcast is refused, unless the server is short of memory sooner.
+const MAX_BYTES: usize = 32 << 20;
+
+/// What a waiting message takes beside its bytes: its place in the queue, and the channel for its result.
+const MESSAGE_OVERHEAD: usize = 200;
 
 /// How many entries may wait whose id the sender has chosen. Some adapters need a round trip for each, and all later
 /// messages wait for it.
@@ -64,8 +65,8 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
     waiting: VecDeque<OutboxMessage<C>>,
-    /// The size of `waiting`.
-    account: QueueAccount,
+    /// The memory of `waiting`.
+    pub(crate) account: QueueAccount,
     /// How many messages were ever added.
     added: u64,
     /// The number of groups in `waiting` that have an id.
@@ -175,11 +176,10 @@ impl<C> Outbox<C> {
         let count = messages.as_ref().len();
         let bytes: usize = messages.as_ref().iter().map(|(message, _)| message.len()).sum();
         let is_full = self.account.bytes() + bytes > MAX_BYTES || self.account.is_full();
-        let has_too_many = self.waiting.len() + count > MAX_MESSAGES || (id.is_some() && self.with_id == MAX_WITH_ID);
-        if has_too_many || (is_full && !self.waiting.is_empty()) {
+        if (id.is_some() && self.with_id == MAX_WITH_ID) || (is_full && !self.waiting.is_empty()) {
             return Err(FullQueue);
         }
-        self.account.add(bytes);
+        self.account.add(bytes + count * MESSAGE_OVERHEAD);
         self.added += count as u64;
         self.with_id += usize::from(id.is_some() && count > 0);
         let mut group_bytes = Some(bytes);
@@ -321,7 +321,7 @@ impl<C> Outbox<C> {
 
     fn pop_waiting(&mut self) -> Option<OutboxMessage<C>> {
         let next = self.waiting.pop_front()?;
-        self.account.remove(next.message.len());
+        self.account.remove(next.message.len() + MESSAGE_OVERHEAD);
         self.with_id -= usize::from(next.id.is_some() && next.group_bytes.is_some());
         Some(next)
     }
@@ -527,12 +527,10 @@ mod tests {
 
     #[test]
     fn messages_that_do_not_all_fit_are_all_refused() {
-        for (waiting, bytes) in [(MAX_MESSAGES - 2, 0), (5, MAX_BYTES / 8)] {
-            let now = Instant::now();
-            let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
-            let fits = [waiting, 3, 2].map(|count| outbox.push_together(group(count, bytes), None, now).is_ok());
-            assert_eq!((fits, outbox.unconfirmed()), ([true, false, true], waiting + 2));
-        }
+        let now = Instant::now();
+        let mut outbox = Outbox::new(60 * SECOND, QueueAccount::default(), now);
+        let fits = [5, 3, 2].map(|count| outbox.push_together(group(count, MAX_BYTES / 8), None, now).is_ok());
+        assert_eq!((fits, outbox.unconfirmed()), ([true, false, true], 7));
     }
 
     #[test]
