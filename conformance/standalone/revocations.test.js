@@ -77,7 +77,7 @@ describe("revocations", { concurrency: 4 }, () => {
       assert.ok(fresh.status === 403 && retry_after_ms <= 1_000, `${fresh.status} ${retry_after_ms}`);
     }
     const refused = await ask(old);
-    assert.deepEqual([refused.status, await refused.json()], [403, { reason: "token is revoked" }]);
+    assert.deepEqual([refused.status, await refused.json()], [403, { reason: "token is revoked", stale: "token" }]);
     await revoked;
   });
 

@@ -70,9 +70,10 @@ test("who may join which topic", limit, async (t) => {
 test("a push reaches the others only as the event `client`, and no history keeps it", limit, async (t) => {
   const server = await serve(t, "--history doc:*");
   const [ann, bob] = [await member(server, "ann", "doc:1", ["send"]), await member(server, "bob", "doc:1", ["join"])];
-  const reserved = "presence_diff presence_state phx_expiring wingbeat_dropped phx_close disconnect reauth".split(" ");
+  const reserved = "presence_diff presence_state phx_expiring wingbeat_dropped phx_close disconnect".split(" ");
   const sent = [];
   for (const [user, event, payload, expected] of [
+    [ann, "reauth", {}, /token is missing/],
     [bob, "typing", {}, /missing the right send in doc:1/],
     ...reserved.map((event) => [ann, event, { token: "secret" }, /reserved/]),
     [ann, "x", "x".repeat(65_534), /at most 65536 bytes in event and payload, found 65537/],

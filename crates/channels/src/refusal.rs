@@ -75,6 +75,11 @@ impl Refusal {
         Self::with(json!({ "reason": reason.to_string() }))
     }
 
+    /// Tells the client that another token may help.
+    pub(crate) fn stale_token(reason: &dyn fmt::Display) -> Self {
+        Self::with(json!({ "reason": reason.to_string(), "stale": "token" }))
+    }
+
     /// A refusal with any payload, usually an object with a `reason`. If the payload cannot be serialized, the server
     /// logs an error, and the client gets none.
     ///
@@ -239,7 +244,7 @@ impl fmt::Display for Refusal {
 
 impl From<TokenError> for Refusal {
     fn from(error: TokenError) -> Self {
-        Self::reason(error)
+        Self::stale_token(&error)
     }
 }
 

@@ -88,12 +88,6 @@ impl UserClaims {
     pub(crate) fn info(&self) -> Option<&RawValue> {
         self.rare.as_ref()?.info.as_deref()
     }
-
-    pub(crate) fn forget_info(&mut self) {
-        if let Some(rare) = &mut self.rare {
-            rare.info = None;
-        }
-    }
 }
 
 impl RareClaims {

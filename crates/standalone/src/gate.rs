@@ -62,20 +62,26 @@ impl AccessRules {
     pub(crate) fn refuse_join(&self, topic: &str, tokens: Tokens<'_>) -> Refusal {
         let rules = || self.rules(tokens).filter(|(rule, _)| rule.has_rights());
         let obstacle = rules().find_map(|(rule, placeholders)| rule.obstacle(topic, placeholders));
+        let mut candidates = ["socket", "token"].into_iter().zip(tokens);
+        let stale = candidates.find(|(_, claims)| self.rights(topic, [*claims, None]).join);
         let why = match &obstacle {
             _ if is_reserved(topic) => "the server reserves this topic",
-            _ if self.rights(topic, tokens).join => "the token is revoked for this topic",
+            _ if stale.is_some() => "the token is revoked for this topic",
             Some(obstacle) => obstacle,
             None if tokens.iter().all(Option::is_none) => "the topic is not public, and the client has no token",
             None => "none of the client's patterns matches",
         };
         let mut seen = HashSet::new();
-        Refusal::with(json!({
+        let mut payload = json!({
             "reason": format!("missing the right join in {topic}: {why}"),
             "topic": topic,
             "right": "join",
             "patterns": Vec::from_iter(rules().map(|(rule, _)| rule.pattern()).filter(|pattern| seen.insert(*pattern))),
-        }))
+        });
+        if let Some((name, _)) = stale {
+            payload["stale"] = name.into();
+        }
+        Refusal::with(payload)
     }
 
     /// Each token fills the placeholders by itself, so that no right comes from the claims of two tokens together.

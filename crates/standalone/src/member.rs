@@ -1,5 +1,7 @@
 //! The channel: one client in one topic.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tracing::Level;
@@ -34,6 +36,14 @@ pub(crate) struct Member {
     /// The meta with which the user is listed; `None` without the right `presence`. The outer box makes the pointer
     /// thin, so that a member without presence takes less memory.
     meta: Option<Box<Box<RawValue>>>,
+    /// The token that the server keeps asking for, because the member has joined with a stale one.
+    awaited: Option<AwaitedToken>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum AwaitedToken {
+    OfSocket,
+    OfJoin,
 }
 
 /// The payload of a join, and of a channel's `reauth`.
@@ -58,12 +68,14 @@ impl Channel for Member {
     const ASKS_TO_RENEW: bool = true;
 
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        let mut member = Self { claims: None, rights: Rights::default(), meta: None };
+        let mut member = Self { claims: None, rights: Rights::default(), meta: None, awaited: None };
         if let Some(token) = token_in(&payload)? {
             match Box::pin(member.accept(&token, cx)).await {
                 // Clients send the same token with each rejoin. If that token has expired, the join still succeeds if
                 // the client has the right to join without it.
-                Err(refusal) if is_expiry(&refusal) && member.due_rights(cx).join => cx.ask_for_credentials(),
+                Err(refusal) if is_expiry(&refusal) && member.due_rights(cx).join => {
+                    member.ask_for(AwaitedToken::OfJoin, cx)
+                }
                 accepted => accepted.map_err(|refusal| name_the_right(refusal, topic))?,
             }
         }
@@ -71,6 +83,7 @@ impl Channel for Member {
         if !member.rights.join {
             return Err(cx.state().refuse_join(topic, [cx.socket().claims.lock().as_ref(), member.claims.as_deref()]));
         }
+        member.watch_tokens(cx);
         member.meta = member.due_meta(cx).map(Box::new);
         let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
         cx.join_presence(sub(cx).to_owned(), meta).await?;
@@ -81,9 +94,8 @@ impl Channel for Member {
         // The event `reauth` arrives here only if the channel has no expiry, and otherwise goes to the callback
         // `reauth`. It must not be relayed, because its payload has a token, which nobody else may see.
         if event == events::REAUTH {
-            return Outcome::reason(
-                "reauth is reserved for a channel with a token of its own; join again with the token",
-            );
+            let renewed = Box::pin(self.reauth(payload, cx)).await;
+            return renewed.map_or_else(Outcome::from, |()| Outcome::ok(json!({})));
         }
         if !self.rights.send {
             let topic = cx.topic().as_str();
@@ -95,39 +107,57 @@ impl Channel for Member {
 
     async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
         self.accept(&token_in(&payload)?.ok_or(TokenError::Missing)?, cx).await?;
+        self.watch_tokens(cx);
         if !self.follow_claims(cx) {
-            cx.expire_in(std::time::Duration::ZERO);
+            cx.expire_in(Duration::ZERO);
         }
         Ok(())
     }
 
     async fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> Outcome {
+        if self.awaited.take_if(|token| *token == AwaitedToken::OfSocket && !is_socket_revoked(cx)).is_some() {
+            cx.expire_in(Duration::MAX);
+        }
         if self.follow_claims(cx) { Outcome::NoReply } else { Outcome::stop(Reason::Expired) }
     }
 }
 
 impl Member {
-    /// Adds the rights of `token` to this channel, and ends the channel when the token expires.
+    /// Adds the rights of `token` to this channel.
     async fn accept(&mut self, token: &str, cx: &mut Context<Self>) -> Result<(), Refusal> {
-        let mut claims = cx.state().verify(Some(token), cx.endpoint()).await?;
+        let claims = cx.state().verify(Some(token), cx.endpoint()).await?;
         if cx.socket_id() != Some(&claims.sub) {
             let claim = &cx.state().names.user;
             return Err(Refusal::reason(format!(
                 "the token of a join needs the same {claim} as the token of its socket"
             )));
         }
-        // The `info` of a join's token describes the user in this topic, such as a role, so it ends with the rights.
-        if is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at) {
-            claims.forget_info();
-        }
-        cx.expire_at(claims.expires_at);
         self.claims = Some(Box::new(claims));
         Ok(())
     }
 
+    /// Ends the channel when its token expires, or asks for a new token in place of one that is revoked for this topic.
+    fn watch_tokens(&mut self, cx: &mut Context<Self>) {
+        if self.claims.take_if(|claims| is_revoked(claims, cx)).is_some() {
+            self.ask_for(AwaitedToken::OfJoin, cx);
+        } else if let Some(claims) = &self.claims {
+            self.awaited = None;
+            cx.expire_at(claims.expires_at);
+        } else if self.awaited.is_none() && is_socket_revoked(cx) {
+            self.ask_for(AwaitedToken::OfSocket, cx);
+        }
+    }
+
+    /// Starts the requests only once, so that their pauses keep growing while the client answers with stale tokens.
+    fn ask_for(&mut self, token: AwaitedToken, cx: &mut Context<Self>) {
+        if self.awaited.replace(token).is_none() {
+            cx.ask_for_credentials();
+        }
+    }
+
     /// Returns the rights of the tokens that are not revoked for this topic. Each token is judged by its own `iat`.
     fn due_rights(&self, cx: &Context<Self>) -> Rights {
-        let counts = |claims: &&UserClaims| !is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at);
+        let counts = |claims: &&UserClaims| !is_revoked(claims, cx);
         let of_socket = cx.socket().claims.lock();
         cx.state().rights(cx.topic(), [of_socket.as_ref(), self.claims.as_deref()].map(|claims| claims.filter(counts)))
     }
@@ -199,7 +229,15 @@ fn name_the_right(refusal: Refusal, topic: &str) -> Refusal {
     if is_expiry(&refusal) || refusal.retry_after().is_some() {
         return refusal;
     }
-    Refusal::with(json!({ "reason": refusal.to_string(), "topic": topic, "right": "join" }))
+    Refusal::with(json!({ "reason": refusal.to_string(), "topic": topic, "right": "join", "stale": "token" }))
+}
+
+fn is_revoked(claims: &UserClaims, cx: &Context<Member>) -> bool {
+    is_revoked_in(cx.endpoint(), &claims.sub, cx.topic(), claims.issued_at)
+}
+
+fn is_socket_revoked(cx: &Context<Member>) -> bool {
+    cx.socket().claims.lock().as_ref().is_some_and(|claims| is_revoked(claims, cx))
 }
 
 fn is_expiry(refusal: &Refusal) -> bool {

@@ -36,7 +36,7 @@ impl EndpointHandle {
         if !histories.feed().accept_token(id, issued_at, now) {
             log_throttled!(info, id, "refused a token: the token is revoked");
             let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));
-            return Err(wait.into_iter().fold(Refusal::reason("token is revoked"), Refusal::with_retry_after));
+            return Err(wait.into_iter().fold(Refusal::stale_token(&"token is revoked"), Refusal::with_retry_after));
         }
         Ok(())
     }
