@@ -2,15 +2,12 @@
 //! attempt to connect, and when the server asks for fresh ones because the login is about to expire
 //! (`docs/guide/protocol.md`).
 
-use std::sync::Arc;
-
 use serde_json::{Value, json};
 use wingbeat_phoenix::Payload;
 
 use crate::address::SocketUrl;
 use crate::error::SocketError;
 use crate::options::ClientSocketOptions;
-use crate::system::BoxFuture;
 
 pub(crate) struct ConnectCredentials {
     pub(crate) params: Value,
@@ -18,10 +15,6 @@ pub(crate) struct ConnectCredentials {
     /// Whether a WebSocket that hides the status 403 asks the server for a Close frame instead.
     pub(crate) asks_for_refusal: bool,
 }
-
-/// A future that gets fresh credentials from the application, and returns them as the payload of a `reauth` message,
-/// with the number of the renewal.
-pub(crate) type RenewalFuture = BoxFuture<'static, (u64, Result<Payload, SocketError>)>;
 
 impl ConnectCredentials {
     pub(crate) async fn ask(options: &ClientSocketOptions, skip_cache: bool) -> Result<Self, SocketError> {
@@ -39,17 +32,9 @@ impl ConnectCredentials {
             || self.params.get("token").is_some_and(|token| !token.is_null() && token.as_str() != Some(""))
     }
 
-    pub(crate) fn renew(
-        address: Arc<SocketUrl>,
-        options: Arc<ClientSocketOptions>,
-        round: u64,
-        skip_cache: bool,
-    ) -> RenewalFuture {
-        let payload = async move {
-            let Self { params, token, .. } = Self::ask(&options, skip_cache).await?;
-            let payload = json!({ "auth_query": address.query(&params, &options.vsn), "auth_token": token });
-            Payload::json(&payload).map_err(|error| SocketError::Params(error.into()))
-        };
-        Box::pin(async move { (round, payload.await) })
+    /// The payload of a `reauth` message.
+    pub(crate) fn to_payload(&self, address: &SocketUrl, options: &ClientSocketOptions) -> Payload {
+        let payload = json!({ "auth_query": address.query(&self.params, &options.vsn), "auth_token": self.token });
+        Payload::json(&payload).expect("two strings")
     }
 }

@@ -244,7 +244,7 @@ impl Dispatcher {
             | SessionAction::Release
             | SessionAction::Send(_)
             | SessionAction::RequestCredentials { .. }
-            | SessionAction::RequestRenewal { .. }
+            | SessionAction::RequestRenewal(_)
             | SessionAction::RequestPayload { .. } => {}
         }
     }

@@ -18,7 +18,7 @@ use wingbeat_websocket::{CloseCode, Message};
 use crate::address::SocketUrl;
 use crate::callback::call;
 use crate::connection::{ConnectFuture, Connection};
-use crate::credentials::{ConnectCredentials, RenewalFuture};
+use crate::credentials::ConnectCredentials;
 use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
 use crate::inbox::{DriverCommand, Inbox, Responder};
@@ -27,7 +27,9 @@ use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
 use crate::questions::HandlerAnswer;
 use crate::retry_after;
-use crate::session::{ChannelId, Fallback, Hint, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy};
+use crate::session::{
+    ChannelId, ChannelRenewal, Fallback, Hint, OutgoingMessage, ProtocolSession, SessionAction, SessionPolicy,
+};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 
@@ -64,9 +66,9 @@ pub(crate) struct SocketDriver {
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<ResolvedJoinPayload>>>,
     /// The running calls that get fresh credentials from the application, to renew the current connection. They run
     /// concurrently, because the driver cannot tell a call that hangs from a call that is slow.
-    renewing: FuturesUnordered<RenewalFuture>,
+    renewing: FuturesUnordered<BoxFuture<'static, (u64, Result<ConnectCredentials, SocketError>)>>,
     /// The same for the tokens of channels.
-    renewing_channels: FuturesUnordered<BoxFuture<'static, ResolvedJoinPayload>>,
+    renewing_channels: FuturesUnordered<BoxFuture<'static, (ChannelRenewal, Result<Payload, PushError>)>>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -176,9 +178,9 @@ impl SocketDriver {
                 Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
-                Some((round, payload)) = self.renewing.next() => self.handle_renewal(round, payload),
-                Some((channel, join_ref, payload)) = self.renewing_channels.next() => {
-                    self.dispatcher.session.reauth_channel(channel, join_ref, payload, now());
+                Some((round, credentials)) = self.renewing.next() => self.handle_renewal(round, credentials),
+                Some((renewal, payload)) = self.renewing_channels.next() => {
+                    self.dispatcher.session.reauth_channel(renewal, payload, now());
                 }
                 Some(answer) = self.dispatcher.handlers.next(), if !answers_wait => self.handle_answer(answer),
                 Some(()) = OptionFuture::from(answers_wait.then(|| sleep(SPACE_CHECK_INTERVAL))) => {}
@@ -200,9 +202,11 @@ impl SocketDriver {
         match progress {
             ConnectionProgress::Received => self.handle_input(now),
             ConnectionProgress::Asked { mut credentials, by_long_poll } => {
-                let login = &mut self.dispatcher.session.login;
+                let session = &mut self.dispatcher.session;
+                session.token.handle_fetched();
+                let login = &mut session.login;
                 login.has_token = credentials.has_token();
-                credentials.asks_for_refusal = login.has_token && login.asks_for_refusal();
+                credentials.asks_for_refusal = (login.has_token || session.policy.can_renew) && login.asks_for_refusal;
                 let connecting =
                     Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
                 self.connection = DriverConnection::Opening(connecting);
@@ -220,7 +224,7 @@ impl SocketDriver {
                 tracing::debug!(%error, "no connection");
                 self.dispatcher.listeners.handle_error(&error);
                 self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
-                self.dispatcher.session.login.note_failure(&error);
+                self.dispatcher.session.login.status = error.status();
                 self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
             }
             ConnectionProgress::Ended => {
@@ -306,15 +310,16 @@ impl SocketDriver {
 
     /// Sends the fresh credentials, or reports that the application could not provide them. After such an error the
     /// connection stays open, and the server asks for a renewal again.
-    fn handle_renewal(&mut self, round: u64, payload: Result<Payload, SocketError>) {
-        match payload {
-            Ok(payload) => self.dispatcher.session.reauth(round, payload),
+    fn handle_renewal(&mut self, round: u64, credentials: Result<ConnectCredentials, SocketError>) {
+        match credentials {
+            Ok(credentials) => {
+                let payload = credentials.to_payload(&self.address, &self.options);
+                self.dispatcher.session.reauth(round, payload, credentials.has_token(), now());
+            }
             Err(error) => {
                 tracing::warn!(%error, "cannot renew the socket before it expires");
                 self.dispatcher.listeners.handle_error(&error);
-                let session = &mut self.dispatcher.session;
-                session.login.note_failure(&error);
-                session.finish_renewal(round, &Err(PushError::Params(Arc::new(error))), now());
+                self.dispatcher.session.finish_renewal(round, &Err(PushError::Params(Arc::new(error))), now());
             }
         }
     }
@@ -331,7 +336,7 @@ impl SocketDriver {
             match action {
                 SessionAction::Connect { by_long_poll } => {
                     let options = self.options.clone();
-                    let skip_cache = self.dispatcher.session.login.take_skip_cache(now());
+                    let skip_cache = self.dispatcher.session.token.take_skip_cache(now());
                     let credentials = Box::pin(async move { ConnectCredentials::ask(&options, skip_cache).await });
                     self.connection = DriverConnection::Asking { credentials, by_long_poll };
                     self.renewing.clear();
@@ -368,8 +373,8 @@ impl SocketDriver {
                     }
                 }
                 SessionAction::RequestPayload { channel, join } => self.request_payload(channel, join),
-                SessionAction::RequestCredentials { round } => self.request_credentials(round),
-                SessionAction::RequestRenewal { channel, join_ref } => self.request_renewal(channel, join_ref),
+                SessionAction::RequestCredentials { round, skip_cache } => self.request_credentials(round, skip_cache),
+                SessionAction::RequestRenewal(renewal) => self.request_renewal(renewal),
                 action => self.dispatcher.notify(action),
             }
         }
@@ -421,36 +426,31 @@ impl SocketDriver {
         Ok(())
     }
 
-    fn request_credentials(&mut self, round: u64) {
+    fn request_credentials(&mut self, round: u64, skip_cache: bool) {
         if self.renewing.len() < MAX_RENEWING {
-            let skip_cache = self.dispatcher.session.login.take_skip_cache(now());
-            self.renewing.push(ConnectCredentials::renew(
-                self.address.clone(),
-                self.options.clone(),
-                round,
-                skip_cache,
-            ));
+            let options = self.options.clone();
+            self.renewing.push(Box::pin(async move { (round, ConnectCredentials::ask(&options, skip_cache).await) }));
         }
     }
 
-    fn request_renewal(&mut self, channel: ChannelId, join_ref: u64) {
-        let Some(entry) = self.dispatcher.channels.get(&channel) else { return };
+    fn request_renewal(&mut self, renewal: ChannelRenewal) {
+        let Some(entry) = self.dispatcher.channels.get(&renewal.channel) else { return };
         if Arc::strong_count(&entry.renewal_calls) > MAX_RENEWING {
             return;
         }
         let call = entry.renewal_calls.clone();
         let payload = entry.payload.clone();
         let limit = self.options.function_timeout();
-        let skip_cache = self.dispatcher.session.has_stale_token(channel);
         self.renewing_channels.push(Box::pin(async move {
-            let payload = payload.resolve_within(limit, skip_cache).await;
+            let payload = payload.resolve_within(limit, renewal.skip_cache).await;
             drop(call);
-            (channel, join_ref, payload.map_err(|error| PushError::Params(error.into())))
+            (renewal, payload.map_err(|error| PushError::Params(error.into())))
         }));
     }
 
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
         let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
+        let skip_cache = self.dispatcher.session.rights(channel).is_some_and(|it| it.token.take_skip_cache(now()));
         match entry.payload.clone() {
             ParamSource::Value(payload) => {
                 self.dispatcher.session.handle_join_payload(channel, join, Ok(payload), now());
@@ -460,7 +460,6 @@ impl SocketDriver {
                 // would pile up.
                 let (call, cancelled) = oneshot::channel();
                 entry.payload_call = Some(call);
-                let skip_cache = self.dispatcher.session.has_stale_token(channel);
                 self.join_payloads.push(Box::pin(async move {
                     let payload = tokio::select! {
                         payload = payload.resolve(skip_cache) => payload,
@@ -477,8 +476,8 @@ impl SocketDriver {
         match command {
             DriverCommand::Add { channel, topic, payload, state } => {
                 session.add(channel, topic);
-                if payload.is_function() {
-                    session.note_payload_function(channel);
+                if let Some(rights) = session.rights(channel) {
+                    rights.has_function = payload.is_function();
                 }
                 self.dispatcher.channels.insert(
                     channel,

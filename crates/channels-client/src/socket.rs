@@ -139,7 +139,7 @@ impl Socket {
     }
 
     /// Sends fresh params and a fresh auth token over the open connection, for example because the user's rights have
-    /// changed. Channels that lack the right to join then try again at once. Cancel-safe.
+    /// changed. The channels then renew their own tokens, or try again to join. A guest reconnects. Cancel-safe.
     ///
     /// # Errors
     /// Your function has failed, or the server has refused the token or did not answer in time. Without a connection, the

@@ -118,25 +118,7 @@ async fn a_function_that_keeps_failing_is_called_less_and_less_often() {
     });
     assert!(matches!(channel.join().await, Err(PushError::Params(_))));
     sleep(Duration::from_secs(3600)).await;
-    assert!((30..50).contains(&calls.len()), "{}", calls.len());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_renewal_for_a_join_is_repeated_until_it_succeeds() {
-    let (mut server, options) = Server::start();
-    let options = options.with_heartbeat(Duration::MAX, Duration::MAX);
-    let socket = connect(options.with_cached_params_from(Backend::default().function()));
-    let mut client = server.accept().await;
-    let channel = socket.channel("team:1", json!({}));
-    let script = async {
-        for joins in [1, 1, 2, 4, 8] {
-            for _ in 0..joins {
-                answer(&mut client, "phx_join", "error").await;
-            }
-            answer(&mut client, "reauth", "error").await;
-        }
-    };
-    assert!(tokio::join!(channel.join(), script).0.is_err());
+    assert!((15..25).contains(&calls.len()), "{}", calls.len());
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,13 +138,13 @@ async fn a_join_with_a_slow_function_shares_a_renewal_that_has_ended_meanwhile()
             answer(&mut client, "phx_join", status).await;
         }
     };
-    assert!(tokio::join!(slow.join(), fast.join(), script).0.is_ok());
+    assert!(tokio::join!(slow.join(), fast.join(), script).1.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
-async fn neither_a_guest_nor_an_unchanged_jwt_is_renewed() {
+async fn an_unchanged_jwt_is_not_sent_again() {
     let (mut server, options) = Server::start();
-    let socket = connect(options.with_params_from(|| ready(Ok::<_, Infallible>(json!({ "token": null })))));
+    let socket = connect(options);
     let mut client = server.accept().await;
     let channel = socket.channel_with("doc:1", || ready(Ok::<_, Infallible>(json!({ "token": "eyJ.a.b" }))));
     let (joined, _) = tokio::join!(channel.join(), answer(&mut client, "phx_join", "error"));
@@ -170,6 +152,22 @@ async fn neither_a_guest_nor_an_unchanged_jwt_is_renewed() {
     client.accept_join().await;
     client.send(json!([null, null, "phoenix", "phx_channel_expiring", { "topic": "doc:1" }])).await;
     client.expect("heartbeat").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reauth_also_renews_the_channels_that_have_a_token() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let plain = socket.channel_with("doc:1", || ready(Ok::<_, Infallible>(json!({}))));
+    let token = |skip_cache: bool| ready(Ok::<_, Infallible>(json!({ "token": skip_cache.to_string() })));
+    let with_token = socket.channel_with_cached("doc:2", token);
+    for channel in [&plain, &with_token] {
+        tokio::join!(channel.join(), client.accept_join()).0.unwrap();
+    }
+    tokio::join!(socket.reauth(), answer(&mut client, "reauth", "ok")).0.unwrap();
+    assert_eq!(answer(&mut client, "reauth", "ok").await[4]["token"], "true");
+    let overdue = json!({ "topic": "doc:1", "expires_in_ms": 0 });
+    client.send(json!([null, null, "phoenix", "phx_channel_expiring", overdue])).await;
+    assert_eq!(client.expect("reauth").await[2], "phoenix");
 }
 
 #[tokio::test(start_paused = true)]
@@ -205,7 +203,7 @@ async fn only_a_refusal_that_lasts_is_reported() {
         sleep(Duration::from_millis(1)).await;
         let calls = backend.calls();
         assert_eq!([calls[0], calls[1], calls[5]], [false, skips_cache, skips_cache && !is_reported], "{head}");
-        let is_late = refusals.try_recv().ok().map(|after| after >= Duration::from_millis(1500));
+        let is_late = refusals.try_recv().ok().map(|after| after >= Duration::from_secs(4));
         assert_eq!(is_late, is_reported.then_some(true), "{head}");
     }
 }

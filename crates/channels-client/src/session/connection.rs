@@ -7,6 +7,7 @@ use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
 use super::login::is_refusal;
+use super::token::Phase;
 use super::unconfirmed::UnconfirmedOutput;
 use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError, SocketError};
@@ -33,7 +34,7 @@ impl<A> ProtocolSession<A> {
     /// later.
     pub(crate) fn disconnect(&mut self, code: CloseCode, reason: String, now: Instant) {
         self.is_wanted = false;
-        self.login.end_refusals();
+        self.token.reset();
         Self::reset(&mut self.timers, &mut self.reconnect);
         self.pending_close.get_or_insert((code, reason));
         self.finish_disconnect(now);
@@ -100,8 +101,9 @@ impl<A> ProtocolSession<A> {
             self.await_trial(now);
             self.send_heartbeat(Some(Purpose::Trial));
         }
-        // The application has asked for a renewal after this attempt had fetched its token.
-        if self.login.is_stale {
+        // Catch up on a `reauth` that came too late for this attempt, or whose call has failed.
+        if self.token.phase == Phase::Stale || (self.token.phase == Phase::Failed && self.token.backoff.is_none()) {
+            self.token.expire();
             self.begin_renewal(now);
         }
         let channels: Vec<_> = self.channels.keys().copied().collect();
@@ -130,10 +132,11 @@ impl<A> ProtocolSession<A> {
         let has_opened = self.connection != ConnectionState::Opening;
         // A proxy that blocks WebSockets may answer 403, too. Then long poll decides, with the same token.
         let may_be_blocked = retry_after.is_none() && self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial);
-        if self.login.handle_end(code, has_opened, may_be_blocked)
-            && self.login.handle_refusal(retry_after.is_some(), now)
-        {
+        let is_refused = self.login.handle_end(code, has_opened, may_be_blocked);
+        if is_refused && self.token.handle_refusal(retry_after.is_some(), now) {
             self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
+        } else if has_opened && !is_refused {
+            self.token.reset();
         }
         self.connection = ConnectionState::Down;
         self.stop_watching();
@@ -142,7 +145,7 @@ impl<A> ProtocolSession<A> {
             self.handle_channel_down(channel, reason, now);
         }
         self.fail_sent(None);
-        self.abandon_renewal(now);
+        self.finish_renewal(self.token.round, &Err(PushError::Lost), now);
         self.is_wanted &= code != CloseCode::NORMAL || self.policy.reconnects_after_normal_close;
         if !self.is_wanted {
             return self.fail_joiners();
@@ -158,7 +161,7 @@ impl<A> ProtocolSession<A> {
             }
         }
         let random = self.random.fraction();
-        let delay = self.policy.reconnect.delay(self.reconnect.next_attempt(now), random);
+        let delay = self.token.limit(self.policy.reconnect.delay(self.reconnect.next_attempt(now), random), now);
         let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.timer = self.timers.set(now, delay, Deadline::Reconnect);
@@ -245,6 +248,10 @@ impl<A> ProtocolSession<A> {
 
     /// Sends a heartbeat. `purpose` decides what happens when the reply arrives; with `None`, the reply is ignored.
     pub(super) fn send_heartbeat(&mut self, purpose: Option<Purpose<A>>) {
+        self.send_to_socket(events::HEARTBEAT, Payload::empty(), purpose);
+    }
+
+    pub(super) fn send_to_socket(&mut self, event: &str, payload: Payload, purpose: Option<Purpose<A>>) {
         let message_ref = self.next_ref();
         if let Some(purpose) = purpose {
             self.messages.insert(message_ref, PendingMessage { channel: None, purpose, unsent: None, overdue: None });
@@ -253,8 +260,8 @@ impl<A> ProtocolSession<A> {
             join_ref: None,
             message_ref,
             topic: Topic::from(events::PHOENIX),
-            event: events::HEARTBEAT.into(),
-            payload: Payload::empty(),
+            event: event.into(),
+            payload,
         }));
     }
 

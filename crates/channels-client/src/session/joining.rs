@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
-use super::rights::ChannelRights;
+use super::rights::{ChannelRights, text_field};
 use super::timers::DeadlineKey;
 use super::{
     ChannelId, ChannelRecord, Deadline, Hint, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, RetryCounter,
@@ -88,9 +88,13 @@ impl<A> ProtocolSession<A> {
         let payload = match payload {
             Ok(payload) => payload,
             Err(_) if is_leaving => return self.close(channel),
-            Err(error) => return self.handle_join_answer(channel, Err(error), now),
+            Err(error) => {
+                record.rights.token.back_off(now);
+                return self.handle_join_answer(channel, Err(error), now);
+            }
         };
-        record.rights.note_payload(&payload);
+        record.rights.token.handle_fetched();
+        record.rights.sent_token = text_field(&payload, "token");
         let payload = match &mut record.cursor {
             Some(cursor) => cursor.begin(payload),
             None => payload,
@@ -126,10 +130,9 @@ impl<A> ProtocolSession<A> {
                 self.send_buffer(channel);
             }
             Err(error) => {
-                let pause = record.rights.pause_after(error);
                 self.leave_replaced(channel);
                 self.set_state(channel, ChannelState::Errored);
-                self.schedule_rejoin(channel, retry_after::of_refusal(error).or(pause), now);
+                self.schedule_rejoin(channel, retry_after::of_refusal(error), now);
             }
         }
         self.answer_joiners(joiners, &answer);
@@ -173,6 +176,10 @@ impl<A> ProtocolSession<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         Self::reset(&mut self.timers, &mut record.rejoin);
         match record.state {
+            // The server has probably accepted this connection only to refuse it again, so fetch no payload yet.
+            ChannelState::Errored if self.token.backoff.is_some() && !self.login.has_token => {
+                self.schedule_rejoin(channel, None, now);
+            }
             ChannelState::Errored => self.begin_join(channel, now),
             ChannelState::Joining | ChannelState::Leaving => self.request_payload(channel),
             _ => {}
@@ -246,6 +253,7 @@ impl<A> ProtocolSession<A> {
             self.messages.remove(&join_ref);
         }
         self.timers.cancel(&mut record.overdue);
+        self.timers.cancel(&mut record.rejoin.timer);
         record.overdue = self.timers.set_timeout(now, timeout, Deadline::JoinOverdue(channel));
         // If another channel of this socket has the same topic, make that older channel leave. The server allows only
         // one channel per topic and socket.
@@ -266,8 +274,8 @@ impl<A> ProtocolSession<A> {
         let can_send = self.is_open() && earlier.is_none_or(|earlier| earlier == channel);
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.joins += 1;
-        record.rights.round = self.renewals.round;
         if can_send {
+            record.rights.round.get_or_insert(self.token.round);
             self.actions.push_back(SessionAction::RequestPayload { channel, join: record.joins });
         }
     }
@@ -279,6 +287,8 @@ impl<A> ProtocolSession<A> {
         if is_open {
             let random = self.random.fraction();
             let delay = self.policy.rejoin.delay(record.rejoin.next_attempt(now), random);
+            let pause = if record.rights.has_function { record.rights.token.pause_left(now) } else { Duration::ZERO };
+            let delay = self.token.limit(record.rights.token.limit(delay.saturating_add(pause), now), now);
             let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
             record.rejoin.timer = self.timers.set(now, delay, Deadline::Rejoin(channel));
         }

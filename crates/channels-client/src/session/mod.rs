@@ -26,6 +26,7 @@ mod rights;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod token;
 mod unconfirmed;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -41,9 +42,11 @@ pub use self::fallback::FallbackMemory;
 use self::login::Login;
 pub(crate) use self::probe::Hint;
 use self::probe::Probe;
-use self::renewal::{ExpiryNotice, Renewals};
+use self::renewal::Renewal;
+pub(crate) use self::rights::ChannelRenewal;
 use self::rights::ChannelRights;
 use self::timers::{DeadlineKey, Timers};
+use self::token::TokenState;
 use self::unconfirmed::UnconfirmedOutput;
 use crate::delays::Delays;
 use crate::error::{ChannelError, PushError, SocketError};
@@ -94,12 +97,10 @@ pub(crate) enum SessionAction<A> {
     /// Get fresh credentials from the application, and pass them to [`ProtocolSession::reauth`].
     RequestCredentials {
         round: u64,
+        skip_cache: bool,
     },
     /// Get a fresh payload from the application, and pass it to [`ProtocolSession::reauth_channel`].
-    RequestRenewal {
-        channel: ChannelId,
-        join_ref: u64,
-    },
+    RequestRenewal(ChannelRenewal),
     Report(SocketError),
     Answer(A, Result<Payload, PushError>),
     StateChanged(ChannelId, ChannelState),
@@ -136,7 +137,7 @@ pub(crate) struct OutgoingMessage {
 }
 
 pub(crate) struct ProtocolSession<A> {
-    policy: SessionPolicy,
+    pub(crate) policy: SessionPolicy,
     random: SeededRandom,
     /// The ref of the newest message. Refs count from 1.
     refs: u64,
@@ -151,7 +152,10 @@ pub(crate) struct ProtocolSession<A> {
     /// `handle_closed`, which uses it.
     retry_after: Option<Duration>,
     pub(crate) login: Login,
-    renewals: Renewals<A>,
+    pub(crate) token: TokenState,
+    renewal: Option<Renewal<A>>,
+    /// The latest round of `token` that the server has accepted in a renewal.
+    accepted_round: u64,
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
     by_long_poll: bool,
@@ -272,7 +276,7 @@ enum Purpose<A> {
     Ping(A),
     /// A heartbeat that tests a new WebSocket; see [`Fallback`].
     Trial,
-    /// The socket's `reauth`, with the number of its renewal.
+    /// The socket's `reauth`, with the round of its token.
     Reauth(u64),
     ChannelReauth,
 }
@@ -285,7 +289,7 @@ enum Deadline {
     HeartbeatOverdue,
     TrialOverdue,
     ProbeOverdue,
-    RenewalOverdue(u64),
+    RenewalOverdue,
     Rejoin(ChannelId),
     JoinOverdue(ChannelId),
     JoinerOverdue(ChannelId),
@@ -305,7 +309,9 @@ impl<A> ProtocolSession<A> {
             reconnect: RetryCounter::default(),
             retry_after: None,
             login: Login::default(),
-            renewals: Renewals::new(),
+            token: TokenState::default(),
+            renewal: None,
+            accepted_round: 0,
             fallback,
             by_long_poll,
             has_heartbeats: false,
@@ -348,7 +354,7 @@ impl<A> ProtocolSession<A> {
                 Deadline::HeartbeatOverdue => self.handle_heartbeat_overdue(now),
                 Deadline::TrialOverdue => self.handle_trial_overdue(now),
                 Deadline::ProbeOverdue => self.handle_probe_overdue(now),
-                Deadline::RenewalOverdue(round) => self.finish_renewal(round, &Err(PushError::Timeout), now),
+                Deadline::RenewalOverdue => self.finish_renewal(self.token.round, &Err(PushError::Timeout), now),
                 Deadline::Rejoin(channel) => self.handle_rejoin(channel, now),
                 Deadline::JoinOverdue(channel) => self.handle_join_overdue(channel, now),
                 Deadline::JoinerOverdue(channel) => self.handle_joiner_overdue(channel),
@@ -381,12 +387,8 @@ impl<A> ProtocolSession<A> {
                 }
                 None
             }
-            events::EXPIRING if incoming.topic == events::PHOENIX => {
-                self.handle_expiring(&ExpiryNotice::read(incoming), now);
-                None
-            }
-            events::CHANNEL_EXPIRING if incoming.topic == events::PHOENIX => {
-                self.handle_channel_expiring(&ExpiryNotice::read(incoming));
+            events::EXPIRING | events::CHANNEL_EXPIRING if incoming.topic == events::PHOENIX => {
+                self.handle_expiring(incoming, now);
                 None
             }
             events::HISTORY => self.handle_history(incoming),

@@ -147,8 +147,8 @@ impl<A> ProtocolSession<A> {
                 self.await_heartbeat(now);
             }
             (Purpose::Trial, _) => self.handle_trial_passed(),
-            (Purpose::Reauth(round), _) => self.handle_reauth_reply(round, &answer, now),
-            (Purpose::ChannelReauth, Some(channel)) => self.finish_channel_reauth(channel, answer.err()),
+            (Purpose::Reauth(round), _) => self.finish_renewal(round, &answer, now),
+            (Purpose::ChannelReauth, Some(channel)) => self.finish_channel_reauth(channel, answer.err(), now),
             (Purpose::Join | Purpose::Leave | Purpose::ChannelReauth, None) => {}
         }
     }

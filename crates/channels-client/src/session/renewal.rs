@@ -1,13 +1,12 @@
 //! Sends fresh credentials over the open connection: when the server asks, when a join lacks a right, and when the
 //! application wants it. Requests that come together share one renewal, because a server checks only one at a time.
 
-use std::mem;
+use wingbeat_phoenix::{Incoming, Payload, events};
+use wingbeat_websocket::CloseCode;
 
-use wingbeat_phoenix::{Incoming, Payload, Topic, events};
-
-use super::rights::HeldRefusal;
 use super::timers::DeadlineKey;
-use super::{Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
+use super::token::Phase;
+use super::{Deadline, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::system::Instant;
 
@@ -16,147 +15,103 @@ const URGENT_MILLIS: u64 = 20_000;
 
 /// The payload of `phx_expiring` and `phx_channel_expiring`.
 #[derive(Default, serde::Deserialize)]
-pub(super) struct ExpiryNotice {
-    pub(super) topic: Option<String>,
+struct ExpiryNotice {
+    topic: Option<String>,
     expires_in_ms: Option<u64>,
 }
 
-impl ExpiryNotice {
-    pub(super) fn read(incoming: &Incoming<'_>) -> Self {
-        incoming.payload.to_payload().ok().and_then(|payload| payload.parse().ok()).unwrap_or_default()
-    }
-
-    pub(super) fn is_urgent(&self) -> bool {
-        self.expires_in_ms.is_some_and(|millis| millis < URGENT_MILLIS)
-    }
-}
-
-pub(super) struct Renewals<A> {
-    /// Counts the renewals, so that the late result of one does not end the next.
-    pub(super) round: u64,
-    /// The latest round that has skipped the cache and succeeded.
-    fresh_round: u64,
-    running: Option<RunningRenewal<A>>,
-    /// The waiters that need a newer token than the running renewal may have.
-    next: Vec<RenewalWaiter<A>>,
-}
-
-struct RunningRenewal<A> {
-    /// Empty if the server has asked for the renewal, which may then send a cached token.
-    waiters: Vec<RenewalWaiter<A>>,
+pub(super) struct Renewal<A> {
+    callers: Vec<A>,
     overdue: Option<DeadlineKey>,
 }
 
-enum RenewalWaiter<A> {
-    Caller(A),
-    Join(HeldRefusal),
-}
-
-impl<A> Renewals<A> {
-    pub(super) const fn new() -> Self {
-        Self { round: 0, fresh_round: 0, running: None, next: Vec::new() }
-    }
-}
-
 impl<A> ProtocolSession<A> {
-    /// Renews the socket for `Socket::reauth`.
-    pub(crate) fn renew(&mut self, answer: A, now: Instant) {
-        self.renewals.next.push(RenewalWaiter::Caller(answer));
+    /// Renews all tokens for `Socket::reauth`.
+    pub(crate) fn renew(&mut self, caller: A, now: Instant) {
+        self.token.expire();
+        self.channels.values_mut().for_each(|record| record.rights.token.expire());
         self.begin_renewal(now);
+        match &mut self.renewal {
+            Some(renewal) => renewal.callers.push(caller),
+            None => self.actions.push_back(SessionAction::Answer(caller, Err(PushError::Disconnected))),
+        }
     }
 
-    /// Renews the socket for a join that lacks a right. Any renewal after `round` will do, even one that has ended.
-    pub(super) fn renew_for_join(&mut self, held: HeldRefusal, round: u64, now: Instant) {
-        if round < self.renewals.fresh_round {
-            return self.release_refusal(held, true, now);
+    pub(super) fn handle_expiring(&mut self, incoming: &Incoming<'_>, now: Instant) {
+        let notice = incoming.payload.to_payload().ok().and_then(|payload| payload.parse().ok());
+        let ExpiryNotice { topic, expires_in_ms } = notice.unwrap_or_default();
+        let is_urgent = expires_in_ms.is_some_and(|millis| millis < URGENT_MILLIS);
+        if incoming.event == events::EXPIRING {
+            if is_urgent {
+                self.token.expire();
+            }
+            // Call the application again even during a renewal, because its earlier call may hang.
+            return self.request_credentials(now);
         }
-        let waiters = match &mut self.renewals.running {
-            Some(running) if !running.waiters.is_empty() && round < self.renewals.round => &mut running.waiters,
-            _ => &mut self.renewals.next,
-        };
-        waiters.push(RenewalWaiter::Join(held));
-        self.begin_renewal(now);
-    }
-
-    pub(super) fn handle_expiring(&mut self, notice: &ExpiryNotice, now: Instant) {
-        self.login.is_stale |= notice.is_urgent();
-        // Call the application again even during a renewal, because its earlier call may hang.
-        if self.renewals.running.is_some() {
-            self.actions.push_back(SessionAction::RequestCredentials { round: self.renewals.round });
+        let Some(&channel) = topic.and_then(|topic| self.topics.get(&*topic)) else { return };
+        let Some(record) = self.channels.get_mut(&channel) else { return };
+        // A channel without a token of its own is overdue if the socket's token is revoked for its topic.
+        if expires_in_ms == Some(0) && record.rights.sent_token.is_none() {
+            self.token.expire();
+            return self.begin_renewal(now);
         }
-        self.begin_renewal(now);
+        if is_urgent {
+            record.rights.token.expire();
+        }
+        self.renew_channel(channel, true, now);
     }
 
     /// Sends fresh credentials, even if their renewal has timed out.
-    pub(crate) fn reauth(&mut self, round: u64, payload: Payload) {
-        if !self.is_open() {
-            return;
+    pub(crate) fn reauth(&mut self, round: u64, payload: Payload, has_token: bool, now: Instant) {
+        self.token.handle_fetched();
+        if self.is_open() && has_token && !self.login.has_token {
+            // A connection cannot change its user, so a guest who now has a token needs a new one.
+            self.token.expire();
+            self.hang_up(CloseCode::NORMAL, "", now);
+        } else if self.is_open() {
+            // Stop waiting for earlier `reauth` messages. They would pile up if the server never replied.
+            self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth(_)));
+            self.send_to_socket(events::REAUTH, payload, Some(Purpose::Reauth(round)));
         }
-        let message_ref = self.next_ref();
-        // Stop waiting for the replies to earlier `reauth` messages. They would pile up if the server never replied.
-        self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth(_)));
-        let pending = PendingMessage { channel: None, purpose: Purpose::Reauth(round), unsent: None, overdue: None };
-        self.messages.insert(message_ref, pending);
-        self.actions.push_back(SessionAction::Send(OutgoingMessage {
-            join_ref: None,
-            message_ref,
-            topic: Topic::from(events::PHOENIX),
-            event: events::REAUTH.into(),
-            payload,
-        }));
-    }
-
-    pub(super) fn handle_reauth_reply(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
-        if let Err(error) = answer {
-            self.login.is_stale = true;
-            self.actions.push_back(SessionAction::Report(SocketError::Reauth(error.clone())));
-        }
-        self.finish_renewal(round, answer, now);
-    }
-
-    /// Call this when the connection has ended.
-    pub(super) fn abandon_renewal(&mut self, now: Instant) {
-        self.finish_renewal(self.renewals.round, &Err(PushError::Lost), now);
     }
 
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
-        let Some(mut running) = self.renewals.running.take_if(|_| round == self.renewals.round) else { return };
-        self.timers.cancel(&mut running.overdue);
-        if answer.is_ok() && !running.waiters.is_empty() {
-            self.renewals.fresh_round = round;
+        let is_for_joins = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty())
+            && self.channels.values().any(|record| record.rights.held.is_some());
+        let refusal = answer.as_ref().err().filter(|error| error.response().is_some());
+        if let Some(error) = refusal.filter(|_| self.login.has_token || !is_for_joins) {
+            self.actions.push_back(SessionAction::Report(SocketError::Reauth(error.clone())));
         }
-        // A renewal for joins ends no pauses: each refused channel would make all others call the backend again.
-        let ends_pauses = running.waiters.is_empty()
-            || running.waiters.iter().any(|waiter| matches!(waiter, RenewalWaiter::Caller(_)));
-        for waiter in running.waiters {
-            match waiter {
-                RenewalWaiter::Caller(to) => self.actions.push_back(SessionAction::Answer(to, answer.clone())),
-                RenewalWaiter::Join(held) => self.release_refusal(held, answer.is_ok(), now),
-            }
+        if round != self.token.round {
+            return;
+        } else if self.token.phase == Phase::Stale && self.is_open() {
+            return self.request_credentials(now);
+        } else if refusal.is_some() {
+            self.token.handle_refusal(false, now);
+        } else if answer.is_ok() && self.token.is_fresh() {
+            self.accepted_round = round;
         }
-        if answer.is_ok() && ends_pauses {
-            self.rejoin_refused(now);
+        if let Some(Renewal { callers, mut overdue }) = self.renewal.take() {
+            self.timers.cancel(&mut overdue);
+            self.actions.extend(callers.into_iter().map(|caller| SessionAction::Answer(caller, answer.clone())));
         }
-        if !self.renewals.next.is_empty() {
-            self.begin_renewal(now);
+        for channel in Vec::from_iter(self.channels.keys().copied()) {
+            // A renewal for joins ends no pauses: each refused channel would make all others call the backend again.
+            self.handle_renewal(channel, answer.is_ok(), !is_for_joins, now);
         }
     }
 
-    /// Does nothing while a renewal is running.
     pub(super) fn begin_renewal(&mut self, now: Instant) {
-        if self.renewals.running.is_some() {
-            return;
+        if self.renewal.is_none() && self.is_open() {
+            self.request_credentials(now);
         }
-        self.renewals.round += 1;
-        let round = self.renewals.round;
-        let waiters = mem::take(&mut self.renewals.next);
-        self.login.is_stale |= !waiters.is_empty();
-        let overdue = self.timers.set_timeout(now, self.policy.timeout, Deadline::RenewalOverdue(round));
-        self.renewals.running = Some(RunningRenewal { waiters, overdue });
-        if self.is_open() {
-            self.actions.push_back(SessionAction::RequestCredentials { round });
-        } else {
-            self.finish_renewal(round, &Err(PushError::Disconnected), now);
-        }
+    }
+
+    fn request_credentials(&mut self, now: Instant) {
+        let renewal = self.renewal.get_or_insert(Renewal { callers: Vec::new(), overdue: None });
+        self.timers.cancel(&mut renewal.overdue);
+        renewal.overdue = self.timers.set_timeout(now, self.policy.timeout, Deadline::RenewalOverdue);
+        let skip_cache = self.token.take_skip_cache(now);
+        self.actions.push_back(SessionAction::RequestCredentials { round: self.token.round, skip_cache });
     }
 }

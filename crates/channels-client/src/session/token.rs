@@ -1,0 +1,133 @@
+//! The one rule for the token of a socket and of a topic: when the application must skip its cache, and when a refusal
+//! is final. The browser client has the same in `token.js`.
+
+use std::time::Duration;
+
+use crate::system::Instant;
+
+/// A revocation also covers tokens that are signed up to this much later, if the signer's clock is behind.
+const DOUBT: Duration = Duration::from_secs(4);
+/// The refusal of an older token proves nothing: it may have expired during an outage.
+const FRESH_FOR: Duration = Duration::from_secs(30);
+const BASE_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(300);
+
+#[derive(Default)]
+pub(crate) struct TokenState {
+    pub(super) phase: Phase,
+    /// Counts the calls that have skipped the cache.
+    pub(super) round: u64,
+    pub(super) backoff: Option<TokenBackoff>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Phase {
+    /// Nothing speaks against the application's cache.
+    #[default]
+    Cached,
+    /// The next call skips the cache.
+    Stale,
+    /// That call began at this time.
+    Fetching(Instant),
+    /// That call has not returned, so the next one has tried the cache.
+    Failed,
+    /// That call has returned.
+    Fresh(Instant),
+    /// That call has not helped. The first call after a pause skips the cache again.
+    Waiting,
+    /// The same, and the refusal is final.
+    Refused,
+}
+
+/// A series of failures, with its latest pause.
+#[derive(Clone, Copy)]
+pub(super) struct TokenBackoff {
+    since: Instant,
+    pause: Duration,
+    until: Instant,
+}
+
+impl TokenState {
+    /// Call this before each call of the application's function. Returns whether it must skip its cache.
+    pub(crate) fn take_skip_cache(&mut self, now: Instant) -> bool {
+        let is_due = self.is_due(now);
+        if is_due {
+            self.phase = Phase::Fetching(now);
+            self.round += 1;
+        } else if matches!(self.phase, Phase::Fetching(_)) {
+            self.phase = Phase::Failed;
+        }
+        is_due
+    }
+
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        let has_waited = matches!(self.phase, Phase::Waiting | Phase::Refused) && self.pause_left(now).is_zero();
+        self.phase == Phase::Stale || has_waited
+    }
+
+    pub(super) const fn is_fresh(&self) -> bool {
+        matches!(self.phase, Phase::Fresh(_))
+    }
+
+    pub(super) fn pause_left(&self, now: Instant) -> Duration {
+        self.backoff.map_or(Duration::ZERO, |backoff| backoff.until.saturating_duration_since(now))
+    }
+
+    /// Shortens the delay of a retry, so that one follows soon after the first pause.
+    pub(super) fn limit(&self, delay: Duration, now: Instant) -> Duration {
+        let first = self.backoff.filter(|backoff| self.phase == Phase::Waiting && backoff.pause <= DOUBT);
+        let retry_at = first.map(|backoff| backoff.until + BASE_PAUSE / 2).filter(|at| *at > now);
+        retry_at.map_or(delay, |at| delay.min(at.saturating_duration_since(now)))
+    }
+
+    pub(crate) fn handle_fetched(&mut self) {
+        if let Phase::Fetching(at) = self.phase {
+            self.phase = Phase::Fresh(at);
+        }
+    }
+
+    /// Returns whether the refusal is final. It is temporary if the server has named a time to try again.
+    pub(super) fn handle_refusal(&mut self, is_temporary: bool, now: Instant) -> bool {
+        if matches!(self.phase, Phase::Fresh(at) if now >= at + FRESH_FOR) {
+            self.reset();
+        }
+        let since = self.series(now).since;
+        if is_temporary || self.phase == Phase::Cached {
+            self.phase = Phase::Stale;
+        } else if matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_)) {
+            let is_final = matches!(self.phase, Phase::Fresh(at) if at >= since + DOUBT);
+            self.back_off(now);
+            self.phase = if is_final { Phase::Refused } else { Phase::Waiting };
+        }
+        self.phase == Phase::Refused
+    }
+
+    /// Starts the next pause. Pauses grow more slowly without a fresh token, because the backend may only be down.
+    pub(super) fn back_off(&mut self, now: Instant) {
+        let factor = if self.is_fresh() { 4 } else { 2 };
+        let backoff = self.series(now);
+        if backoff.until <= now {
+            backoff.pause = (backoff.pause * factor).min(MAX_PAUSE);
+            backoff.until = now + backoff.pause;
+        }
+        if matches!(self.phase, Phase::Fetching(_)) {
+            self.phase = Phase::Cached;
+        }
+    }
+
+    /// Ends a series of failures, but keeps a demand for a fresh token.
+    pub(super) fn reset(&mut self) {
+        self.backoff = None;
+        self.phase = if self.phase == Phase::Stale { Phase::Stale } else { Phase::Cached };
+    }
+
+    /// Demands a fresh token without a pause.
+    pub(super) fn expire(&mut self) {
+        self.backoff = None;
+        self.phase = Phase::Stale;
+    }
+
+    fn series(&mut self, now: Instant) -> &mut TokenBackoff {
+        self.backoff.get_or_insert(TokenBackoff { since: now, pause: BASE_PAUSE, until: now })
+    }
+}
