@@ -1,6 +1,7 @@
 // Tests that the browser client fetches a token when it needs one, and tells the page of a refused one.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
@@ -49,6 +50,28 @@ function open(t, { address }, options) {
 }
 
 describe("tokens in the browser client", { concurrency: true }, () => {
+  test("the mock servers of the clients' tests refuse as the real one does", limit, async (t) => {
+    const server = await serve(t, "");
+    const token = (/** @type {object} */ claims) => sign({ sub: "7", topics: { "team:1": ["join"] }, ...claims });
+    const revoked = token({});
+    await api(server, "revoke", { id: "7" });
+    const old = token({});
+    await api(server, "revoke", { id: "7", topic: "team:1" });
+    const bare = token({ topics: {} });
+    const refusal = async (/** @type {string} */ ofSocket, token = "") => {
+      const { right, stale } = await (await User.connect(server, ofSocket)).join("team:1", { token });
+      return JSON.parse(JSON.stringify({ right, stale }));
+    };
+    const file = new URL("../../crates/channels/js/tests/refusals.json", import.meta.url);
+    assert.deepEqual(JSON.parse(readFileSync(file, "utf8")), {
+      expired: await refusal(bare, token({ exp: 1 })),
+      revoked: await refusal(bare, revoked),
+      "token revoked for the topic": await refusal(bare, old),
+      "socket revoked for the topic": await refusal(old),
+      "no right": await refusal(bare, bare),
+    });
+  });
+
   for (const [name, login] of Object.entries(WAYS)) {
     test(`a new member joins without a reconnect: ${name}`, limit, async (t) => {
       let topics = {};
@@ -89,6 +112,44 @@ describe("tokens in the browser client", { concurrency: true }, () => {
       assert.deepEqual(heard, [...Array(sent).keys()]);
       assert.deepEqual(watcher.all("doc:1", "presence_diff").filter(({ leaves }) => leaves[7]), []);
       assert.deepEqual(seen, ["open"]);
+    });
+
+    for (const holder of ["socket", "topic"]) {
+      for (const flags of ["", "--public doc:*"]) {
+        test(`a ${holder}'s token that is revoked for a topic is replaced: ${name} ${flags}`, limit, async (t) => {
+          const server = await serve(t, flags);
+          const early = [now(), now()];
+          await api(server, "revoke", { id: "7", topic: "doc:1" });
+          const token = cached(() => ({ iat: early.pop() ?? now(), topics: { "doc:1": ["send"] } }));
+          const { socket, seen } = open(t, server, login(holder === "socket" ? token : cached(() => ({}))));
+          const params = async (skipCache = false) => ({ token: token(skipCache) });
+          const channel = socket.channel("doc:1", holder === "topic" ? params : {});
+          channel.join();
+          await eventually("the right is back", () => channel.push("typing").answer());
+          assert.deepEqual(seen, ["open"]);
+        });
+      }
+    }
+
+    test(`reauth logs a guest in, and gives a channel its first token: ${name}`, limit, async (t) => {
+      let token = "";
+      let ticket = "";
+      const { socket, seen } = open(t, await serve(t, "--public doc:* --allow inbox:{sub}"), login(() => token));
+      const doc = await join(socket, "doc:1", () => ({ token: ticket }));
+      const inbox = socket.channel("inbox:7");
+      assert.equal((await answer(inbox.join())).response.right, "join");
+      assert.deepEqual(seen, ["open"]);
+      token = sign({ sub: "7" });
+      await socket.reauth();
+      await eventually("the user is logged in", () => inbox.isJoined() && doc.isJoined());
+      ticket = sign({ sub: "7", topics: { "doc:1": ["send"] } });
+      assert.ok(await socket.reauth());
+      await eventually("the right has come", () => doc.push("typing").answer());
+    });
+
+    test(`the page learns that it needs a token: ${name}`, limit, async (t) => {
+      const { seen } = open(t, await serve(t, ""), { ...login(() => ""), reconnectAfterMs: () => 300 });
+      await eventually("the page is told", () => seen.includes("token_refused"));
     });
 
     test(`a late token gives its rights back: ${name}`, limit, async (t) => {

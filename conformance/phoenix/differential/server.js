@@ -24,9 +24,11 @@ export class Connection {
   /**
    * @param {Run} run
    * @param {string} url
-   * @param {string[]} [protocols]
+   * @param {string[]} [offered]
    */
-  constructor(run, url, protocols) {
+  constructor(run, url, offered) {
+    // Servers ignore a subprotocol that they do not know.
+    const protocols = offered?.filter((protocol) => protocol !== "wingbeat.refusal");
     this.#run = run;
     run.connections.push(this);
     // With that row, it is open whether channels error before or after the next connection starts.

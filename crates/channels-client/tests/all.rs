@@ -16,4 +16,5 @@ mod rows;
 mod secrets;
 mod support;
 mod timeouts;
+mod tokens;
 mod transcripts;

@@ -96,7 +96,7 @@ test("a connection needs neither TextEncoder nor URLSearchParams", (t) => {
     Reflect.set(globalThis, name, undefined);
   }
   connected({ authToken: "ż 100%", params: { name: "a b&c" } });
-  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.xbwgMTAwJQ"]);
+  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.xbwgMTAwJQ", "wingbeat.refusal"]);
   assert.match(latest().url, /\?name=a%20b%26c&/);
 });
 

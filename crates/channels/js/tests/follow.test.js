@@ -12,6 +12,7 @@ beforeEach(() => {
 
 /** @param {string} text */
 const said = (text) => `data: {"topic":"a","event":"said","payload":{"text":"${text}"}}\n`;
+const LATER = "the server asks for a later token";
 const KEEP_ALIVE = 'data: {"topic":"phoenix","event":"phx_stream","payload":{}}\nevent: phx_stream\n';
 
 /** @param {number} ms */
@@ -123,7 +124,7 @@ test("it tries again after a refusal, and after a token that fails or never come
   await pass(1000);
   Object.assign(run, { status: 200, token: () => undefined });
   await pass(5000);
-  assert.deepEqual(run.errors, [403, "offline", "expected input within 35000 ms, got none"]);
+  assert.deepEqual(run.errors, [LATER, "offline", "expected input within 35000 ms, got none"]);
   assert.equal(run.urls[1], "/sse?topic=a&");
 });
 
@@ -144,8 +145,8 @@ test("a refusal makes the function skip its cache, and one that asks for a later
   await run.start();
   run.refusal = "{}";
   for (const ms of [5000, 30_000, 5000]) await pass(ms);
-  assert.deepEqual(run.errors, ["the server asks for a later token", 403, 403, 403]);
-  assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", "fresh", "cached", "fresh"]);
+  assert.deepEqual(run.errors, [LATER, 403, 403, 403]);
+  assert.deepEqual(run.urls.map((url) => url.split("token=")[1]), ["cached", "fresh", "fresh", "cached"]);
 });
 
 test("a function that fails with the argument is next called without it", async () => {
@@ -153,5 +154,5 @@ test("a function that fails with the argument is next called without it", async 
   run.token = async (skipCache) => (skipCache ? assert.fail("no such path") : "t");
   await run.start();
   for (const ms of [5000, 5000]) await pass(ms);
-  assert.deepEqual(run.errors, [403, "no such path", 403]);
+  assert.deepEqual(run.errors, [LATER, "no such path", LATER]);
 });

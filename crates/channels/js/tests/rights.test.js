@@ -69,11 +69,10 @@ test("joins that lack a right share one renewal, and report only the second repl
   assert.deepEqual(argumentsOf(authToken), ["", "true"]);
 });
 
-test("a refusal of Phoenix, a fixed token or a guest causes no renewal", () => {
+test("a refusal of Phoenix or a fixed token causes no renewal", () => {
   for (const { authToken, response } of [
     { authToken: () => "t", response: { reason: "no" } },
     { authToken: "t", response: MISSING },
-    { authToken: () => "", response: MISSING },
   ]) {
     const join = connected({ authToken }).channel("a").join();
     latest().reply("error", response);
@@ -82,11 +81,11 @@ test("a refusal of Phoenix, a fixed token or a guest causes no renewal", () => {
 });
 
 for (const { cause, status = "ok", response = MISSING, give = async () => ({}), calls } of [
-  { cause: "lacks a right", calls: [2, 19] },
-  { cause: "lacks a right and cannot renew", status: "error", calls: [6, 18] },
-  { cause: "has expired tokens", response: { reason: "token has expired" }, calls: [1, 43] },
-  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 43] },
-  { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 43] },
+  { cause: "lacks a right", calls: [2, 16] },
+  { cause: "lacks a right and cannot renew", status: "error", calls: [16, 16] },
+  { cause: "has expired tokens", response: { reason: "token has expired" }, calls: [1, 16] },
+  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 18] },
+  { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 18] },
 ]) {
   test(`a join that ${cause} for an hour calls the backend rarely`, async (t) => {
     t.mock.method(Math, "random", () => 0);
@@ -117,12 +116,41 @@ test("a slow join shares a renewal that has ended, and a later join's renewal wa
     for (const status of ["error", "ok", "error"]) latest().reply(status, MISSING);
   };
   refuse("a");
-  for (let join = 0; join < 2; join++) {
-    await settled();
-    latest().reply("error", MISSING);
-  }
+  await settled();
+  latest().reply("error", MISSING);
   refuse("b");
-  assert.deepEqual(latest().sent.map((message) => message[2]), ["a", "phoenix", "a", "slow", "slow", "b", "phoenix", "b"]);
+  assert.deepEqual(latest().sent.map((message) => message[2]), ["a", "phoenix", "a", "slow", "b", "phoenix", "b"]);
+});
+
+test("the reason of an earlier release also says that the socket's token is stale", () => {
+  const response = { ...MISSING, reason: "missing the right join in a: the token is revoked for this topic" };
+  connected({ authToken: () => "t" }).channel("a").join();
+  for (const status of ["error", "ok", "error"]) latest().reply(status, response);
+  mock.timers.tick(4000);
+  latest().reply("error", response);
+  assert.deepEqual(latest().events, ["phx_join", "reauth", "phx_join", "phx_join", "reauth"]);
+});
+
+test("reauth also renews the channels that have a token", () => {
+  const socket = connected({ authToken: () => null });
+  for (const token of [null, "t"]) {
+    socket.channel(`doc:${token}`, (skipCache = false) => ({ token, skipCache })).join();
+    latest().reply();
+  }
+  socket.reauth();
+  latest().reply();
+  assert.deepEqual(latest().sent.slice(3), [["2", "4", "doc:t", "reauth", { token: "t", skipCache: true }]]);
+});
+
+test("a refused channel leaves no timer after a disconnect", () => {
+  const socket = connected();
+  socket.channel("a").join();
+  latest().reply("error", MISSING);
+  socket.disconnect();
+  latest().drop(1000);
+  const isConnected = mock.method(socket, "isConnected");
+  mock.timers.tick(600_000);
+  assert.equal(isConnected.mock.callCount(), 0);
 });
 
 test("a channel does not send the same JWT again", () => {
@@ -179,7 +207,7 @@ test("calls of reauth during a renewal share the next one, and each call ends", 
   mock.timers.tick(10_000);
   results.push(socket.reauth(), socket.reauth());
   latest().drop();
-  assert.deepEqual(await Promise.all(results), [false, true, true, false, false, false]);
+  assert.deepEqual(await Promise.all(results), [true, true, true, false, false, false]);
 });
 
 test("reauth during a handshake renews the connection when it opens", () => {
@@ -194,7 +222,7 @@ test("a refusal opens nothing, causes no fallback, and is final only when a late
   const authToken = mock.fn(() => "t");
   const see = mock.fn();
   const transport = /** @type {any} */ (Negotiating);
-  const socket = fakeSocket({ authToken, transport, longPollFallbackMs: 2500, reconnectAfterMs: () => 1000 });
+  const socket = fakeSocket({ authToken, transport, longPollFallbackMs: 2500, reconnectAfterMs: (tries) => (tries === 2 ? 8000 : 1000) });
   socket.onOpen(() => see("open"));
   socket.onClose(({ code }) => see(code));
   socket.onError(({ reason }) => see(reason));
@@ -203,7 +231,7 @@ test("a refusal opens nothing, causes no fallback, and is final only when a late
     latest().open();
     assert.ok(!socket.isConnected());
     latest().drop(3003, "token is revoked");
-    mock.timers.tick(1000);
+    mock.timers.tick(attempt === 1 ? 4500 : 1000);
   }
   assert.deepEqual(argumentsOf(see), ["connection_error", "1006", "connection_error", "1006", "token_refused", "4403"]);
   assert.deepEqual(argumentsOf(authToken), ["", "true", "true", ""]);

@@ -106,7 +106,7 @@ test("cl_j9_params_are_asked_for_each_connect", () => {
   assert.equal(socket.endPointURL(), latest().url);
   latest().refuse();
   mock.timers.tick(100);
-  assert.equal(latest().url, "ws://server/socket/websocket?asked=2&vsn=2.0.0");
+  assert.equal(latest().url, "ws://server/socket/websocket?asked=2&vsn=2.0.0&_wingbeat_refusal=1");
 });
 
 test("cl_j9_params_may_come_later", async () => {
@@ -172,16 +172,16 @@ test("cl_j9_auth_token_travels_as_a_subprotocol_that_phoenix_reads", () => {
   let token = "tok>?~";
   const socket = fakeSocket({ authToken: () => token });
   socket.connect();
-  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.dG9rPj9+"]);
+  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.dG9rPj9+", "wingbeat.refusal"]);
   token = "new";
   latest().refuse();
   mock.timers.tick(100);
-  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.bmV3"]);
+  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.bmV3", "wingbeat.refusal"]);
   // In standard base64, this token has a slash, which browsers refuse in a subprotocol.
   token = "a>?";
   latest().refuse();
   mock.timers.tick(200);
-  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.YT4_"]);
+  assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.YT4_", "wingbeat.refusal"]);
 });
 
 test("cl_j13_socket_callbacks_have_refs", () => {

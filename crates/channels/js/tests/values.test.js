@@ -21,7 +21,7 @@ for (const [name, later] of Object.entries(THENABLES)) {
     socket.connect();
     await setImmediate();
     assert.match(latest().url, /\?user=ann&/);
-    assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.YWJj"]);
+    assert.deepEqual(latest().protocols, ["phoenix", "base64url.bearer.phx.YWJj", "wingbeat.refusal"]);
     latest().open();
     socket.channel("room:1", () => later({ last: 5 })).join();
     await setImmediate();

@@ -150,15 +150,17 @@ export class Channel {
     this.socket = socket;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     this.timeout = socket.timeout;
-    this._rejoinTimer = new Timer(() => {
-      if (socket.isConnected()) this._rejoin();
-    }, socket.rejoinAfterMs);
+    const delayOf = (/** @type {number} */ tries) => {
+      const { token, isFetched } = this._rights;
+      return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + (isFetched ? token.pauseLeft() : 0)));
+    };
+    this._rejoinTimer = new Timer(() => socket.isConnected() && this._rejoin(), delayOf);
     /** @type {Push<T["join"]>} */
     this._joinPush = new Push(this, "phx_join", {}, this.timeout);
     this._joinPush.cancel();
     this._joinPush
       .receive("ok", () => this._handleJoined())
-      .receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseAfter(response)))
+      .receive("error", (response) => this._retryLater(response?.retry_after_ms))
       .receive("timeout", () => this._handleJoinTimeout());
   }
 
@@ -308,7 +310,7 @@ export class Channel {
     if (event === "phx_error" || event === "phx_close") callSafely(transform);
     else transform();
     const answered = event === "phx_reply" ? this._pending.get(ref) : undefined;
-    if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload?.status, payload?.response);
+    if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload ?? {});
     else answered?.settle(payload?.status, payload?.response);
     if (event === "phx_error") this._handleError();
     if (event === "phx_close") this._close();
@@ -353,8 +355,10 @@ export class Channel {
   /** @internal */
   handleOpen() {
     this._rejoinTimer.reset();
-    if (this.isErrored()) this._rejoin();
-    else this._sendJoin();
+    if (!this.isErrored()) this._sendJoin();
+    // The server has probably accepted this connection only to refuse it again, so fetch no params yet.
+    else if (this.socket._token.backoff && !this.socket._connector.login.hasToken) this._retryLater();
+    else this._rejoin();
   }
 
   /**
@@ -362,6 +366,7 @@ export class Channel {
    * @param {{source: string, reason: string}} reason why the connection was lost, or why a push was refused
    */
   handleDown(reason) {
+    if (!this.socket.isConnected()) this._rejoinTimer.cancel();
     if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
   }
 
@@ -522,6 +527,7 @@ export class Channel {
   /** @internal */
   _rejoin() {
     if (this.isLeaving()) return;
+    this._rejoinTimer.cancel();
     this.socket.leaveOpenTopic(this);
     this.state = "joining";
     this._isFull = false;
@@ -544,9 +550,12 @@ export class Channel {
     // The join must not overtake the leave of the topic's previous channel. That channel calls this method again.
     const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
     if (!isCurrent() || isBehind) return;
-    this._rights.withParams(
+    this._rights.round ??= this.socket._token.round;
+    this._rights.isFetched = whenGiven(
+      this.params,
       (payload) => {
         if (!isCurrent()) return;
+        this._rights.token.handleFetched();
         // If a newer channel has joined the topic while this leaving channel waited for its params, send no join.
         // It would replace the join of the newer channel.
         const isRival = (/** @type {Channel} */ other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
@@ -559,8 +568,11 @@ export class Channel {
         }
       },
       (error) => {
-        if (isCurrent()) this._joinPush.fail("params_error", { error });
+        if (!isCurrent()) return;
+        this._rights.token.backOff();
+        this._joinPush.fail("params_error", { error });
       },
+      this._rights.token.takeSkipCache(),
     );
   }
 

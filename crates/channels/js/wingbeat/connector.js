@@ -58,7 +58,8 @@ export class Connector {
     this._transport = socket.transport;
     this._stopCode = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
-    this._timer = new Timer(() => this._isVisible() && this._open(), socket.reconnectAfterMs);
+    const delayOf = (/** @type {number} */ tries) => socket._token.limit(socket.reconnectAfterMs(tries));
+    this._timer = new Timer(() => this._isVisible() && this._open(), delayOf);
   }
 
   /** Connects, and stays connected until `stop`. */
@@ -89,7 +90,7 @@ export class Connector {
    */
   stop(code, reason) {
     this._wanted = false;
-    this.login.reset();
+    this._socket._token.reset();
     this._unwatch?.();
     this._hangUp(code, reason);
   }
@@ -166,21 +167,19 @@ export class Connector {
 
   /**
    * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
-   * @param {(params: Params, token: string | undefined) => void} then
-   * @param {(cause: unknown) => void} handleFailure
+   * @param {(params: Params, token: string | undefined, round: number) => void} then
+   * @param {(cause: unknown, round: number) => void} handleFailure
    */
   withCredentials(then, handleFailure) {
     const attempt = this._attempt;
-    const calledAt = Date.now();
-    const skipCache = this.login.isStale;
-    // The next call gets no argument even if this one fails: a function may fail because it takes `true` for something else.
-    this.login.isStale = false;
-    const fail = (/** @type {unknown} */ cause) => attempt === this._attempt && handleFailure(cause);
+    const skipCache = this._socket._token.takeSkipCache();
+    const { round } = this._socket._token;
+    const fail = (/** @type {unknown} */ cause) => attempt === this._attempt && handleFailure(cause, round);
     const withParams = (/** @type {Params} */ params) => {
-      const withToken = (/** @type {string | undefined} */ token) => {
+      const withToken = (/** @type {string | null | undefined} */ token) => {
         if (attempt !== this._attempt) return;
-        if (skipCache) this.login.skippedAt = calledAt;
-        then(sendable(params), token);
+        this._socket._token.handleFetched();
+        then(sendable(params), token ?? undefined, round);
       };
       whenGiven(this._socket.authToken, withToken, fail, skipCache);
     };
@@ -194,7 +193,7 @@ export class Connector {
    */
   _dial(url, token) {
     this._socket.transport = this._fallback.choose(this._transport);
-    const conn = this.login.dial(this._socket.transport, url, this.params, token);
+    const conn = this.login.dial(this._socket, url, token);
     if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
     this._hasOpened = false;
     conn.binaryType = this._socket.binaryType;
@@ -277,25 +276,27 @@ export class Connector {
     // Update the fallback and the reconnect timer before the application's callbacks run, because a callback may
     // connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-    const refusal = this.login.handleClose(closed, this._hasOpened, Boolean(retryAfterMs));
+    const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
+    const isFinal = isRefusal && this._socket._token.handleRefusal(Boolean(retryAfterMs));
+    if (this._hasOpened && !isRefusal) this._socket._token.reset();
     // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
     // its answer shows that WebSockets are not blocked.
-    const hasAnswered = retryAfterMs || (refusal && !this._fallback.isActive());
+    const hasAnswered = retryAfterMs || (isRefusal && !this._fallback.isActive());
     const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
     if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
     const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
     this._down(reason);
     for (const push of unanswered) push.giveUp();
-    this._socket._renewal.handleClose();
+    this._socket._renewal.finish();
     if (closed?.code === TOLD) {
       // Pages show their login at 4403. So a refusal that is not final looks like any failed handshake.
-      if (refusal === "final") closed = { code: 4403, reason: closed.reason, wasClean: true };
+      if (isFinal) closed = { code: 4403, reason: closed.reason, wasClean: true };
       else {
         this._socket._report("connection_error", new Error(closed.reason));
         closed = { code: 1006, reason: "", wasClean: false };
       }
     }
-    if (refusal === "final") this._socket._report("token_refused", { reason: closed.reason });
+    if (isFinal) this._socket._report("token_refused", { reason: closed.reason });
     this._socket._callbacks.call("close", closed);
     if (fallsBack && attempt === this._attempt) this._open();
   }

@@ -5,11 +5,11 @@
 
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
-import { SKIP_INTERVAL_MS } from "./login.js";
+import { TokenState } from "./token.js";
 
 /** @typedef {{ topic: string, event: string, payload: any }} StreamEvent */
 
-/** @typedef {string | undefined | Promise<string | undefined>} Token */
+/** @typedef {string | null | undefined | Promise<string | null | undefined>} Token */
 
 /** A stream without a byte for this many milliseconds is dead: it has missed two keep-alives of the server. */
 const MAX_SILENCE_MS = 35_000;
@@ -21,10 +21,10 @@ const MAX_RETRY_MS = 3_600_000;
  * Calls `onEvent` for each event of the topics in `url`, until the returned function is called.
  * @param {string} url such as `/socket/sse?topic=orders:7`
  * @param {(() => Token) | ((skipCache?: boolean) => Token)} token called before each request, for its parameter `token`;
- *   after a refusal, it gets `true`
+ *   it gets `true` if a cached token will not do
  * @param {(event: StreamEvent) => void} onEvent
  * @param {{ onError?: (error: Error & { status?: number }) => void }} [options] `onError` is called each time that a stream
- *   ends or does not open; `status` is the HTTP status of a refusal
+ *   ends or does not open; `status` is the HTTP status, but 401 or 403 only if the refusal is final
  * @returns {() => void}
  */
 export function follow(url, token, onEvent, { onError = () => {} } = {}) {
@@ -34,8 +34,7 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   let request;
   let lastId = "";
   let retryMs = 0;
-  let skipsCache = false;
-  let skippedAt = -Infinity;
+  const state = new TokenState();
 
   function open() {
     request = new AbortController();
@@ -48,19 +47,18 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   /** Reads one response, and always ends with an error. @param {AbortSignal} signal */
   async function read(signal) {
     const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
-    const skips = skipsCache;
-    skipsCache = false;
-    const fresh = await (skips ? token(true) : token());
-    if (skips) skippedAt = Date.now();
+    const fresh = await (state.takeSkipCache() ? token(true) : token());
+    if (!signal.aborted) state.handleFetched();
     if (fresh) query.set("token", fresh);
     const headers = { Accept: "text/event-stream" };
     const response = await fetch(`${url}&${query}`, { headers, signal, cache: "no-store" });
     const { status, body } = response;
-    // A revocation covers the rest of its second. A later token is valid, so the page must not show its login.
-    const isTemporary = status === 403 && (await response.json().catch(() => null))?.retry_after_ms >= 0;
-    skipsCache = isTemporary || ((status === 401 || status === 403) && Date.now() - skippedAt >= SKIP_INTERVAL_MS);
-    if (isTemporary) throw new Error("the server asks for a later token");
+    if (status === 401 || status === 403) {
+      const isTemporary = (await response.json().catch(() => null))?.retry_after_ms >= 0;
+      if (!state.handleRefusal(isTemporary)) throw new Error("the server asks for a later token");
+    }
     if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
+    state.reset();
     const reader = body.getReader();
     const parse = blockParser();
     while (!signal.aborted) {
@@ -74,7 +72,9 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
 
   /** Older servers also send blocks without data, and without an id. @param {Record<string, string>} block */
   function handleBlock({ data, event, id, retry }) {
-    if (data && !event) callSafely(onEvent, JSON.parse(data));
+    const message = data && !event && JSON.parse(data);
+    if (message?.event === "phx_close" && message.payload?.reason) state.expire();
+    if (message) callSafely(onEvent, message);
     if (id) lastId = id;
     if (Number(retry) > 0) retryMs = Math.min(Number(retry), MAX_RETRY_MS);
   }
@@ -86,7 +86,7 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
   /** @param {Error} error */
   function fail(error) {
     request.abort();
-    deadline.start(retryMs, open, () => false);
+    deadline.start(state.limit(retryMs), open, () => false);
     callSafely(onError, error);
   }
 

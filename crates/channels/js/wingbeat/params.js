@@ -58,6 +58,7 @@ export function callable(params) {
  * @param {(value: T) => void} then
  * @param {(error: unknown) => void} fail called if the function or `then` throws, or the promise is rejected
  * @param {boolean} [skipCache] passed to the function only if it is true, because phoenix.js passes no argument
+ * @returns whether the value is a promise
  */
 export function whenGiven(given, then, fail, skipCache) {
   const args = skipCache ? [true] : [];
@@ -65,8 +66,10 @@ export function whenGiven(given, then, fail, skipCache) {
     const value = typeof given === "function" ? /** @type {Function} */ (given)(...args) : given;
     if (isThenable(value)) Promise.resolve(value).then(then).catch(fail);
     else then(value);
+    return isThenable(value);
   } catch (error) {
     fail(error);
+    return false;
   }
 }
 

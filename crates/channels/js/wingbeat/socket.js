@@ -9,10 +9,11 @@ import { Heartbeat } from "./heartbeat.js";
 import { filtered, kindOf } from "./log.js";
 import { REFUSAL } from "./login.js";
 import { LongPoll } from "./longpoll.js";
-import { callable, endPointURL } from "./params.js";
+import { callable, endPointURL, isFunction } from "./params.js";
 import { isControl } from "./push.js";
 import { Renewal } from "./renewal.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
+import { TokenState } from "./token.js";
 import { CLOSED, CONNECTING, OPEN } from "./transport.js";
 
 /** @import { ChannelArguments, Messages, Route, Topics } from "./channel.js" */
@@ -36,8 +37,8 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  *   default 20,000
  * @property {import("./params.js").Given<Params>} [params] the params for `connect` on the server; a function is called
  *   for each connection, and for each renewal of its credentials
- * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long
- *   polling; a function is called as for `params`
+ * @property {import("./params.js").Given<string | null | undefined>} [authToken] sent as a subprotocol, or as a header
+ *   field with long polling; a function is called as for `params`
  * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
  * @property {number} [connectTimeoutMs] how long an attempt to connect waits for its params, and again for the
  *   connection to open; then it fails and is repeated; default 20,000
@@ -81,6 +82,7 @@ export class Socket {
   _buffer = [];
   /** @internal */ _ref = 0;
   /** @internal */ _established = 0;
+  /** @internal */ _token = new TokenState();
   /** @type {Renewal} @internal */
   _renewal = new Renewal(this);
   /** @type {(() => void)[]} calls of `disconnect` that wait for earlier pushes @internal */
@@ -158,12 +160,19 @@ export class Socket {
   }
 
   /**
-   * Sends a fresh token over the open connection, for example because the user's rights have changed. Calls the functions
-   * `params` and `authToken` with `true`. Without a connection, the next one gets the fresh token.
-   * @returns {Promise<boolean>} whether the server has accepted it within `timeout`; `onError` gets a refusal
+   * Renews the socket's token, and then those of its channels, for example because the user's rights have changed.
+   * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
+   * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
    */
   reauth() {
-    return new Promise((resolve) => this._renewal.reauth(resolve));
+    this._token.expire();
+    for (const channel of this.channels) channel._rights.token.expire();
+    return new Promise((resolve) => this._renewal.begin(resolve));
+  }
+
+  /** Whether a function provides the credentials, so that a renewal can bring new rights. @internal */
+  _canRenew() {
+    return isFunction(this.authToken) || isFunction(this.params);
   }
 
   /**
@@ -327,7 +336,9 @@ export class Socket {
 
   /** @internal */
   _handleOpen() {
-    this._renewal.handleOpen();
+    // Catch up on a `reauth` that came too late for this attempt, or whose call has failed.
+    if (this._token.phase === "failed" && !this._token.backoff) this._token.expire();
+    if (this._token.phase === "stale") this._renewal.begin();
     for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
     for (const channel of [...this.channels]) channel.handleOpen();
     this._callbacks.call("open");

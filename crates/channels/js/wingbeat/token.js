@@ -1,0 +1,90 @@
+// The one rule for the token of a socket, of a topic and of `follow`: when the application must skip its cache, and
+// when a refusal is final. The Rust client has the same in `session/token.rs`. Times come from `Date.now`.
+
+/** A revocation also covers tokens that are signed up to this much later, if the signer's clock is behind. */
+const DOUBT_MS = 4000;
+/** The refusal of an older token proves nothing: it may have expired during an outage, or while the device slept. */
+const FRESH_FOR_MS = 30_000;
+const BASE_PAUSE_MS = 1000;
+const MAX_PAUSE_MS = 300_000;
+
+/** @internal */
+export class TokenState {
+  /**
+   * - `cached`: nothing speaks against the application's cache.
+   * - `stale`: the next call skips the cache.
+   * - `fetching`, then `fresh`: that call is running, or has returned.
+   * - `failed`: it has not returned. The next call has got no argument, in case the function fails because of that.
+   * - `waiting`: that call has not helped. The first call after a pause skips the cache again.
+   * - `refused`: the same, and the refusal is final.
+   * @type {"cached" | "stale" | "fetching" | "fresh" | "failed" | "waiting" | "refused"}
+   */
+  phase = "cached";
+  /** Counts the calls that have skipped the cache. The latest began at `_calledAt`. */
+  round = 0;
+  _calledAt = 0;
+  /** @type {{since: number, pause: number, until: number} | undefined} the present series of failures */
+  backoff;
+
+  /** Called before each call of the application's function. Returns whether it must skip its cache. */
+  takeSkipCache(now = Date.now()) {
+    if (this.phase === "fetching") this.phase = "failed";
+    if (!this.isDue(now)) return false;
+    this.phase = "fetching";
+    this.round += 1;
+    this._calledAt = now;
+    return true;
+  }
+
+  isDue(now = Date.now()) {
+    return this.phase === "stale" || (["waiting", "refused"].includes(this.phase) && !this.pauseLeft(now));
+  }
+
+  pauseLeft(now = Date.now()) {
+    const left = (this.backoff?.until ?? 0) - now;
+    return left > 0 && left <= MAX_PAUSE_MS ? left : 0; // More is left only if the clock was set back.
+  }
+
+  /** Shortens the delay of a retry, so that one follows soon after the first pause. @param {number} delay */
+  limit(delay, now = Date.now()) {
+    const { pause = 0, until = 0 } = this.backoff ?? {};
+    const left = until + BASE_PAUSE_MS / 2 - now;
+    return this.phase === "waiting" && pause <= DOUBT_MS && left > 0 ? Math.min(delay, left) : delay;
+  }
+
+  handleFetched() {
+    if (this.phase === "fetching") this.phase = "fresh";
+  }
+
+  /** Returns whether the refusal is final. It is temporary if the server has named a time to try again. */
+  handleRefusal(isTemporary = false, now = Date.now()) {
+    if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
+    this.backoff ??= { since: now, pause: BASE_PAUSE_MS, until: now };
+    if (isTemporary || this.phase === "cached") this.phase = "stale";
+    else if (["fetching", "failed", "fresh"].includes(this.phase)) {
+      const isFinal = this.phase === "fresh" && this._calledAt - this.backoff.since >= DOUBT_MS;
+      this.backOff(now);
+      this.phase = isFinal ? "refused" : "waiting";
+    }
+    return this.phase === "refused";
+  }
+
+  /** Starts the next pause. Pauses grow more slowly without a fresh token, because the backend may only be down. */
+  backOff(now = Date.now()) {
+    const pause = Math.min((this.backoff?.pause ?? BASE_PAUSE_MS) * (this.phase === "fresh" ? 4 : 2), MAX_PAUSE_MS);
+    if (!this.pauseLeft(now)) this.backoff = { since: this.backoff?.since ?? now, pause, until: now + pause };
+    if (this.phase === "fetching") this.phase = "cached";
+  }
+
+  /** Ends a series of failures, but keeps a demand for a fresh token. */
+  reset() {
+    this.backoff = undefined;
+    if (this.phase !== "stale") this.phase = "cached";
+  }
+
+  /** Demands a fresh token without a pause. */
+  expire() {
+    this.backoff = undefined;
+    this.phase = "stale";
+  }
+}
