@@ -28,5 +28,6 @@
     ("wingbeat/serializer.d.ts", include_str!("wingbeat/serializer.d.ts")),
     ("wingbeat/socket.d.ts", include_str!("wingbeat/socket.d.ts")),
     ("wingbeat/timer.d.ts", include_str!("wingbeat/timer.d.ts")),
+    ("wingbeat/token.d.ts", include_str!("wingbeat/token.d.ts")),
     ("wingbeat/transport.d.ts", include_str!("wingbeat/transport.d.ts")),
 ]

@@ -25,10 +25,10 @@ export declare class Connector {
     isLive(): boolean;
     /**
      * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
-     * @param {(params: Params, token: string | undefined) => void} then
-     * @param {(cause: unknown) => void} handleFailure
+     * @param {(params: Params, token: string | undefined, round: number) => void} then
+     * @param {(cause: unknown, round: number) => void} handleFailure
      */
-    withCredentials(then: (params: Params, token: string | undefined) => void, handleFailure: (cause: unknown) => void): void;
+    withCredentials(then: (params: Params, token: string | undefined, round: number) => void, handleFailure: (cause: unknown, round: number) => void): void;
     /**
      * Ends the connection at once, if there is one, and treats it as lost.
      * @param {string} [closeReason] of the close frame

@@ -14,8 +14,9 @@ export declare function callable(params: any): any;
  * @param {(value: T) => void} then
  * @param {(error: unknown) => void} fail called if the function or `then` throws, or the promise is rejected
  * @param {boolean} [skipCache] passed to the function only if it is true, because phoenix.js passes no argument
+ * @returns whether the value is a promise
  */
-export declare function whenGiven<T>(given: Given<T>, then: (value: T) => void, fail: (error: unknown) => void, skipCache?: boolean): void;
+export declare function whenGiven<T>(given: Given<T>, then: (value: T) => void, fail: (error: unknown) => void, skipCache?: boolean): boolean;
 /** @param {Params} params */
 export declare function queryOf(params: Params): string;
 /**

@@ -1,1 +1,1 @@
-export type Waiter = (isRenewed: boolean) => void;
+export {};

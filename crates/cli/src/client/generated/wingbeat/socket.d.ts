@@ -35,10 +35,10 @@ export type SocketOptions = {
      */
     params?: import("./params.js").Given<Params>;
     /**
-     * sent as a subprotocol, or as a header field with long
-     * polling; a function is called as for `params`
+     * sent as a subprotocol, or as a header
+     * field with long polling; a function is called as for `params`
      */
-    authToken?: import("./params.js").Given<string>;
+    authToken?: import("./params.js").Given<string | null | undefined>;
     /**
      * how many milliseconds a push waits for its reply; default 10,000
      */
@@ -126,7 +126,7 @@ export declare class Socket<R extends Route[] = any> {
     longPollFallbackMs: number | undefined;
     /** `params()` returns the params of the next connection. */
     params: any;
-    authToken: import("./params.js").Given<string> | undefined;
+    authToken: import("./params.js").Given<string | null | undefined>;
     longpollerTimeout: number;
     timeout: number;
     connectTimeoutMs: number;
@@ -168,9 +168,9 @@ export declare class Socket<R extends Route[] = any> {
      */
     disconnect(callback?: (() => void) | null, code?: number, reason?: string): void;
     /**
-     * Sends a fresh token over the open connection, for example because the user's rights have changed. Calls the functions
-     * `params` and `authToken` with `true`. Without a connection, the next one gets the fresh token.
-     * @returns {Promise<boolean>} whether the server has accepted it within `timeout`; `onError` gets a refusal
+     * Renews the socket's token, and then those of its channels, for example because the user's rights have changed.
+     * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
+     * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
      */
     reauth(): Promise<boolean>;
     /**
