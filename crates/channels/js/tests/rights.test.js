@@ -222,7 +222,8 @@ test("a refusal opens nothing, causes no fallback, and is final only when a late
   const authToken = mock.fn(() => "t");
   const see = mock.fn();
   const transport = /** @type {any} */ (Negotiating);
-  const socket = fakeSocket({ authToken, transport, longPollFallbackMs: 2500, reconnectAfterMs: (tries) => (tries === 2 ? 8000 : 1000) });
+  const reconnectAfterMs = (/** @type {number} */ tries) => (tries === 2 ? 8000 : 1000);
+  const socket = fakeSocket({ authToken, transport, longPollFallbackMs: 2500, reconnectAfterMs });
   socket.onOpen(() => see("open"));
   socket.onClose(({ code }) => see(code));
   socket.onError(({ reason }) => see(reason));
