@@ -716,8 +716,10 @@ function whenGiven(given, then, fail, skipCache) {
 		const value = typeof given === "function" ? given(...args) : given;
 		if (isThenable(value)) Promise.resolve(value).then(then).catch(fail);
 		else then(value);
+		return isThenable(value);
 	} catch (error) {
 		fail(error);
+		return false;
 	}
 }
 function pairs(params, nameOf = (key) => key) {
@@ -735,83 +737,145 @@ function endPointURL(endPoint, params) {
 	const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
 	return (address.startsWith("/") ? new URL(address, location.href).href : address).replace(/^http/, "ws");
 }
+// crates/channels/js/wingbeat/token.js
+const DOUBT_MS = 4e3;
+const FRESH_FOR_MS = 3e4;
+const BASE_PAUSE_MS = 1e3;
+const MAX_PAUSE_MS$1 = 3e5;
+var TokenState = class {
+	phase = "cached";
+	round = 0;
+	_calledAt = 0;
+	backoff;
+	takeSkipCache(now = Date.now()) {
+		if (this.phase === "fetching") this.phase = "failed";
+		if (!this.isDue(now)) return false;
+		this.phase = "fetching";
+		this.round += 1;
+		this._calledAt = now;
+		return true;
+	}
+	isDue(now = Date.now()) {
+		return this.phase === "stale" || ["waiting", "refused"].includes(this.phase) && !this.pauseLeft(now);
+	}
+	pauseLeft(now = Date.now()) {
+		const left = (this.backoff?.until ?? 0) - now;
+		return left > 0 && left <= MAX_PAUSE_MS$1 ? left : 0;
+	}
+	limit(delay, now = Date.now()) {
+		const { pause = 0, until = 0 } = this.backoff ?? {};
+		const left = until + BASE_PAUSE_MS / 2 - now;
+		return this.phase === "waiting" && pause <= DOUBT_MS && left > 0 ? Math.min(delay, left) : delay;
+	}
+	handleFetched() {
+		if (this.phase === "fetching") this.phase = "fresh";
+	}
+	handleRefusal(isTemporary = false, now = Date.now()) {
+		if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
+		this.backoff ??= {
+			since: now,
+			pause: BASE_PAUSE_MS,
+			until: now
+		};
+		if (isTemporary || this.phase === "cached") this.phase = "stale";
+		else if ([
+			"fetching",
+			"failed",
+			"fresh"
+		].includes(this.phase)) {
+			const isFinal = this.phase === "fresh" && this._calledAt - this.backoff.since >= DOUBT_MS;
+			this.backOff(now);
+			this.phase = isFinal ? "refused" : "waiting";
+		}
+		return this.phase === "refused";
+	}
+	backOff(now = Date.now()) {
+		const pause = Math.min((this.backoff?.pause ?? BASE_PAUSE_MS) * (this.phase === "fresh" ? 4 : 2), MAX_PAUSE_MS$1);
+		if (!this.pauseLeft(now)) this.backoff = {
+			since: this.backoff?.since ?? now,
+			pause,
+			until: now + pause
+		};
+		if (this.phase === "fetching") this.phase = "cached";
+	}
+	reset() {
+		this.backoff = void 0;
+		if (this.phase !== "stale") this.phase = "cached";
+	}
+	expire() {
+		this.backoff = void 0;
+		this.phase = "stale";
+	}
+};
 // crates/channels/js/wingbeat/rights.js
-const MAX_PAUSE_MS$1 = 256e3;
-const FREE_FAILURES = 6;
 var Rights = class {
-	_channel;
-	_hasRenewed = false;
-	_round = 0;
-	_refusals = 0;
-	_failures = 0;
-	_token;
-	_isStale = false;
-	_isFetched = false;
+	token = new TokenState();
+	sentToken;
+	held;
+	isFetched = false;
+	round;
 	constructor(channel) {
 		this._channel = channel;
 	}
-	withParams(then, fail) {
-		const { _channel: channel, _isStale: skipCache } = this;
-		this._isStale = false;
-		this._round = channel.socket._renewal._round;
-		const call = (...args) => {
-			const { params } = channel;
-			const given = typeof params === "function" ? params(...args) : params;
-			this._isFetched = isThenable(given);
-			return given;
-		};
-		whenGiven(call, then, fail, skipCache);
-	}
-	renew(skipCache) {
+	renew(isAsked = false) {
 		const channel = this._channel;
 		const joinRef = channel.joinRef();
 		const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
 		const fail = (cause) => isCurrent() && channel.socket._report("reauth_error", cause);
 		if (!isCurrent() || !isFunction(channel.params)) return;
-		this._isStale ||= skipCache;
-		this.withParams((payload) => {
+		whenGiven(channel.params, (payload) => {
+			this.token.handleFetched();
 			const token = payload?.token;
-			if (!isCurrent() || token === this._token && /^eyJ/.test(token)) return;
-			new Push(channel, "reauth", payload ?? {}, channel.timeout).whenAnswered(({ status }) => this._isStale = status === "error").receive("ok", () => this._token = token).receive("error", fail).send();
-		}, fail);
+			if (!isCurrent() || !(token || isAsked) || token === this.sentToken && /^eyJ/.test(token)) return;
+			new Push(channel, "reauth", payload ?? {}, channel.timeout).receive("ok", () => this._handleAccepted(token)).receive("error", () => this.token.handleRefusal()).receive("error", fail).send();
+		}, fail, this.token.takeSkipCache());
 	}
-	handleJoinReply(status, response) {
+	handleJoinReply({ status, response }) {
 		const channel = this._channel;
-		const { socket } = channel;
-		const joinRef = channel.joinRef();
+		const { _renewal: renewal, _token: socketToken } = channel.socket;
+		const isRenewed = renewal.acceptedRound > (this.round ?? 0);
 		const lacksRight = status === "error" && response?.right === "join";
-		this._isStale = lacksRight || status === "error" && /^token (is|has) /.test(response?.reason);
-		this._refusals = lacksRight ? this._refusals + 1 : 0;
-		if (status === "ok") {
-			this._hasRenewed = false;
-			this._failures = 0;
-			this._token = channel._joinPush.payload.token;
-		}
-		const settle = () => channel._joinPush.settle(status, response);
-		if (!(!this._hasRenewed && Number.isInteger(Math.log2(this._refusals))) || !socket._connector.login.hasToken || ![socket.authToken, socket.params].some(isFunction)) return settle();
-		socket._renewal.request((isRenewed) => {
-			if (isRenewed) {
-				this._hasRenewed = true;
-				this._refusals = 0;
+		const stale = status === "error" && staleTokenOf(response);
+		if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
+		else if (stale || lacksRight && this.token.phase !== "fresh") this.token.handleRefusal();
+		else if (lacksRight || response?.reason === "too many channels joined") this.token.backOff();
+		const isUntried = socketToken.round === this.round;
+		const mayHelp = isUntried || stale === "socket" || !isRenewed && (!stale || renewal.waiters);
+		if (lacksRight && mayHelp && channel.socket._canRenew()) {
+			if (isUntried) socketToken.expire();
+			else if (!renewal.waiters) socketToken.handleRefusal();
+			if (renewal.waiters || socketToken.isDue()) {
+				this.held = {
+					joinRef: channel.joinRef(),
+					response
+				};
+				return renewal.begin();
 			}
-			if (!channel.isJoining() || joinRef !== channel.joinRef()) return;
+		}
+		channel._joinPush.settle(status, response);
+		if (isRenewed && this.token.phase === "stale") this.renew();
+	}
+	handleRenewal(isRenewed, endsPause) {
+		const { _channel: channel, held, token } = this;
+		this.held = void 0;
+		if (held && channel.isJoining() && held.joinRef === channel.joinRef()) {
 			if (isRenewed) channel._rejoin();
-			else settle();
-		}, this._round);
+			else channel._joinPush.settle("error", held.response);
+		} else if (isRenewed && endsPause && (token.phase === "stale" || token.backoff)) {
+			if (channel.isErrored()) channel._rejoin();
+			else this.renew();
+		}
 	}
-	endPause() {
-		if (!(this._refusals || this._failures) || !this._channel.isErrored()) return;
-		this._channel._rejoinTimer.cancel();
-		this._channel._rejoin();
-	}
-	pauseAfter(response) {
-		if (!this._isFetched) return 0;
-		if (response?.right === "join") return Math.min(250 * 4 ** this._refusals, MAX_PAUSE_MS$1);
-		if (!this._isStale && !["params_error", "too many channels joined"].includes(response?.reason)) return 0;
-		this._failures += 1;
-		return Math.min(Math.max(this._failures - FREE_FAILURES, 0) * 4e3, MAX_PAUSE_MS$1);
+	_handleAccepted(token) {
+		this.token.reset();
+		this.sentToken = token;
+		this.round = void 0;
 	}
 };
+function staleTokenOf(response) {
+	if (response?.stale) return response.stale;
+	return /revoked for this topic$/.test(response?.reason) ? "socket" : /^token (is|has) /.test(response?.reason);
+}
 // crates/channels/js/wingbeat/channel.js
 var Channel = class {
 	state = "closed";
@@ -834,12 +898,14 @@ var Channel = class {
 		this.params = callable(params ?? {});
 		this.socket = socket;
 		this.timeout = socket.timeout;
-		this._rejoinTimer = new Timer(() => {
-			if (socket.isConnected()) this._rejoin();
-		}, socket.rejoinAfterMs);
+		const delayOf = (tries) => {
+			const { token, isFetched } = this._rights;
+			return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + (isFetched ? token.pauseLeft() : 0)));
+		};
+		this._rejoinTimer = new Timer(() => socket.isConnected() && this._rejoin(), delayOf);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
-		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms ?? this._rights.pauseAfter(response))).receive("timeout", () => this._handleJoinTimeout());
+		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms)).receive("timeout", () => this._handleJoinTimeout());
 	}
 	join(timeout = this.timeout) {
 		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
@@ -902,7 +968,7 @@ var Channel = class {
 		if (event === "phx_error" || event === "phx_close") callSafely(transform);
 		else transform();
 		const answered = event === "phx_reply" ? this._pending.get(ref) : void 0;
-		if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload?.status, payload?.response);
+		if (answered?._id === this._joinPush._id) this._rights.handleJoinReply(payload ?? {});
 		else answered?.settle(payload?.status, payload?.response);
 		if (event === "phx_error") this._handleError();
 		if (event === "phx_close") this._close();
@@ -933,10 +999,12 @@ var Channel = class {
 	}
 	handleOpen() {
 		this._rejoinTimer.reset();
-		if (this.isErrored()) this._rejoin();
-		else this._sendJoin();
+		if (!this.isErrored()) this._sendJoin();
+		else if (this.socket._token.backoff && !this.socket._connector.login.hasToken) this._retryLater();
+		else this._rejoin();
 	}
 	handleDown(reason) {
+		if (!this.socket.isConnected()) this._rejoinTimer.cancel();
 		if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
 	}
 	handleReply() {
@@ -1037,6 +1105,7 @@ var Channel = class {
 	}
 	_rejoin() {
 		if (this.isLeaving()) return;
+		this._rejoinTimer.cancel();
 		this.socket.leaveOpenTopic(this);
 		this.state = "joining";
 		this._isFull = false;
@@ -1051,8 +1120,10 @@ var Channel = class {
 		const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
 		const isBehind = this.socket.channels.some((other) => other.topic === this.topic && other._awaitsAnswers);
 		if (!isCurrent() || isBehind) return;
-		this._rights.withParams((payload) => {
+		this._rights.round ??= this.socket._token.round;
+		this._rights.isFetched = whenGiven(this.params, (payload) => {
 			if (!isCurrent()) return;
+			this._rights.token.handleFetched();
 			const isRival = (other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
 			if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
 			this._joinPush.payload = this.history ? {
@@ -1065,8 +1136,10 @@ var Channel = class {
 				this._flush();
 			}
 		}, (error) => {
-			if (isCurrent()) this._joinPush.fail("params_error", { error });
-		});
+			if (!isCurrent()) return;
+			this._rights.token.backOff();
+			this._joinPush.fail("params_error", { error });
+		}, this._rights.token.takeSkipCache());
 	}
 	_handleJoined() {
 		this.state = "joined";
@@ -1195,39 +1268,24 @@ function kindOf(cause) {
 }
 // crates/channels/js/wingbeat/login.js
 const REFUSAL = "wingbeat.refusal";
-const FINAL_AFTER_MS = 1500;
 var Login = class {
-	isStale = false;
 	hasToken = false;
-	skippedAt = -1e400;
-	_refusedAt = 1e400;
 	_asksInUrl = false;
 	_hasAsked = false;
-	dial(transport, url, params, token) {
-		const isWebSocket = "protocol" in Object(transport.prototype);
-		this.hasToken = Boolean(token || params?.token);
-		if (isWebSocket) this._hasAsked = this._asksInUrl;
+	dial(socket, url, token) {
+		const { transport } = socket;
+		this.hasToken = Boolean(token || socket._connector.params?.token);
+		if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
 		if (token) return new transport(url, [
 			"phoenix",
 			BEARER + encodeToken(token),
-			...isWebSocket ? [REFUSAL] : []
+			REFUSAL
 		]);
-		return new transport(isWebSocket && params?.token && this._asksInUrl ? `${url}&_wingbeat_refusal=1` : url, void 0);
+		return new transport(this._asksInUrl && transport !== LongPoll && (this.hasToken || socket._canRenew()) ? `${url}&_wingbeat_refusal=1` : url, void 0);
 	}
-	handleClose(closed, hasOpened, isTemporary) {
-		const code = closed?.code;
+	handleClose(code, hasOpened) {
 		this._asksInUrl = code === 3003 || code === 1001 || !hasOpened && !this._hasAsked;
-		if (code !== 3003 && code !== 4401 && code !== 4403 && !(code === 1008 && !hasOpened)) {
-			if (hasOpened) this.reset();
-			return;
-		}
-		this._refusedAt = Math.min(this._refusedAt, Date.now());
-		const isFinal = this.skippedAt - this._refusedAt >= FINAL_AFTER_MS && Date.now() - this.skippedAt < 3e4 && !isTemporary;
-		this.isStale ||= !isFinal;
-		return isFinal ? "final" : "refused";
-	}
-	reset() {
-		this._refusedAt = 1e400;
+		return code === 3003 || code === 4401 || code === 4403 || code === 1008 && !hasOpened;
 	}
 };
 // crates/channels/js/wingbeat/outage.js
@@ -1307,7 +1365,8 @@ var Connector = class {
 		this._transport = socket.transport;
 		this._stopCode = options.reconnectAfterNormalClose === false ? 1e3 : void 0;
 		this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
-		this._timer = new Timer(() => this._isVisible() && this._open(), socket.reconnectAfterMs);
+		const delayOf = (tries) => socket._token.limit(socket.reconnectAfterMs(tries));
+		this._timer = new Timer(() => this._isVisible() && this._open(), delayOf);
 	}
 	start() {
 		const { endPoint } = this._socket;
@@ -1322,7 +1381,7 @@ var Connector = class {
 	}
 	stop(code, reason) {
 		this._wanted = false;
-		this.login.reset();
+		this._socket._token.reset();
 		this._unwatch?.();
 		this._hangUp(code, reason);
 	}
@@ -1382,15 +1441,14 @@ var Connector = class {
 	}
 	withCredentials(then, handleFailure) {
 		const attempt = this._attempt;
-		const calledAt = Date.now();
-		const skipCache = this.login.isStale;
-		this.login.isStale = false;
-		const fail = (cause) => attempt === this._attempt && handleFailure(cause);
+		const skipCache = this._socket._token.takeSkipCache();
+		const { round } = this._socket._token;
+		const fail = (cause) => attempt === this._attempt && handleFailure(cause, round);
 		const withParams = (params) => {
 			const withToken = (token) => {
 				if (attempt !== this._attempt) return;
-				if (skipCache) this.login.skippedAt = calledAt;
-				then(sendable(params), token);
+				this._socket._token.handleFetched();
+				then(sendable(params), token ?? void 0, round);
 			};
 			whenGiven(this._socket.authToken, withToken, fail, skipCache);
 		};
@@ -1398,7 +1456,7 @@ var Connector = class {
 	}
 	_dial(url, token) {
 		this._socket.transport = this._fallback.choose(this._transport);
-		const conn = this.login.dial(this._socket.transport, url, this.params, token);
+		const conn = this.login.dial(this._socket, url, token);
 		if (this._socket.transport === globalThis.WebSocket) this._outage.handleDial(url);
 		this._hasOpened = false;
 		conn.binaryType = this._socket.binaryType;
@@ -1460,16 +1518,18 @@ var Connector = class {
 		this._detach();
 		if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
 		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
-		const refusal = this.login.handleClose(closed, this._hasOpened, Boolean(retryAfterMs));
-		const hasAnswered = retryAfterMs || refusal && !this._fallback.isActive();
+		const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
+		const isFinal = isRefusal && this._socket._token.handleRefusal(Boolean(retryAfterMs));
+		if (this._hasOpened && !isRefusal) this._socket._token.reset();
+		const hasAnswered = retryAfterMs || isRefusal && !this._fallback.isActive();
 		const fallsBack = this._wanted && !hasAnswered ? this._fallback.handleClose() : this._fallback.cancel();
 		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
 		const unanswered = this._socket.channels.flatMap((channel) => channel.unanswered());
 		this._down(reason);
 		for (const push of unanswered) push.giveUp();
-		this._socket._renewal.handleClose();
+		this._socket._renewal.finish();
 		if (closed?.code === 3003) {
-			if (refusal === "final") closed = {
+			if (isFinal) closed = {
 				code: 4403,
 				reason: closed.reason,
 				wasClean: true
@@ -1483,7 +1543,7 @@ var Connector = class {
 				};
 			}
 		}
-		if (refusal === "final") this._socket._report("token_refused", { reason: closed.reason });
+		if (isFinal) this._socket._report("token_refused", { reason: closed.reason });
 		this._socket._callbacks.call("close", closed);
 		if (fallsBack && attempt === this._attempt) this._open();
 	}
@@ -1666,69 +1726,59 @@ var Heartbeat = class {
 // crates/channels/js/wingbeat/renewal.js
 const URGENT_MS = 2e4;
 var Renewal = class {
-	_socket;
-	_running;
-	_next = [];
-	_freshRound = 0;
-	_missedAt = -1e400;
-	_round = 0;
+	waiters;
+	acceptedRound = 0;
 	_sent;
 	_deadline = new Deadline();
 	constructor(socket) {
 		this._socket = socket;
 	}
-	reauth(waiter) {
-		if (!this._socket.isConnected()) this._missedAt = Date.now();
-		this.request((isRenewed) => {
-			if (isRenewed) this._endPauses();
-			waiter(isRenewed);
-		});
-	}
-	request(waiter, round = 1e400) {
-		if (round < this._freshRound) return waiter(true);
-		if (this._running?.length && round < this._round) this._running.push(waiter);
-		else this._next.push(waiter);
-		if (!this._running) this._begin();
-	}
 	handleMessage({ event, ref, payload }) {
+		const socket = this._socket;
 		const isUrgent = payload?.expires_in_ms < URGENT_MS;
 		if (event === "phx_expiring") {
-			this._socket._connector.login.isStale ||= isUrgent;
-			if (this._running) this._send();
-			else this._begin();
+			if (isUrgent) socket._token.expire();
+			this._fetch();
 		} else if (event === "phx_channel_expiring") {
-			for (const channel of this._socket.channels) if (channel.topic === payload?.topic) channel._rights.renew(isUrgent);
-		} else if (this._sent && ref === this._sent.ref) {
-			const { round } = this._sent;
-			if (payload?.status === "error") {
-				this._socket._connector.login.isStale = true;
-				this._socket._report("reauth_error", payload.response);
+			const channel = socket.channels.find((channel) => channel.topic === payload?.topic && channel.isJoined());
+			const isForSocket = channel && payload.expires_in_ms === 0 && !channel._rights.sentToken;
+			if (isUrgent) (isForSocket ? socket._token : channel?._rights.token)?.expire();
+			if (isForSocket) this.begin();
+			else channel?._rights.renew(true);
+		} else if (this._sent && ref === this._sent.ref) this.finish(this._sent.round, payload);
+	}
+	begin(...waiters) {
+		if (this.waiters) this.waiters.push(...waiters);
+		else this._fetch(waiters);
+	}
+	finish(round, reply) {
+		const { _socket: socket, waiters = [] } = this;
+		const { _connector: connector, _token: token } = socket;
+		const isRenewed = reply?.status === "ok";
+		const isRefused = reply?.status === "error";
+		const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
+		if (isRefused && (connector.login.hasToken || !isForJoins)) socket._report("reauth_error", reply.response);
+		if (round !== void 0 && round !== token.round) return;
+		if (token.phase === "stale" && socket.isConnected()) return this._fetch();
+		if (isRefused) token.handleRefusal();
+		if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
+		this.waiters = void 0;
+		this._deadline.cancel();
+		for (const waiter of waiters) waiter(isRenewed);
+		for (const channel of socket.channels) channel._rights.handleRenewal(isRenewed, !isForJoins);
+	}
+	_fetch(waiters = this.waiters ?? []) {
+		const socket = this._socket;
+		const { _connector: connector, _token: token } = socket;
+		this.waiters = waiters;
+		if (!socket.isConnected()) return this.finish();
+		this._deadline.start(socket.timeout, () => this.finish());
+		connector.withCredentials((params, auth_token, round) => {
+			if (!socket.isConnected()) return;
+			if (!connector.login.hasToken && (auth_token || params?.token)) {
+				token.expire();
+				return connector.abandon();
 			}
-			this._finish(round, payload?.status === "ok");
-		}
-	}
-	handleOpen() {
-		const { login } = this._socket._connector;
-		login.isStale ||= login.skippedAt < this._missedAt;
-		this._missedAt = -1e400;
-		if (login.isStale && !this._running) this._begin();
-	}
-	handleClose() {
-		this._finish(this._round, false);
-	}
-	_begin() {
-		const socket = this._socket;
-		this._running = this._next.splice(0);
-		const round = ++this._round;
-		socket._connector.login.isStale ||= this._running.length > 0;
-		if (!socket.isConnected()) return this._finish(round, false);
-		this._deadline.start(socket.timeout, () => this._finish(round, false));
-		this._send();
-	}
-	_send() {
-		const round = this._round;
-		const socket = this._socket;
-		socket._connector.withCredentials((params, auth_token) => {
 			const payload = {
 				auth_query: queryOf({
 					...params,
@@ -1736,35 +1786,21 @@ var Renewal = class {
 				}),
 				auth_token
 			};
-			const ref = socket.makeRef();
 			this._sent = {
-				ref,
+				ref: socket.makeRef(),
 				round
 			};
-			if (socket.isConnected()) socket.push({
+			socket.push({
 				join_ref: null,
-				ref,
+				ref: this._sent.ref,
 				topic: "phoenix",
 				event: "reauth",
 				payload
 			});
-		}, (cause) => {
+		}, (cause, round) => {
+			this.finish(round);
 			socket._report("reauth_error", cause);
-			this._finish(round, false);
 		});
-	}
-	_finish(round, isRenewed) {
-		if (round !== this._round || !this._running) return;
-		const waiters = this._running;
-		this._running = void 0;
-		this._deadline.cancel();
-		if (isRenewed && waiters.length) this._freshRound = round;
-		else if (isRenewed) this._endPauses();
-		for (const waiter of waiters) waiter(isRenewed);
-		if (this._next.length && !this._running) this._begin();
-	}
-	_endPauses() {
-		for (const channel of this._socket.channels) channel._rights.endPause();
 	}
 };
 // crates/channels/js/wingbeat/socket.js
@@ -1781,6 +1817,7 @@ var Socket = class {
 	_buffer = [];
 	_ref = 0;
 	_established = 0;
+	_token = new TokenState();
 	_renewal = new Renewal(this);
 	_disconnects = [];
 	_connector;
@@ -1832,7 +1869,12 @@ var Socket = class {
 		this._disconnect();
 	}
 	reauth() {
-		return new Promise((resolve) => this._renewal.reauth(resolve));
+		this._token.expire();
+		for (const channel of this.channels) channel._rights.token.expire();
+		return new Promise((resolve) => this._renewal.begin(resolve));
+	}
+	_canRenew() {
+		return isFunction(this.authToken) || isFunction(this.params);
 	}
 	channel(topic, ...[params, options]) {
 		const channel = new Channel(topic, params, this);
@@ -1913,7 +1955,8 @@ var Socket = class {
 		for (const disconnect of this._disconnects.splice(0)) disconnect();
 	}
 	_handleOpen() {
-		this._renewal.handleOpen();
+		if (this._token.phase === "failed" && !this._token.backoff) this._token.expire();
+		if (this._token.phase === "stale") this._renewal.begin();
 		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));
 		for (const channel of [...this.channels]) channel.handleOpen();
 		this._callbacks.call("open");
@@ -1960,8 +2003,7 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	let request;
 	let lastId = "";
 	let retryMs = 0;
-	let skipsCache = false;
-	let skippedAt = -1e400;
+	const state = new TokenState();
 	function open() {
 		request = new AbortController();
 		retryMs = 1e3 + Math.random() * 4e3;
@@ -1971,10 +2013,8 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	}
 	async function read(signal) {
 		const query = new URLSearchParams(lastId ? { last_event_id: lastId } : {});
-		const skips = skipsCache;
-		skipsCache = false;
-		const fresh = await (skips ? token(true) : token());
-		if (skips) skippedAt = Date.now();
+		const fresh = await (state.takeSkipCache() ? token(true) : token());
+		if (!signal.aborted) state.handleFetched();
 		if (fresh) query.set("token", fresh);
 		const response = await fetch(`${url}&${query}`, {
 			headers: { Accept: "text/event-stream" },
@@ -1982,10 +2022,12 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 			cache: "no-store"
 		});
 		const { status, body } = response;
-		const isTemporary = status === 403 && (await response.json().catch(() => null))?.retry_after_ms >= 0;
-		skipsCache = isTemporary || (status === 401 || status === 403) && Date.now() - skippedAt >= 3e4;
-		if (isTemporary) throw new Error("the server asks for a later token");
+		if (status === 401 || status === 403) {
+			const isTemporary = (await response.json().catch(() => null))?.retry_after_ms >= 0;
+			if (!state.handleRefusal(isTemporary)) throw new Error("the server asks for a later token");
+		}
 		if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
+		state.reset();
 		const reader = body.getReader();
 		const parse = blockParser();
 		while (!signal.aborted) {
@@ -1997,7 +2039,9 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 		throw new Error("the server has ended the stream");
 	}
 	function handleBlock({ data, event, id, retry }) {
-		if (data && !event) callSafely(onEvent, JSON.parse(data));
+		const message = data && !event && JSON.parse(data);
+		if (message?.event === "phx_close" && message.payload?.reason) state.expire();
+		if (message) callSafely(onEvent, message);
 		if (id) lastId = id;
 		if (Number(retry) > 0) retryMs = Math.min(Number(retry), MAX_RETRY_MS);
 	}
@@ -2006,7 +2050,7 @@ function follow(url, token, onEvent, { onError = () => {} } = {}) {
 	}
 	function fail(error) {
 		request.abort();
-		deadline.start(retryMs, open, () => false);
+		deadline.start(state.limit(retryMs), open, () => false);
 		callSafely(onError, error);
 	}
 	open();
