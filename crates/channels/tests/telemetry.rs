@@ -299,7 +299,7 @@ async fn ch_c37_x6_connects_are_logged_and_observed() {
     assert_eq!(seen.take(), ["connect UserSocket websocket 2.0.0 V2Json ok 50ms"]);
     endpoint.connect::<UserSocket>(json!({ "why": "no" })).await.expect_err("refused");
     let refused = log.take().pop().expect("a line");
-    assert!(refused.starts_with(r#"INFO [connect] REFUSED CONNECTION result="refused" transport="#), "{refused}");
+    assert!(refused.starts_with(r#"INFO [connect] REFUSED CONNECTION result="refused" reason="no" "#), "{refused}");
     endpoint.connect::<UserSocket>(json!({ "why": "panic" })).await.expect_err("crashed");
     assert!(log.take().pop().expect("a line").contains(r#"result="crashed""#));
     let told = [
@@ -361,7 +361,7 @@ async fn ch_x6_joins_and_events_are_logged() {
     ];
     assert_eq!(spans, expected);
     socket.join("room:closed", json!({})).await.expect_err("refused");
-    log.expect(&[r#"INFO [join] REFUSED JOIN result="refused" duration=0ns"#]);
+    log.expect(&[r#"INFO [join] REFUSED JOIN result="refused" reason="closed" duration=0ns"#]);
     socket.join("room:crash", json!({})).await.expect_err("crashed");
     let crashed = log.take();
     assert!(crashed[0].contains(r#"REFUSED JOIN result="crashed""#), "{crashed:?}");
@@ -456,6 +456,28 @@ async fn ch_a27_a_join_with_a_wrong_payload_is_logged_with_the_field() {
     socket.join("typed:a", json!({ "pin": "again" })).await.expect_err("refused");
     let lines = log.take();
     assert!(lines.len() == 1 && lines[0].contains(" suppressed=1 "), "one line a second: {lines:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_logged_reason_is_short_text_without_secrets() {
+    let (log, _listening) = Log::listen(Level::INFO);
+    let endpoint = TestEndpoint::start(endpoint());
+    let long = "é".repeat(201);
+    for (why, expected) in [
+        ("the token has expired", "the token has expired"),
+        ("two\nlines", "two\nlines"),
+        ("hunter2 is wrong", "[FILTERED]"),
+        ("no user has password=abc", "[FILTERED]"),
+        ("the cookie 'SFMyNTY.g2gDYQdu.c2ln' is old", "the cookie '[FILTERED]' is old"),
+        (&long, &long[2..]),
+    ] {
+        endpoint.connect::<UserSocket>(json!({ "why": why, "token": "hunter2" })).await.expect_err("refused");
+        let line = log.take().pop().expect("a line");
+        assert!(line.contains(&format!(" reason={expected:?} ")), "{line}");
+    }
+    let socket = connect(&endpoint).await;
+    socket.join("room:closed", json!({ "auth": { "words": ["closed"] } })).await.expect_err("refused");
+    assert!(log.take().pop().expect("a line").contains(r#" reason="[FILTERED]" "#));
 }
 
 /// What the client and the log get if a callback returns an error.

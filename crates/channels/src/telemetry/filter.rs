@@ -6,12 +6,19 @@ use wingbeat_phoenix::Payload;
 use wingbeat_transport::Redaction;
 
 use crate::params::Params;
+use crate::telemetry::observer::Verdict;
 
 /// The text that the log shows in place of a secret.
 const FILTERED: &str = "[FILTERED]";
 
 /// The longest payload that is logged. Beyond it, only its size is logged.
 const MAX_SHOWN_BYTES: usize = 4 << 10;
+
+/// The log shows this much of a refusal's reason.
+const MAX_REASON_CHARACTERS: usize = 200;
+
+/// A shorter secret would occur in reasons by chance.
+const MIN_QUOTED_BYTES: usize = 4;
 
 /// The parameters as JSON for the log, without their secrets, and without `vsn`, which has its own field in the log
 /// line. `None` if there are no other parameters.
@@ -28,6 +35,49 @@ pub(crate) fn payload(payload: &Payload, redaction: &Redaction) -> String {
         Some(json) if json.len() <= MAX_SHOWN_BYTES => shown(payload.parse().unwrap_or_default(), redaction),
         Some(json) => format!("{} bytes of JSON", json.len()),
         None => format!("{} bytes", payload.borrow().len()),
+    }
+}
+
+/// Why `connect` has refused a client with these `params`.
+pub(crate) fn connect_reason(result: Verdict<'_>, params: &Params, redaction: &Redaction) -> Option<String> {
+    let Verdict::Refused(refusal) = result else { return None };
+    let sent = params.iter().map(|(name, value)| (name, serde_json::json!(value))).collect();
+    Some(reason(&refusal.as_reason()?, &sent, redaction))
+}
+
+/// Why `join` has refused this `payload`. `None` also if the payload is too large to search for secrets.
+pub(crate) fn join_reason(result: Verdict<'_>, payload: &Payload, redaction: &Redaction) -> Option<String> {
+    let Verdict::Refused(refusal) = result else { return None };
+    let sent = (payload.borrow().len() <= MAX_SHOWN_BYTES).then(|| payload.parse().unwrap_or_default())?;
+    Some(reason(&refusal.as_reason()?, &sent, redaction))
+}
+
+/// An application's reason may quote a secret that the client has `sent`. It may also quote a token from elsewhere,
+/// such as a cookie, which only its form gives away.
+fn reason(text: &str, sent: &Value, redaction: &Redaction) -> String {
+    if text.len() > MAX_SHOWN_BYTES || has_secret(text, redaction) || quotes_secret(text, sent, false, redaction) {
+        return FILTERED.into();
+    }
+    let ends_word = |letter: char| !letter.is_ascii_alphanumeric() && !"-_.+/=%".contains(letter);
+    let pieces = text.split_inclusive(ends_word).flat_map(|piece| {
+        let (word, end) = piece.split_at(piece.trim_end_matches(ends_word).len());
+        let may_be_token = word.len() >= 32 || word.len() >= 16 && word.bytes().any(|byte| byte.is_ascii_digit());
+        [if may_be_token { FILTERED } else { word }, end]
+    });
+    pieces.flat_map(str::chars).take(MAX_REASON_CHARACTERS).collect()
+}
+
+/// Whether `text` contains a secret part of `value`. If `is_secret` is set, all parts are secret.
+fn quotes_secret(text: &str, value: &Value, is_secret: bool, redaction: &Redaction) -> bool {
+    let quotes = |part: &str| is_secret && part.len() >= MIN_QUOTED_BYTES && text.contains(part);
+    match value {
+        Value::Object(members) => members
+            .iter()
+            .any(|(name, value)| quotes_secret(text, value, is_secret || redaction.is_secret(name), redaction)),
+        Value::Array(items) => items.iter().any(|item| quotes_secret(text, item, is_secret, redaction)),
+        Value::String(part) => quotes(part),
+        Value::Number(number) => quotes(&number.to_string()),
+        Value::Null | Value::Bool(_) => false,
     }
 }
 

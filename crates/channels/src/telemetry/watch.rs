@@ -74,9 +74,11 @@ impl<'a> ConnectWatch<'a> {
             observer.handle_connect(&ObservedConnect { socket, transport, vsn, serializer, params, duration, result });
         });
         let Some(level) = level else { return };
-        let (params, result) = (filter::params(params, &telemetry.redaction), failure(result));
+        let reason = filter::connect_reason(result, params, &telemetry.redaction);
+        let params = filter::params(params, &telemetry.redaction);
+        let result = failure(result);
         let what = if result.is_none() { "CONNECTED" } else { "REFUSED CONNECTION" };
-        span.in_scope(|| log_at!(level, socket_id, result, transport, vsn, params, ?duration, "{what}"));
+        span.in_scope(|| log_at!(level, socket_id, result, reason, transport, vsn, params, ?duration, "{what}"));
     }
 }
 
@@ -276,7 +278,8 @@ impl WatchedCallback {
         });
         if let Some(level) = *level {
             let params = (payload.as_json() != Some("{}")).then(|| filter::payload(payload, &telemetry.redaction));
-            span.in_scope(|| log(level, what, failure(result), duration, params.as_deref()));
+            let reason = filter::join_reason(result, payload, &telemetry.redaction);
+            span.in_scope(|| log(level, what, failure(result), reason.as_deref(), duration, params.as_deref()));
         }
     }
 }
@@ -288,11 +291,18 @@ fn failure(result: Verdict<'_>) -> Option<&'static str> {
 
 /// Logs the end of a `join` or a `handle_in`. The line leaves out the topic, the channel and the event, because the
 /// callback's span has them.
-fn log(level: Level, what: &CallbackKind, result: Option<&str>, duration: Duration, params: Option<&str>) {
+fn log(
+    level: Level,
+    what: &CallbackKind,
+    result: Option<&str>,
+    reason: Option<&str>,
+    duration: Duration,
+    params: Option<&str>,
+) {
     match what {
         CallbackKind::Join(_) => {
             let what = if result.is_none() { "JOINED" } else { "REFUSED JOIN" };
-            log_at!(level, result, params, ?duration, "{what}");
+            log_at!(level, result, reason, params, ?duration, "{what}");
         }
         CallbackKind::HandleIn { message_ref, .. } => log_at!(level, result, params, message_ref, ?duration, "HANDLED"),
         CallbackKind::Terminate(_) => {}
