@@ -1,5 +1,5 @@
-//! Broadcasts that clients send through a channel: checks and forwards them. The fields `meta` and `persist` are for
-//! the server and must not reach other clients.
+//! Broadcasts that clients send through a channel: checks and forwards them. The fields that are for the server must
+//! not reach other clients.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -124,7 +124,7 @@ fn check(payload: Payload, grants: Grants, max_bytes: usize, is_kept: bool) -> R
 }
 
 /// Checks a broadcast from a text frame, `{"event", "payload"}`. Removes `meta` and `persist`, which are only for the
-/// server.
+/// server. The Dart client sends no `payload`, and puts the application's fields beside `event`. There, `meta` stays.
 fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, BroadcastRefusal> {
     #[derive(Deserialize)]
     struct TextFields<'a> {
@@ -145,7 +145,19 @@ fn check_text(payload: Payload, is_kept: bool) -> Result<Payload, BroadcastRefus
     }
     let mut members: BTreeMap<String, &RawValue> = from_json(text).map_err(|_| BroadcastRefusal::Unreadable)?;
     members.retain(|name, _| !matches!(name.as_str(), "meta" | "persist"));
+    let meta = meta.filter(|_| !members.contains_key("payload")).and_then(without_marks);
+    members.extend(meta.as_deref().map(|meta| ("meta".to_owned(), meta)));
     Payload::json(&members).map_err(|_| BroadcastRefusal::Unreadable)
+}
+
+/// An application's `meta` without the fields by which clients recognize a replayed broadcast.
+fn without_marks(meta: &RawValue) -> Option<Box<RawValue>> {
+    if !meta.get().starts_with('{') {
+        return Some(meta.to_owned());
+    }
+    let mut members: BTreeMap<String, &RawValue> = from_json(meta.get()).ok()?;
+    members.retain(|name, _| !matches!(name.as_str(), "id" | "replayed"));
+    serde_json::value::to_raw_value(&members).ok()
 }
 
 fn wants_storage(metadata: &str) -> bool {

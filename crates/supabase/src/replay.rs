@@ -135,7 +135,7 @@ fn marked(broadcast: &Broadcast) -> Payload {
     marked.unwrap_or_else(|| payload.clone())
 }
 
-/// Adds the field `meta` to the JSON object of a broadcast. If the sender has set `meta.id`, that id stays.
+/// Adds the field `meta` to the JSON object of a broadcast. The sender's own fields in it stay, also an `id`.
 fn mark(json: &RawValue, mut meta: Value) -> Option<Payload> {
     #[derive(Serialize)]
     #[serde(untagged)]
@@ -145,9 +145,7 @@ fn mark(json: &RawValue, mut meta: Value) -> Option<Payload> {
     }
     let members: BTreeMap<String, &RawValue> = from_json(json.get()).ok()?;
     let given = members.get("meta").and_then(|meta| from_json::<Map<String, Value>>(meta.get()).ok());
-    if let Some(id) = given.and_then(|mut given| given.remove("id")) {
-        meta["id"] = id;
-    }
+    meta.as_object_mut()?.extend(given.into_iter().flatten().filter(|(name, _)| name != "replayed"));
     let mut members: BTreeMap<_, _> =
         members.into_iter().map(|(name, value)| (name, PayloadField::Sent(value))).collect();
     members.insert("meta".to_owned(), PayloadField::Added(meta));

@@ -478,6 +478,14 @@ async fn broadcasts_need_an_event_and_lose_other_fields() {
     assert_reply!(channel, sent, "ok", {});
     let heard = assert_push!(channel, BROADCAST, {});
     assert_eq!(heard.parse::<Value>().unwrap(), json!({ "type": "broadcast", "event": "e", "payload": { "n": 1 } }));
+
+    // The Dart client has no `payload`, so `meta` is the application's.
+    let forged = json!({ "page": 2, "id": "mine", "replayed": true });
+    for (meta, expected) in [(json!("text"), json!("text")), (forged, json!({ "page": 2 }))] {
+        channel.push(BROADCAST, json!({ "event": "e", "meta": meta }));
+        let heard = assert_push!(channel, BROADCAST, {});
+        assert_eq!(heard.parse::<Value>().unwrap(), json!({ "event": "e", "meta": expected }));
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -120,7 +120,7 @@ async fn a_message_has_the_same_id_whenever_it_is_replayed() {
     server.say(1);
     server.say(1);
     let handle = server.0.handle();
-    let with_id = json!({ "event": "said", "payload": {}, "type": "broadcast", "meta": { "id": "mine" } });
+    let with_id = json!({ "event": "said", "payload": {}, "type": "broadcast", "meta": { "id": "mine", "page": 2 } });
     handle.broadcast(private_topic("chat:1"), BROADCAST, with_id).unwrap();
     let mut ids = Vec::new();
     for _ in 0..2 {
@@ -128,6 +128,7 @@ async fn a_message_has_the_same_id_whenever_it_is_replayed() {
         let mut of_this = Vec::new();
         for _ in 0..3 {
             let message: Value = assert_push!(channel, BROADCAST, { "meta": { "replayed": true } }).parse().unwrap();
+            assert_eq!(message["meta"]["page"] == 2, message["meta"]["id"] == "mine");
             of_this.push(message["meta"]["id"].as_str().unwrap().to_owned());
         }
         ids.push(of_this);
