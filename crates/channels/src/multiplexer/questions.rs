@@ -7,7 +7,8 @@
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{EncodeError, Message, Outgoing, Payload, PayloadRef, events};
 use wingbeat_transport as transport;
@@ -31,11 +32,19 @@ struct AskPayload<'a> {
 /// The payload of `phx_answer`.
 #[derive(Deserialize)]
 struct ClientAnswer<'a> {
+    #[serde(deserialize_with = "whole_number")]
     id: u64,
     #[serde(borrow)]
     status: Cow<'a, str>,
     #[serde(borrow)]
     response: Option<&'a RawValue>,
+}
+
+/// Kotlin's client reads each number as a float, and sends an id back in the form `1.20414289E8`.
+fn whole_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let number = f64::deserialize(deserializer)?;
+    let is_whole = number.fract() == 0.0 && (0.0..=u64::MAX as f64).contains(&number);
+    is_whole.then_some(number as u64).ok_or_else(|| D::Error::custom("expected a whole number"))
 }
 
 impl OpenSocket<'_> {

@@ -116,6 +116,17 @@ async fn a_malformed_answer_gets_an_error_and_leaves_the_question_open() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_id_may_come_back_as_a_float() {
+    let scene = Scene::start().await;
+    let doc = scene.join("doc:1").await;
+    doc.push("ask", json!({}));
+    let id = next_id(&doc).await.as_f64().unwrap();
+    let answer = serde_json::value::RawValue::from_string(format!(r#"{{"id":{id:E},"status":"ok","response":7}}"#));
+    doc.push("phx_answer", Payload::json(&answer.unwrap()).unwrap());
+    assert_eq!(scene.notes().await, ["7"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_join_that_was_asked_can_answer() {
     let scene = Scene::start().await;
     let (old, other) = (scene.join("doc:1").await, scene.join("doc:2").await);
