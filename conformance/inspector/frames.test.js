@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { checkUserText } from "../kit/text.js";
-import { Onlooker } from "./onlooker.js";
+import { NARROW, Onlooker } from "./onlooker.js";
 import { RecordingBuilder } from "./script.js";
 
 const browser = await chromiumForFile();
@@ -214,4 +214,12 @@ test("cl_in1_a_file_is_read_from_its_beginning", async () => {
   await onlooker.lines(/number 0$/).waitFor();
   await page.getByText("1.23 MB kept.").waitFor();
   assert.equal(await page.getByRole("button", { name: /Follow|Pause/ }).count(), 0);
+});
+
+test("on_a_phone_a_ping_and_a_pong_have_a_label", async () => {
+  const { onlooker } = await Onlooker.arrive(browser, "", { viewport: { ...NARROW, height: 2000 } });
+  for (const kind of ["ping", "pong"]) {
+    const preview = onlooker.grid.locator(`[data-kind="${kind}"] .preview`).first();
+    assert.equal(await preview.evaluate((cell) => getComputedStyle(cell, "::before").content), `"${kind} "`);
+  }
 });
