@@ -35,6 +35,10 @@ async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::
     if let Some(listen) = listen {
         config = config.with_listen(listen);
     }
+    // A random secret is good enough to try the chat on one's own machine.
+    if config.transport.listen.ip().is_loopback() {
+        config = config.without_secret_warning();
+    }
     let mut server = Server::start_from_env(wingbeat_chat::endpoint(config)).map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),
         Error::ApiKey(why) => format!("WINGBEAT_API_KEY: {why}"),

@@ -71,6 +71,17 @@ fn a_signal_ends_it_without_an_error() {
 }
 
 #[test]
+fn a_local_start_mentions_no_secret_and_only_a_memory_limit_that_is_set() {
+    for memory in ["", "512MiB"] {
+        let mut chat = start(&[], &[("PORT", "0"), ("WINGBEAT_SECRET", ""), ("WINGBEAT_MEMORY", memory)]);
+        chat.signal("INT");
+        let log = chat.stderr.rest();
+        assert!(!log.contains("secret") && !log.contains("no memory limit"), "{log}");
+        assert!(memory.is_empty() || log.contains("sized for 512 MiB, the memory limit"), "{log}");
+    }
+}
+
+#[test]
 fn a_hangup_does_not_end_it() {
     let chat = start(&[], &[("PORT", "0")]);
     chat.signal("HUP");

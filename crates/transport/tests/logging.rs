@@ -216,7 +216,7 @@ fn moments_are_logged_with_what_one_looks_for() {
     peer.close(3001, "");
     peer.expect_close(3001);
     eventually("its end is logged", || count(&["a connection closed", &id, "code=3001", "cause=Peer"]) == 1);
-    let start = "message=memory assumed_mib=";
+    let start = "message=queues and buffers are sized for ";
     assert!(count(&[start]) > 0);
     // Other normal events are logged only at the levels DEBUG and TRACE.
     let loud = |(level, line): &(Level, String)| {
