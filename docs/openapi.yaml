@@ -53,7 +53,7 @@ paths:
               additionalProperties: false
               properties:
                 messages:
-                  type: array
+                  type: [array, "null"]
                   maxItems: 1000
                   items: { $ref: "#/components/schemas/Message" }
             example:
@@ -296,10 +296,11 @@ components:
           - { type: string, pattern: ^(phx_|chan_reply_) }
           - enum: [disconnect, heartbeat, reauth, presence_state, presence_diff, presence_count, wingbeat_dropped]
     Payload:
-      description: Clients get the text of an object unchanged. At most 100 levels of nesting, and no number beyond the range of a 64-bit float. A missing payload and an empty array count as an empty object.
+      description: Clients get the text of an object unchanged. At most 100 levels of nesting, and no number beyond the range of a 64-bit float. A missing payload, null and an empty array count as an empty object.
       anyOf:
         - { type: object, additionalProperties: true }
         - { type: array, maxItems: 0, items: {} }
+        - { type: "null" }
     Message:
       type: object
       required: [topic, event]
@@ -315,7 +316,7 @@ components:
       additionalProperties: false
       properties:
         topics:
-          type: array
+          type: [array, "null"]
           maxItems: 1000
           items: { $ref: "#/components/schemas/Topic" }
         event: { $ref: "#/components/schemas/Event" }

@@ -42,9 +42,24 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use wingbeat_base::setting::files;
 
+/// The program also takes the options of `serve`, but its help leaves them out, so that it fits on a screen.
+const HELP: &str = "{about}
+
+Usage: wingbeat [COMMAND] [OPTIONS]
+
+Commands:
+{subcommands}
+
+Options:
+  -h, --help     Print help
+  -V, --version  Print version
+
+`wingbeat serve --help` lists the server's options.";
+
 /// WebSockets and real-time channels.
 #[derive(Debug, Parser)]
 #[command(name = "wingbeat", version, args_conflicts_with_subcommands = true, max_term_width = 80)]
+#[command(help_template = HELP)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -56,9 +71,9 @@ struct Cli {
 enum Command {
     /// Runs a server for your backend, or the chat (the default command).
     Serve(serve::Serve),
-    /// Connects to a WebSocket server and sends messages from the terminal or a pipe.
+    /// Connects to a WebSocket server and sends messages.
     Connect(connect::Connect),
-    /// Joins a Phoenix channel and pushes events from the terminal or a pipe.
+    /// Joins a Phoenix channel and pushes events.
     Join(join::Join),
     /// Shows every frame between clients and a server.
     Inspect(inspect::Inspect),

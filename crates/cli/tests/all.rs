@@ -7,6 +7,7 @@ mod client;
 mod completions;
 mod connect;
 mod connect_terminal;
+mod hints;
 mod inspect;
 mod inspect_tui;
 mod join;

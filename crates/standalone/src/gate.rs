@@ -97,7 +97,7 @@ async fn check_revocation(claims: &UserClaims, revoke_for: Duration, endpoint: &
     endpoint.check_revocation(sub, claims.issued_at).await.inspect_err(|refusal| {
         if refusal.status().is_server_error() {
             let text = "logins wait for the revocations: if the broker cannot keep a shared log, use --revoke-for off";
-            ADVICE.call_once(|| tracing::info!("{text}"));
+            ADVICE.call_once(|| tracing::warn!("{text}"));
         }
     })
 }

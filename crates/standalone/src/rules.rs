@@ -134,6 +134,11 @@ impl TopicRule {
         self.rights.join
     }
 
+    /// Whether this rule has the pattern `*`, and gives all that the narrower rule `other` gives.
+    pub(crate) fn makes_needless(&self, other: &Self) -> bool {
+        &*self.pattern == "*" && !self.spares(&other.pattern) && (self.rights | other.rights) == self.rights
+    }
+
     /// The claims that the pattern names, besides the id of the user.
     pub(crate) fn claim_names(&self) -> impl Iterator<Item = &str> {
         self.pieces().filter_map(|piece| piece.name).filter(|name| *name != SUB)

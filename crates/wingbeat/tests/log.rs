@@ -141,6 +141,35 @@ fn rust_log_selects_what_is_shown() {
 }
 
 #[test]
+fn a_level_for_one_crate_hides_no_warning_of_the_others() {
+    let stderr = run("program", Some("my_app=debug"));
+    assert!(stderr.contains("a warning") && !stderr.contains("a fact") && !stderr.contains("RUST_LOG"), "{stderr}");
+    assert!(!run("program", Some("off,my_app=debug")).contains("a warning"));
+}
+
+#[tokio::test]
+#[ignore = "the other tests start it"]
+async fn program_with_one_adapter_for_two_endpoints() {
+    wingbeat::log::init();
+    let endpoint = || wingbeat::Endpoint::new(wingbeat::Config::from_env().unwrap().with_threads(1)).with_state(7);
+    let hub = wingbeat::pubsub::Hub::new();
+    let _alone = endpoint().into_service().unwrap();
+    let _connected = endpoint().with_adapter(hub.node("a")).into_service().unwrap();
+}
+
+#[test]
+fn the_variable_of_a_broker_without_an_adapter_is_a_warning() {
+    for (name, value, warnings) in
+        [("WINGBEAT_REDIS", "hunter2", 1), ("WINGBEAT_NATS_FILE", "hunter2", 1), ("WINGBEAT_REDIS", "", 0)]
+    {
+        let output = command("program_with_one_adapter_for_two_endpoints", None).env(name, value).output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success() && !stderr.contains("hunter2"), "{stderr}");
+        assert_eq!(stderr.matches(&format!("{name} is set, but")).count(), warnings, "{stderr}");
+    }
+}
+
+#[test]
 fn a_subscriber_that_is_there_stays() {
     let stderr = run("program_with_a_log_of_its_own", Some("debug"));
     assert!(stderr.contains(" log: a warning\n") && !stderr.contains("WARN"), "{stderr}");

@@ -18,13 +18,15 @@ pub(super) struct ApiKeys(Vec<Vec<u8>>);
 impl ApiKeys {
     /// Checks the keys. The error describes why a key is invalid, but does not contain the key.
     pub(super) fn new(keys: &[Result<String, String>]) -> Result<Self, String> {
+        let comma = if keys.len() > 1 { ", and a comma separates two keys" } else { "" };
         let check = |key: &String| match key.len() {
             _ if !key.bytes().all(|byte| byte.is_ascii_graphic()) => Err(format!(
                 "expected only visible ASCII characters, found a space or another character{}",
                 Leak::hint(key)
             )),
             length @ ..MIN_KEY_CHARACTERS => Err(format!(
-                "expected at least {MIN_KEY_CHARACTERS} characters, found {length}; `openssl rand -hex 32` makes a key"
+                "expected at least {MIN_KEY_CHARACTERS} characters, found {length}; \
+                 `openssl rand -hex 32` makes a key{comma}"
             )),
             _ => Ok(padded(key.as_bytes())),
         };
@@ -41,7 +43,11 @@ impl ApiKeys {
             .ok_or("expected `Bearer KEY`, found another form")?;
         let token = padded(token.trim_ascii());
         let is_known = self.0.iter().fold(Choice::from(0), |found, key| found | are_equal(key, &token));
-        if is_known.into() { Ok(()) } else { Err("the key is wrong") }
+        match bool::from(is_known) {
+            true => Ok(()),
+            false if token.contains(&b',') => Err("the key is wrong: a comma separates two keys, so send only one"),
+            false => Err("the key is wrong"),
+        }
     }
 }
 

@@ -105,6 +105,7 @@ struct Api {
     key_warnings: LogThrottle,
     rate_warnings: LogThrottle,
     server_warnings: LogThrottle,
+    pattern_warnings: LogThrottle,
 }
 
 /// Returns the mounts with their paths; none if there is no key. The error says why a key is invalid.
@@ -130,6 +131,7 @@ pub(crate) fn mounts(
         key_warnings: LogThrottle::new(WARN_EVERY),
         rate_warnings: LogThrottle::new(WARN_EVERY),
         server_warnings: LogThrottle::new(WARN_EVERY),
+        pattern_warnings: LogThrottle::new(WARN_EVERY),
     });
     let routes = ROUTES.into_iter().filter(|(_, route)| *route != ApiRoute::Revoke || options.revocations.is_some());
     let routes = routes.filter(|(_, route)| *route != ApiRoute::Online || options.has_online_list);
@@ -198,6 +200,7 @@ impl Api {
                 for BatchMessage { topic, event, payload } in &messages {
                     let bytes = payload.get().len();
                     tracing::debug!(topic = topic.as_str(), event, bytes, "the HTTP API got a broadcast");
+                    self.warn_of_pattern(topic.as_str());
                 }
                 if sent > 0 {
                     self.send(messages, keyed).await?;
@@ -214,7 +217,10 @@ impl Api {
                 Box::pin(self.revoke(&request)).await?;
                 request.topic
             }
-            ApiCall::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
+            ApiCall::Kick(id, topic) => {
+                self.warn_of_pattern(&topic);
+                self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?
+            }
         };
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
         match Box::pin(timeout(CONFIRM_TIMEOUT, cluster.confirm_sent(route.as_deref()))).await {
@@ -265,6 +271,15 @@ impl Api {
         match self.is_dry_run {
             true => Ok(()),
             false => Err(ApiFailure::rate_limited(&format!("callers exceed the rate limit of {rate}"), wait)),
+        }
+    }
+
+    /// The call still runs, because clients can join a topic with such a name.
+    fn warn_of_pattern(&self, topic: &str) {
+        if request::is_pattern(topic)
+            && let Some(suppressed) = self.pattern_warnings.admit()
+        {
+            tracing::warn!(topic, suppressed, "the HTTP API takes no patterns: the call reaches only this exact topic");
         }
     }
 

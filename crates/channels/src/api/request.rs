@@ -86,6 +86,7 @@ pub(crate) fn broadcast(body: &[u8], max_bytes: usize) -> Result<Vec<ApiMessage>
         return Ok(vec![message]);
     }
     let [topic, topics, event, payload] = fields(&text, "", ["topic", "topics", "event", "payload"])?;
+    let topics = topics.null_as(if topic.is_given() { "" } else { "[]" });
     let names = topic.or_list(&topics, |topic| topic.name(check_topic))?;
     let event = event.name(check_event)?;
     let payload = payload.object()?;
@@ -107,7 +108,7 @@ pub(crate) fn batch(body: &[u8]) -> Result<Vec<ApiMessage>, InvalidField> {
         return Ok(messages.into_iter().map(|ObjectOnly(message)| message).collect());
     }
     let [messages] = fields(&text, "", ["messages"])?;
-    messages.list(|item| message(item.json, item.name))
+    messages.null_as("[]").list(|item| message(item.json, item.name))
 }
 
 /// Reads `{"id" or "ids"}`, with an optional `"topic"`. A topic that is `null` or empty is an error, because a mistake of
@@ -154,12 +155,16 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), String> {
     check_own(topic, topic == events::PHOENIX || topic.starts_with(PROTOCOL))
 }
 
-/// Refuses a topic that looks like a pattern, because the call would succeed and remove nobody. Real topics can have a
-/// star within a name, or a UUID in braces.
-fn check_single_topic(topic: &str) -> Result<(), String> {
+/// Whether a topic looks like a pattern. Real topics can have a star within a name, or a UUID in braces.
+pub(crate) fn is_pattern(topic: &str) -> bool {
     let mut in_braces = topic.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
-    let has_placeholder = in_braces.any(|(name, _)| name.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-'));
-    if has_placeholder || topic.split(':').any(|segment| segment.ends_with('*')) {
+    let is_placeholder = |name: &str| name.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-');
+    topic.ends_with('*') || topic.contains("*:") || in_braces.any(|(name, _)| is_placeholder(name))
+}
+
+/// Refuses a pattern, because the call would succeed and remove nobody.
+fn check_single_topic(topic: &str) -> Result<(), String> {
+    if is_pattern(topic) {
         return Err(format!("expected one topic, found the pattern {:?}", shorten(topic)));
     }
     check_topic(topic)
@@ -209,6 +214,11 @@ impl RequestField<'_> {
         !self.json.is_empty()
     }
 
+    /// Reads `null` as `json`. Go writes `null` for a slice or a map that is nil.
+    fn null_as(&self, json: &'static str) -> Self {
+        Self { json: if self.json == "null" { json } else { self.json }, ..*self }
+    }
+
     /// Reads each item of an array.
     fn list<T>(&self, read: ReadField<T>) -> Result<Vec<T>, InvalidField> {
         let items: Vec<&RawValue> = from_json(self.json).map_err(|_| self.expected("an array"))?;
@@ -255,7 +265,7 @@ impl RequestField<'_> {
 
     /// Reads a payload. PHP writes an empty map as `[]`.
     fn object(&self) -> Result<Box<RawValue>, InvalidField> {
-        if !self.is_given() || self.json.strip_prefix('[').is_some_and(|rest| rest.trim_start() == "]") {
+        if !self.null_as("").is_given() || self.json.strip_prefix('[').is_some_and(|rest| rest.trim_start() == "]") {
             return Ok(empty_object());
         }
         check_payload(self.json).map_err(|why| self.invalid(why))?;

@@ -34,7 +34,7 @@ fn an_error_names_its_field() {
         ("{}", "topic: expected a string, found nothing"),
         (r#"{"topic":7}"#, "topic: expected a string, found a number"),
         (r#"{"topic":"t","event":null}"#, "event: expected a string, found null"),
-        (&body("t", "e", "null"), "payload: expected an object, found null"),
+        (&body("t", "e", "true"), "payload: expected an object, found a boolean"),
         (&body("t", "e", "[[]]"), "payload: expected an object, found an array"),
         (r#"{"topic":"t","topics":[]}"#, "topics: expected topic or topics, found both"),
         (r#"{"topics":"t"}"#, "topics: expected an array, found a string"),

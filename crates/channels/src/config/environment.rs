@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use wingbeat_base::setting::{self, Leak, secret};
 
-use super::names::check_name;
+use super::names::{broker_names, check_name};
 use super::{Config, ConfigError, MIN_SHARED_LOG_BYTES};
 use crate::api::{ApiOptions, KEY_VARIABLE};
 use crate::limits::{Rate, RateError, RateLimits};
@@ -46,7 +46,8 @@ impl Config {
     pub fn from_env() -> Result<Self, ConfigError> {
         let mut variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
         variables.try_for_each(|(name, value)| check_name(&name, &value.to_string_lossy()))?;
-        Self::from_variables(std::env::var_os)
+        let broker_variable = broker_names().find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
+        Ok(Self { broker_variable, ..Self::from_variables(std::env::var_os)? })
     }
 
     fn from_variables(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Self, ConfigError> {

@@ -36,6 +36,8 @@ pub struct Config {
     pub secret_key_base: Option<String>,
     /// Whether the endpoint warns if it has no secret.
     pub(crate) needs_secret: bool,
+    /// The environment variable that names a broker. The endpoint warns if it has no adapter.
+    pub(crate) broker_variable: Option<&'static str>,
     pub(crate) shared_log_bytes: Option<usize>,
 }
 
@@ -55,6 +57,7 @@ impl Default for Config {
             rate_limits: RateLimits::default(),
             secret_key_base: None,
             needs_secret: true,
+            broker_variable: None,
             shared_log_bytes: None,
         }
     }

@@ -101,6 +101,12 @@ const BACKEND_NAMES: &[&str] = &[
 /// People add these words to the name of a setting, and still mean that setting.
 const FILLERS: [&str; 7] = ["JWT_", "ALLOWED_", "_URL", "_URI", "_ADDRESS", "_ADDR", "_NAME"];
 
+/// The variables that give `wingbeat serve` its broker.
+pub(super) fn broker_names() -> impl Iterator<Item = &'static str> {
+    let brokers = ["WINGBEAT_NATS", "WINGBEAT_REDIS", "WINGBEAT_POSTGRES"];
+    settings().filter(move |name| brokers.contains(&name.trim_end_matches("_FILE")))
+}
+
 /// Refuses unknown names that begin with `WINGBEAT_`, unless they are empty or belong to a platform or a backend.
 pub(super) fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(rest) = name.strip_prefix("WINGBEAT_") else { return Ok(()) };

@@ -61,6 +61,7 @@ pub struct Endpoint<A = ()> {
     pub(crate) extension: Option<Arc<dyn Extension>>,
     /// Whether the secret is configured, and not random.
     has_secret: bool,
+    broker_variable: Option<&'static str>,
 }
 
 /// Requires that the endpoint's state has the type that the socket names as its `State`. Every type `T` implements
@@ -115,6 +116,7 @@ impl Endpoint {
             intercepting,
             extension: None,
             has_secret,
+            broker_variable: config.broker_variable,
         }
     }
 }
@@ -150,6 +152,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             intercepting: self.intercepting,
             extension: self.extension,
             has_secret: self.has_secret,
+            broker_variable: self.broker_variable,
         }
     }
 
@@ -502,6 +505,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         }
         if pubsub.cluster().is_some() {
             self.server.set_last_task(self.shared.handle.leave_cluster());
+        } else if let Some(name) = self.broker_variable {
+            tracing::warn!("{name} is set, but this server runs without other nodes: call Endpoint::with_adapter");
         }
         Ok((self.has_secret && pubsub.cluster().is_some()).then(|| self.shared.handle.tokens().fingerprint()))
     }

@@ -34,7 +34,8 @@ impl EndpointHandle {
         }
         let now = SystemTime::now();
         if !histories.feed().accept_token(id, issued_at, now) {
-            log_throttled!(info, id, "refused a token: the token is revoked");
+            let advice = issued_at.is_none().then_some("give tokens an iat: without it, new tokens are revoked, too");
+            log_throttled!(info, id, advice, "refused a token: the token is revoked");
             let wait = issued_at.and_then(|issued_at| histories.feed().retry_token_after(id, issued_at, now));
             return Err(wait.into_iter().fold(Refusal::reason("token is revoked"), Refusal::with_retry_after));
         }

@@ -49,8 +49,8 @@ use std::time::SystemTime;
 use admission::Admission;
 use mailbox::Notification;
 use open_socket::{OpenSocket, QueuedWorkPolicy, SocketState};
-use wingbeat_phoenix::DecodeError;
 use wingbeat_phoenix::hooks::UncheckedMessage;
+use wingbeat_phoenix::{DecodeError, Serializer as _, V2Json};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
@@ -225,14 +225,14 @@ impl OpenSocket<'_> {
         match handled {
             Ok(Admission::TooMany) => self.disconnect(CloseCode::POLICY, "rate limited", cx),
             Ok(_) => {}
-            Err(error) => self.handle_malformed(&error.outline(), cx),
+            Err(error) => self.handle_malformed(&error.outline(), self.advice(message, &error), cx),
         }
     }
 
     fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut transport::Context<'_>) {
         match std::str::from_utf8(text) {
             Ok(text) => self.handle_message(transport::Message::Text(text), cx),
-            Err(error) => self.handle_malformed(&error, cx),
+            Err(error) => self.handle_malformed(&error, None, cx),
         }
     }
 
@@ -287,24 +287,41 @@ impl OpenSocket<'_> {
         self.notify(instance, notification, cx);
     }
 
+    /// What a client should change if it speaks version 2 of the protocol without having asked for it. A client that
+    /// has joined a topic does speak the version of its connection.
+    #[cold]
+    fn advice(&self, message: transport::Message<'_>, error: &DecodeError) -> Option<&'static str> {
+        let (transport::Message::Text(text), DecodeError::Json(_)) = (message, error) else { return None };
+        let speaks_version_2 = self.slots.len() == 0 && V2Json.decode_text(text, &mut Vec::new()).is_ok();
+        speaks_version_2.then_some("add vsn=2.0.0 to the URL")
+    }
+
     /// Handles a malformed message: replies with an error, or closes the connection if the client has exceeded
     /// `max_malformed`.
-    fn handle_malformed(&mut self, error: &dyn std::fmt::Display, cx: &mut transport::Context<'_>) {
+    fn handle_malformed(
+        &mut self,
+        error: &dyn std::fmt::Display,
+        advice: Option<&str>,
+        cx: &mut transport::Context<'_>,
+    ) {
         let limit = self.client.mounted.options.max_malformed;
         let malformed = self.rare.as_ref().map_or(0, |rare| rare.malformed);
         if malformed < limit {
             self.rare().malformed += 1;
             let client = self.client.name_in_log();
-            tracing::debug!(error = error.to_string(), "ignoring a malformed message from a client");
+            tracing::debug!(error = error.to_string(), advice, "ignoring a malformed message from a client");
             client.exit();
             return self.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
         if let Some(suppressed) = transport::hooks::count_limit("malformed") {
             let _client = self.client.name_in_log();
-            tracing::warn!(error = error.to_string(), %code, suppressed, "closing the connection: the client sent a malformed message");
+            tracing::warn!(
+                error = error.to_string(), advice, %code, suppressed,
+                "closing the connection: the client sent a malformed message"
+            );
         }
-        self.disconnect(code, "", cx);
+        self.disconnect(code, advice.unwrap_or_default(), cx);
     }
 
     /// Ends a socket whose credentials have expired. Every Phoenix client reconnects after this close code.

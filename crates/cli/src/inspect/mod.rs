@@ -224,6 +224,9 @@ fn read(path: &Path) -> Result<Vec<Entry>, Failure> {
     let failed = |error: &dyn std::fmt::Display| Failure::input(format!("{}: {error}", path.display()));
     let file = File::open(path).and_then(|file| files::read(file, format::MAX_FILE_BYTES));
     let recording = format::read_recording(&file.map_err(|error| failed(&error))?).map_err(|error| failed(&error))?;
+    if recording.entries.is_empty() {
+        return Err(failed(&"expected a recording with a WebSocket, found an empty one"));
+    }
     if let Some(line) = recording.cut_in_line {
         output::remark(format_args!(
             "{} ends in the middle of line {line}; all frames before it were read",

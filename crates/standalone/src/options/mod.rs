@@ -25,6 +25,7 @@ use crate::client::Client;
 use crate::gate::AccessRules;
 use crate::member::CLIENT_EVENT;
 use crate::outgoing::WebhookTlsArgs;
+use crate::rules::TopicRule;
 use crate::webhook::{self, Webhook};
 use keys::{VerifierOptions, VerifierParts};
 use limits::ConnectionOptions;
@@ -198,6 +199,8 @@ impl Options {
         let revoke_for = revoke_for.filter(|_| self.has_users());
         let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
         let public = each(&self.public, values::shared).map_err(named("public"))?;
+        warn_of_stray_star("allow", &allowed);
+        warn_of_stray_star("public", &public);
         let names = ClaimNames::new(self.keys.user_claim()?, &allowed);
         let max_push_bytes = self.connection.max_push_bytes()?;
         rules.push(format!("open to everybody: {}", listed(&self.public, "no topic")?));
@@ -268,6 +271,15 @@ impl Options {
 impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options").field("allow", &self.allow).field("public", &self.public).finish_non_exhaustive()
+    }
+}
+
+/// With a stray space, `org:{org_id}: *` is two patterns.
+fn warn_of_stray_star(flag: &str, rules: &[TopicRule]) {
+    if let Some(needless) = rules.iter().rfind(|other| rules.iter().any(|rule| rule.makes_needless(other))) {
+        let pattern = needless.pattern();
+        let why = format!("* opens all topics with a colon, so {pattern:?} is needless; check for a space before *");
+        tracing::warn!("{}", named(flag)(why));
     }
 }
 

@@ -8,8 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::CONTENT_LENGTH;
+use http::{StatusCode, Uri};
 use hyper::upgrade::OnUpgrade;
 use parking_lot::Mutex;
+use wingbeat_base::warn_throttled;
 
 use crate::connection::quota::QuotaExceeded;
 use crate::http::upgrade::{MountResponse, PendingHandshake, Placement};
@@ -25,6 +27,7 @@ pub(super) struct RoutedUpgrade {
     /// The server had stopped when another server passed it this request.
     pub(super) is_stopped: bool,
     upgrading: OnUpgrade,
+    uri: Uri,
     /// `None` until the extractor runs. The application may also upgrade the connection without Wingbeat.
     pub(super) handshake: Mutex<Option<PendingHandshake>>,
     /// `None` until the extractor accepts or refuses the request.
@@ -45,6 +48,7 @@ impl RoutedUpgrade {
             source: source.clone(),
             is_stopped,
             upgrading,
+            uri: request.uri().clone(),
             handshake: Mutex::default(),
             decision: Mutex::default(),
         });
@@ -60,6 +64,11 @@ impl RoutedUpgrade {
         response: &http::Response<B>,
         place: impl FnOnce(Option<IpAddr>) -> Result<Placement, QuotaExceeded>,
     ) -> Option<MountResponse> {
+        if response.status() == StatusCode::NOT_FOUND
+            && let Some(path) = self.socket_path()
+        {
+            warn_throttled!(path, "a WebSocket client got 404: add /websocket to the path of its URL");
+        }
         let handshake = self.handshake.lock().take()?;
         let decision = self.decision.lock().take();
         let status = response.status();
@@ -81,5 +90,13 @@ impl RoutedUpgrade {
         refusal.headers_mut().clone_from(response.headers());
         handshake.refuse(&self.server, refusal);
         None
+    }
+
+    /// The request's path with `/websocket` and without secrets, if that is a mount. Channels clients append this
+    /// segment by themselves, so users of plain clients easily miss it.
+    fn socket_path(&self) -> Option<String> {
+        let path = format!("{}/websocket", self.uri.path().trim_end_matches('/'));
+        let (_, params) = self.server.find_route(&path, self.source.listener)?;
+        Some(self.server.config.redaction.target(&path.parse().ok()?, &params))
     }
 }

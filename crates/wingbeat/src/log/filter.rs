@@ -19,13 +19,13 @@ pub(super) fn parse(text: &str) -> (EnvFilter, Vec<String>) {
     let level = directives.iter().rev().find_map(|directive| directive.parse::<LevelFilter>().ok());
     if directives.is_empty() {
         directives.push("info");
-    } else if level.is_none()
-        && let Some(word) = directives.iter().find(|word| may_be_misspelt_level(word))
-    {
-        mistakes.push(format!(
-            "RUST_LOG has {word:?}, expected one of the levels off, error, warn, info, debug and trace: \
-             showing warnings, errors, and all lines of a crate with this name"
-        ));
+    } else if level.is_none() {
+        if let Some(word) = directives.iter().find(|word| may_be_misspelt_level(word)) {
+            mistakes.push(format!(
+                "RUST_LOG has {word:?}, expected one of the levels off, error, warn, info, debug and trace: \
+                 showing warnings, errors, and all lines of a crate with this name"
+            ));
+        }
         directives.push("warn");
     }
     if level < Some(LevelFilter::DEBUG) {
@@ -36,7 +36,7 @@ pub(super) fn parse(text: &str) -> (EnvFilter, Vec<String>) {
 }
 
 /// Whether a directive that is not a level looks like a misspelt one. The filter would read such a word as the name of
-/// a crate, and hide the lines of all other crates.
+/// a crate.
 fn may_be_misspelt_level(directive: &str) -> bool {
     directive != "wingbeat" && !directive.contains(['=', '_', ':', '['])
 }

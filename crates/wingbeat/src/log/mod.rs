@@ -37,8 +37,9 @@ enum LogFormat {
 /// Writes log lines to standard error from now on. Call it first in `main`.
 ///
 /// The environment variable `RUST_LOG` selects what is logged: `debug`, or `info,wingbeat_transport=debug`. The default
-/// is `info`. An invalid directive is reported in the log, and the others apply. The client libraries of brokers log
-/// only with `debug` or `trace`, or if `RUST_LOG` names them.
+/// is `info`. If the variable only names crates, all other crates log their warnings and errors. An invalid directive
+/// is reported in the log, and the others apply. The client libraries of brokers log only with `debug` or `trace`, or
+/// if `RUST_LOG` names them.
 ///
 /// With `WINGBEAT_LOG_FORMAT=json`, each line is a JSON object with `timestamp`, `level`, `target`, `message`, and the
 /// fields of the line and of its spans. The default is `text`.
