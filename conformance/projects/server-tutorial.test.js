@@ -150,6 +150,10 @@ async function refuseBadRequests(tutorial) {
   }
   const stranger = await open(tutorial, "nobody");
   await stranger.getByRole("alert").getByText("You could not be logged in.").waitFor();
+  await stranger.route("**/token", (route) => route.fulfill({ json: { id: "ann", name: "Ann", token: "forged" } }));
+  await stranger.reload();
+  await stranger.getByRole("alert").getByText("Your login was refused.").waitFor();
+  await stranger.close();
 }
 
 /** @param {Tutorial} tutorial @param {Page} ann */
