@@ -2,7 +2,7 @@
 //! `wingbeat serve` its routes.
 #![cfg(unix)]
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use wingbeat_testkit::{Program, ask_to_end};
 
@@ -73,7 +73,8 @@ fn a_signal_ends_it_without_an_error() {
 #[test]
 fn a_local_start_mentions_no_secret_and_only_a_memory_limit_that_is_set() {
     for memory in ["", "512MiB"] {
-        let mut chat = start(&[], &[("PORT", "0"), ("WINGBEAT_SECRET", ""), ("WINGBEAT_MEMORY", memory)]);
+        let mut command = chat(&[], &[("PORT", "0"), ("WINGBEAT_SECRET", ""), ("WINGBEAT_MEMORY", memory)]);
+        let mut chat = Program::listening(command.stderr(Stdio::piped()));
         chat.signal("INT");
         let log = chat.stderr.rest();
         assert!(!log.contains("secret") && !log.contains("no memory limit"), "{log}");
