@@ -276,6 +276,7 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
     let broker = TcpListener::bind("127.0.0.1:0").unwrap();
     let redis = format!("redis://{}", broker.local_addr().unwrap());
     let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &redis]);
+    command.env("WINGBEAT_MEMORY", "64MiB");
     let mut server = Program::listening(command.env("WINGBEAT_RATE_LIMITS", "off").env("RUST_LOG", "warn"));
     let answer = post(&server, "/login", "application/json", r#"{"name":"Ada"}"#);
     let login: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
@@ -283,9 +284,9 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
         format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address(), login["token"].as_str().unwrap());
     let mut socket = wingbeat::client::connect(&url).await.unwrap();
 
-    // Fill the queue for the broker, which holds 8 MiB for up to 45 s. Each message has 4 kB, and the rate limit allows
-    // a burst of 30 per topic, so the test uses many topics. It sends each burst before reading the replies, because a
-    // round trip per message would take too long on a busy machine.
+    // Fill the queue for the broker, which holds an eighth of the memory for up to 45 s. Each message has 4 kB, and the
+    // rate limit allows a burst of 30 per topic, so the test uses many topics. It sends each burst before reading the
+    // replies, because a round trip per message would take too long on a busy machine.
     let (message, mut refusal) = (json!({ "message": "😀".repeat(1000) }), None);
     'rooms: for topic in (0..100).map(|room| format!("chat:{room}")) {
         for (event, payload) in [("phx_join", &json!({}))].into_iter().chain([("broadcast", &message); 30]) {
