@@ -139,7 +139,8 @@ impl Socket {
     }
 
     /// Sends fresh params and a fresh auth token over the open connection, for example because the user's rights have
-    /// changed. The channels then renew their own tokens, or try again to join. A guest reconnects. Cancel-safe.
+    /// changed. Refused channels then try again to join. On the standalone server, joined channels renew their own
+    /// tokens. A guest reconnects. Cancel-safe.
     ///
     /// # Errors
     /// Your function has failed, or the server has refused the token or did not answer in time. Without a connection, the

@@ -155,7 +155,7 @@ async fn an_unchanged_jwt_is_not_sent_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reauth_also_renews_the_channels_that_have_a_token() {
+async fn reauth_also_renews_the_channels_that_have_a_token_if_the_server_offers_that() {
     let (_server, mut client, socket) = Server::with_client().await;
     let plain = socket.channel_with("doc:1", || ready(Ok::<_, Infallible>(json!({}))));
     let token = |skip_cache: bool| ready(Ok::<_, Infallible>(json!({ "token": skip_cache.to_string() })));
@@ -164,6 +164,12 @@ async fn reauth_also_renews_the_channels_that_have_a_token() {
         tokio::join!(channel.join(), client.accept_join()).0.unwrap();
     }
     tokio::join!(socket.reauth(), answer(&mut client, "reauth", "ok")).0.unwrap();
+    answer(&mut client, "heartbeat", "ok").await;
+    let offer = async {
+        let reauth = client.expect("reauth").await;
+        client.reply(&reauth, "ok", json!({ "renews_channels": true })).await;
+    };
+    tokio::join!(socket.reauth(), offer).0.unwrap();
     assert_eq!(answer(&mut client, "reauth", "ok").await[4]["token"], "true");
     let overdue = json!({ "topic": "doc:1", "expires_in_ms": 0 });
     client.send(json!([null, null, "phoenix", "phx_channel_expiring", overdue])).await;

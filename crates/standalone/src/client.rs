@@ -35,6 +35,7 @@ impl Client {
             .with_longpoll(LongPollOptions::new())
             .with_sse()
             .with_refusals_on_request()
+            .with_channel_renewals()
             // The frame limit is above the limit of a push, so that a push that is a little too large gets an error
             // reply and does not end the connection.
             .with_max_frame_size(4 * MAX_PUSH_BYTES)

@@ -74,7 +74,7 @@ impl Channel for Member {
                 // Clients send the same token with each rejoin. If that token has expired, the join still succeeds if
                 // the client has the right to join without it.
                 Err(refusal) if is_expiry(&refusal) && member.due_rights(cx).join => {
-                    member.ask_for(AwaitedToken::OfJoin, cx)
+                    member.ask_for(AwaitedToken::OfJoin, cx);
                 }
                 accepted => accepted.map_err(|refusal| name_the_right(refusal, topic))?,
             }

@@ -156,6 +156,8 @@ pub(crate) struct ProtocolSession<A> {
     renewal: Option<Renewal<A>>,
     /// The latest round of `token` that the server has accepted in a renewal.
     accepted_round: u64,
+    /// Whether the server has said that its channels take a `reauth` unasked. Others might broadcast the token.
+    renews_channels: bool,
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
     by_long_poll: bool,
@@ -312,6 +314,7 @@ impl<A> ProtocolSession<A> {
             token: TokenState::default(),
             renewal: None,
             accepted_round: 0,
+            renews_channels: false,
             fallback,
             by_long_poll,
             has_heartbeats: false,

@@ -78,6 +78,8 @@ impl<A> ProtocolSession<A> {
     pub(crate) fn finish_renewal(&mut self, round: u64, answer: &Result<Payload, PushError>, now: Instant) {
         let is_for_joins = self.renewal.as_ref().is_some_and(|renewal| renewal.callers.is_empty())
             && self.channels.values().any(|record| record.rights.held.is_some());
+        let response = answer.as_ref().ok().and_then(|response| response.parse::<serde_json::Value>().ok());
+        self.renews_channels = response.is_some_and(|response| response["renews_channels"] == true);
         let refusal = answer.as_ref().err().filter(|error| error.response().is_some());
         if let Some(error) = refusal.filter(|_| self.login.has_token || !is_for_joins) {
             self.actions.push_back(SessionAction::Report(SocketError::Reauth(error.clone())));

@@ -127,7 +127,7 @@ impl<A> ProtocolSession<A> {
             (ChannelState::Joining, Some(_)) if is_renewed => self.begin_join(channel, now),
             (ChannelState::Joining, Some((_, error))) => self.handle_join_answer(channel, Err(error), now),
             (ChannelState::Errored, _) if must_fetch => self.begin_join(channel, now),
-            (ChannelState::Joined, _) if must_fetch => self.renew_channel(channel, false, now),
+            (ChannelState::Joined, _) if must_fetch && self.renews_channels => self.renew_channel(channel, false, now),
             _ => {}
         }
     }

@@ -131,7 +131,7 @@ test("the reason of an earlier release also says that the socket's token is stal
   assert.deepEqual(latest().events, ["phx_join", "reauth", "phx_join", "phx_join", "reauth"]);
 });
 
-test("reauth also renews the channels that have a token", () => {
+test("reauth also renews the channels that have a token, if the server offers that", () => {
   const socket = connected({ authToken: () => null });
   for (const token of [null, "t"]) {
     socket.channel(`doc:${token}`, (skipCache = false) => ({ token, skipCache })).join();
@@ -139,7 +139,10 @@ test("reauth also renews the channels that have a token", () => {
   }
   socket.reauth();
   latest().reply();
-  assert.deepEqual(latest().sent.slice(3), [["2", "4", "doc:t", "reauth", { token: "t", skipCache: true }]]);
+  assert.equal(latest().sent.length, 3);
+  socket.reauth();
+  latest().reply("ok", { renews_channels: true });
+  assert.deepEqual(latest().sent.slice(4), [["2", "5", "doc:t", "reauth", { token: "t", skipCache: true }]]);
 });
 
 test("a refused channel leaves no timer after a disconnect", () => {

@@ -13,6 +13,8 @@ export class Renewal {
   waiters;
   /** The latest round of the socket's token that the server has accepted in a renewal. */
   acceptedRound = 0;
+  /** Whether the server has said that its channels take a `reauth` unasked. Others might broadcast the token. */
+  renewsChannels = false;
   /** @type {{ref: string, round: number} | undefined} the latest `reauth` */
   _sent;
   _deadline = new Deadline();
@@ -55,6 +57,7 @@ export class Renewal {
     const isRenewed = reply?.status === "ok";
     const isRefused = reply?.status === "error";
     const isForJoins = !waiters.length && socket.channels.some((channel) => channel._rights.held);
+    this.renewsChannels = reply?.response?.renews_channels === true;
     if (isRefused && (connector.login.hasToken || !isForJoins)) socket._report("reauth_error", reply.response);
     if (round !== undefined && round !== token.round) return;
     if (token.phase === "stale" && socket.isConnected()) return this._fetch();

@@ -27,7 +27,7 @@ export class Rights {
     const joinRef = channel.joinRef();
     const isCurrent = () => channel.canPush() && joinRef === channel.joinRef();
     const fail = (/** @type {unknown} */ cause) => isCurrent() && channel.socket._report("reauth_error", cause);
-    if (!isCurrent() || !isFunction(channel.params)) return;
+    if (!isCurrent() || !isFunction(channel.params) || !(isAsked || channel.socket._renewal.renewsChannels)) return;
     whenGiven(channel.params, (payload) => {
       this.token.handleFetched();
       const token = payload?.token;

@@ -160,7 +160,7 @@ export class Socket {
   }
 
   /**
-   * Renews the socket's token, and then those of its channels, for example because the user's rights have changed.
+   * Renews the socket's token after a change of the user's rights, and on the standalone server those of its channels.
    * Calls their functions with `true`. Without a connection, or for a guest, the next connection gets the fresh tokens.
    * @returns {Promise<boolean>} whether the server has renewed this connection in time; `onError` gets a refusal
    */

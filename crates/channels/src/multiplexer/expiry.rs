@@ -4,7 +4,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use wingbeat_base::bucket::Bucket;
@@ -61,9 +61,9 @@ impl Expiry {
         self.renewals.take(RENEWALS.refill(), 1, rate::now(mounted.started_at)).map_err(Refusal::rate_limited)
     }
 
-    fn remaining(&self) -> Option<Payload> {
+    fn remaining(&self) -> Value {
         let remaining = self.deadline.saturating_duration_since(Instant::now());
-        Payload::json(&json!({ "expires_in_ms": to_millis(remaining) })).ok()
+        json!({ "expires_in_ms": to_millis(remaining) })
     }
 }
 
@@ -91,7 +91,7 @@ impl OpenSocket<'_> {
         let Some(expiry) = expiry.filter(|expiry| expiry.alarm.is_due()) else { return };
         expiry.alarm = next_alarm(expiry.deadline, cx);
         // A socket without an id cannot be renewed, so its client is not asked to renew.
-        if let Some(payload) = &expiry.remaining().filter(|_| self.client.id.is_some()) {
+        if let Some(payload) = &Payload::json(&expiry.remaining()).ok().filter(|_| self.client.id.is_some()) {
             let topic = &Topic::from(events::PHOENIX);
             self.send(&Outgoing::Push { join_ref: Ref::NULL, topic, event: events::EXPIRING, payload }, cx);
         }
@@ -135,11 +135,14 @@ impl OpenSocket<'_> {
         let (status, payload) = match checked.expires_at {
             Ok(expires_at) => {
                 expiry.renew(expires_at, cx);
-                let remaining = expiry.remaining();
+                let mut response = expiry.remaining();
+                if self.client.mounted.options.renews_channels {
+                    response["renews_channels"] = true.into();
+                }
                 for instance in Vec::from_iter(self.slots.iter().filter_map(TopicSlot::instance)) {
                     self.notify(instance, Notification::Renewal, cx);
                 }
-                ("ok", remaining)
+                ("ok", Payload::json(&response).ok())
             }
             Err(refusal) => {
                 if let Some(level) = enabled(self.client.mounted.options.log) {

@@ -165,6 +165,8 @@ pub struct MountOptions {
     pub(crate) sse: bool,
     /// Whether a client can ask to get the status 403 as a Close frame. Default: no.
     pub(crate) tells_refusals_on_request: bool,
+    /// Whether every channel takes a `reauth` that the server has not asked for. Default: no.
+    pub(crate) renews_channels: bool,
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
     pub(crate) session: Option<SessionHook>,
     /// Values for all connections of this mount, by type.
@@ -200,6 +202,7 @@ impl Default for MountOptions {
             error_handler: None,
             tells_refusals: false,
             tells_refusals_on_request: false,
+            renews_channels: false,
             log: Some(Level::INFO),
             transport_log: None,
             drainer: Drainer::default(),
@@ -419,6 +422,14 @@ impl MountOptions {
     #[must_use]
     pub fn with_refusals_on_request(self) -> Self {
         Self { tells_refusals_on_request: true, ..self }
+    }
+
+    /// Tells clients that they may send `reauth` on every channel. This is a hook for the standalone server. Other
+    /// channels may get that event in `handle_in`, and crash or broadcast its token.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_channel_renewals(self) -> Self {
+        Self { renews_channels: true, ..self }
     }
 
     /// Sets whether a payload of the wrong shape gets an `error` that names the field, instead of ending the channel.
