@@ -32,6 +32,11 @@ impl ConnectCredentials {
             || self.params.get("token").is_some_and(|token| !token.is_null() && token.as_str() != Some(""))
     }
 
+    /// Params with only other names are not for the standalone server, and may be a signature of the whole URL.
+    pub(crate) fn has_place_for_token(&self) -> bool {
+        self.token.is_some() || self.params.as_object().is_none_or(|map| map.is_empty() || map.contains_key("token"))
+    }
+
     /// The payload of a `reauth` message.
     pub(crate) fn to_payload(&self, address: &SocketUrl, options: &ClientSocketOptions) -> Payload {
         let payload = json!({ "auth_query": address.query(&self.params, &options.vsn), "auth_token": self.token });

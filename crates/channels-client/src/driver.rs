@@ -206,7 +206,8 @@ impl SocketDriver {
                 session.token.handle_fetched();
                 let login = &mut session.login;
                 login.has_token = credentials.has_token();
-                credentials.asks_for_refusal = (login.has_token || session.policy.can_renew) && login.asks_for_refusal;
+                let may_get_token = session.policy.can_renew && credentials.has_place_for_token();
+                credentials.asks_for_refusal = (login.has_token || may_get_token) && login.asks_for_refusal;
                 let connecting =
                     Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
                 self.connection = DriverConnection::Opening(connecting);

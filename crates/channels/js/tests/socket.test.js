@@ -106,7 +106,7 @@ test("cl_j9_params_are_asked_for_each_connect", () => {
   assert.equal(socket.endPointURL(), latest().url);
   latest().refuse();
   mock.timers.tick(100);
-  assert.equal(latest().url, "ws://server/socket/websocket?asked=2&vsn=2.0.0&_wingbeat_refusal=1");
+  assert.equal(latest().url, "ws://server/socket/websocket?asked=2&vsn=2.0.0");
 });
 
 test("cl_j9_params_may_come_later", async () => {

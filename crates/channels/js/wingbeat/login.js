@@ -24,11 +24,14 @@ export class Login {
   /** Opens a connection. @param {import("./socket.js").Socket} socket @param {string} url @param {string} [token] */
   dial(socket, url, token) {
     const { transport } = socket;
-    this.hasToken = Boolean(token || socket._connector.params?.token);
+    const params = Object(socket._connector.params);
+    this.hasToken = Boolean(token || params.token);
     if (transport !== LongPoll) this._hasAsked = this._asksInUrl;
     if (token) return new transport(url, ["phoenix", BEARER + encodeToken(token), REFUSAL]);
     // Without `authToken`, the server may select no subprotocol, and a browser that has offered one then fails.
-    const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || socket._canRenew());
+    // Params with only other names are not for the standalone server, and may be a signature of the whole URL.
+    const mayGetToken = socket._canRenew() && (socket.authToken || "token" in params || !Object.keys(params).length);
+    const asks = this._asksInUrl && transport !== LongPoll && (this.hasToken || mayGetToken);
     return new transport(asks ? `${url}&_wingbeat_refusal=1` : url, undefined);
   }
 
