@@ -118,7 +118,7 @@ async fn a_function_that_keeps_failing_is_called_less_and_less_often() {
     });
     assert!(matches!(channel.join().await, Err(PushError::Params(_))));
     sleep(Duration::from_secs(3600)).await;
-    assert!((15..25).contains(&calls.len()), "{}", calls.len());
+    assert!((25..50).contains(&calls.len()), "{}", calls.len());
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,6 +26,7 @@ struct Run {
     event: &'static str,
     holder: &'static str,
     behaviour: &'static str,
+    outage_seconds: u64,
     lag_seconds: u64,
     start: Instant,
     logout: Notify,
@@ -60,14 +61,14 @@ impl Run {
     }
 
     fn fetch(&self, holder: &str, cache: &mut Option<String>, skips: bool) -> Result<Option<String>, &'static str> {
-        if cache.is_some() && !skips && self.behaviour != "signs" && self.event != "guest" {
+        if cache.is_some() && !skips && !matches!(self.behaviour, "signs" | "throws") && self.event != "guest" {
             return Ok(cache.clone());
         }
-        if self.has_happened() {
+        if self.has_happened() && self.second() - EVENT_SECOND < self.outage_seconds {
             let mut seen = self.seen.lock().unwrap();
             seen.calls += 1;
             match if seen.calls == 1 { self.behaviour.trim_end_matches("-once") } else { self.behaviour } {
-                act @ ("fails" | "hangs") => return Err(act),
+                act @ ("fails" | "throws" | "hangs") => return Err(act),
                 "repeats" => return Ok(cache.clone()),
                 act if act == "null" || self.event == "sign-out" => return Ok(None),
                 _ => {}
@@ -146,7 +147,7 @@ impl Run {
     }
 
     /// Returns the outcome, and the number of calls that have reached the backend.
-    async fn play(self: Arc<Self>, topics: usize, seed: u64) -> (&'static str, usize) {
+    async fn play(self: Arc<Self>, topics: usize, limit_seconds: u64, seed: u64) -> (&'static str, usize) {
         let (server, options) = Server::start();
         let run = self.clone();
         let serving = tokio::spawn(async move { run.serve(server).await });
@@ -168,21 +169,33 @@ impl Run {
         };
         let mut channels = Vec::from_iter((0..topics).map(open));
         sleep(Duration::from_secs(EVENT_SECOND - START_SECOND)).await;
-        let limit = sleep(Duration::from_secs(10));
+        let limit = sleep(Duration::from_secs(limit_seconds));
         match self.event {
             "promotion" => _ = socket.reauth().await,
             "role" | "demotion" => channels.extend((0..topics).map(open)),
             _ => self.logout.notify_one(),
         }
         limit.await;
-        let outcome = if self.seen.lock().unwrap().joined.len() == topics { "back" } else { "out" };
-        sleep(Duration::from_secs(590)).await;
+        let is_back = self.seen.lock().unwrap().joined.len() == topics;
+        sleep(Duration::from_secs(600_u64.saturating_sub(limit_seconds))).await;
         serving.abort();
         assert!(serving.await.unwrap_err().is_cancelled());
         drop(channels);
         let seen = self.seen.lock().unwrap();
-        (if seen.is_final { "final" } else { outcome }, seen.calls)
+        let outcome = match (is_back, seen.is_final) {
+            (true, false) => "back",
+            // A function that repeats a refused token for a while causes a final refusal, too.
+            (true, true) if self.behaviour == "repeats" => "back",
+            (_, true) => "final",
+            _ if seen.joined.is_empty() => "out",
+            _ => "late",
+        };
+        (outcome, seen.calls)
     }
+}
+
+fn split_seconds(cell: &str, default: u64) -> (&str, u64) {
+    cell.split_once(':').map_or((cell, default), |(name, seconds)| (name, seconds.parse().unwrap()))
 }
 
 #[tokio::test(start_paused = true)]
@@ -191,11 +204,14 @@ async fn each_case_has_its_outcome_and_spares_the_backend() {
     for line in CASES.lines().filter(|line| !line.starts_with('#') && !line.contains("follow")) {
         let row: [&str; 7] = Vec::from_iter(line.split('\t')).try_into().unwrap();
         let [event, holder, behaviour, topics, expected, _, baseline] = row;
+        let (behaviour, outage_seconds) = split_seconds(behaviour, u64::MAX);
+        let (expected, limit_seconds) = split_seconds(expected, 10);
         for (seed, lag_seconds) in [(1, 0), (2, 2), (3, 2)] {
             let start = Instant::now();
+            let logout = Notify::new();
             let run =
-                Run { event, holder, behaviour, lag_seconds, start, logout: Notify::new(), seen: Mutex::default() };
-            let (outcome, calls) = Arc::new(run).play(topics.parse().unwrap(), seed).await;
+                Run { event, holder, behaviour, outage_seconds, lag_seconds, start, logout, seen: Mutex::default() };
+            let (outcome, calls) = Arc::new(run).play(topics.parse().unwrap(), limit_seconds, seed).await;
             if outcome != expected || calls > baseline.parse::<usize>().unwrap() + 5 {
                 faults.push(format!("{line}: {outcome} after {calls} calls, with the seed {seed}"));
             }

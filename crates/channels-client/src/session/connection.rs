@@ -7,7 +7,7 @@ use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
 use super::login::is_refusal;
-use super::token::Phase;
+use super::token::{Phase, TokenFault};
 use super::unconfirmed::UnconfirmedOutput;
 use super::{ConnectionState, Deadline, OutgoingMessage, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{ChannelError, PushError, SocketError};
@@ -133,7 +133,8 @@ impl<A> ProtocolSession<A> {
         // A proxy that blocks WebSockets may answer 403, too. Then long poll decides, with the same token.
         let may_be_blocked = retry_after.is_none() && self.fallback.as_ref().is_some_and(super::Fallback::is_on_trial);
         let is_refused = self.login.handle_end(code, has_opened, may_be_blocked);
-        if is_refused && self.token.handle_refusal(retry_after.is_some(), now) {
+        let kind = if retry_after.is_some() { TokenFault::Temporary } else { TokenFault::Invalid };
+        if is_refused && self.token.handle_refusal(kind, now) {
             self.actions.push_back(SessionAction::Report(SocketError::TokenRefused));
         } else if has_opened && !is_refused {
             self.token.reset();

@@ -89,7 +89,7 @@ impl<A> ProtocolSession<A> {
             Ok(payload) => payload,
             Err(_) if is_leaving => return self.close(channel),
             Err(error) => {
-                record.rights.token.back_off(now);
+                record.rights.token.handle_failure(now);
                 return self.handle_join_answer(channel, Err(error), now);
             }
         };
@@ -288,6 +288,7 @@ impl<A> ProtocolSession<A> {
             let random = self.random.fraction();
             let delay = self.policy.rejoin.delay(record.rejoin.next_attempt(now), random);
             let pause = if record.rights.has_function { record.rights.token.pause_left(now) } else { Duration::ZERO };
+            let pause = pause.mul_f64(1.0 + random / 4.0);
             let delay = self.token.limit(record.rights.token.limit(delay.saturating_add(pause), now), now);
             let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
             record.rejoin.timer = self.timers.set(now, delay, Deadline::Rejoin(channel));

@@ -5,7 +5,7 @@ use wingbeat_phoenix::{Incoming, Payload, events};
 use wingbeat_websocket::CloseCode;
 
 use super::timers::DeadlineKey;
-use super::token::Phase;
+use super::token::{Phase, TokenFault};
 use super::{Deadline, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::system::Instant;
@@ -89,7 +89,7 @@ impl<A> ProtocolSession<A> {
         } else if self.token.phase == Phase::Stale && self.is_open() {
             return self.request_credentials(now);
         } else if refusal.is_some() {
-            self.token.handle_refusal(false, now);
+            self.token.handle_refusal(if is_for_joins { TokenFault::NoRight } else { TokenFault::Invalid }, now);
         } else if answer.is_ok() && self.token.is_fresh() {
             self.accepted_round = round;
         }

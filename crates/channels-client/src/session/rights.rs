@@ -3,7 +3,7 @@
 use serde_json::Value;
 use wingbeat_phoenix::{Payload, events};
 
-use super::token::{Phase, TokenState};
+use super::token::{Phase, TokenFault, TokenState};
 use super::{ChannelId, Deadline, PendingMessage, ProtocolSession, Purpose, SessionAction};
 use crate::error::{PushError, SocketError};
 use crate::state::ChannelState;
@@ -70,7 +70,7 @@ impl<A> ProtocolSession<A> {
         let Some(error) = error else { return record.rights.token.reset() };
         record.rights.sent_token.iter_mut().for_each(String::clear);
         if error.response().is_some() {
-            record.rights.token.handle_refusal(false, now);
+            record.rights.token.handle_refusal(TokenFault::Invalid, now);
         }
         let topic = record.topic.as_str().to_owned();
         self.actions.push_back(SessionAction::Report(SocketError::ChannelReauth { topic, error }));
@@ -97,10 +97,12 @@ impl<A> ProtocolSession<A> {
             "" if reason.starts_with("token is ") || reason.starts_with("token has ") => "token".to_owned(),
             stale => stale.to_owned(),
         };
-        if !stale.is_empty() || (lacks_right && !rights.token.is_fresh()) {
-            rights.token.handle_refusal(false, now);
-        } else if lacks_right || reason == "too many channels joined" {
-            rights.token.back_off(now);
+        if lacks_right && stale.is_empty() && rights.token.is_fresh() {
+            rights.token.back_off(TokenFault::NoRight, now);
+        } else if lacks_right || !stale.is_empty() {
+            rights.token.handle_refusal(if lacks_right { TokenFault::NoRight } else { TokenFault::Invalid }, now);
+        } else if reason == "too many channels joined" {
+            rights.token.handle_failure(now);
         }
         let is_untried = rights.round == Some(self.token.round);
         let may_help = is_untried || stale == "socket" || (!is_renewed && (stale.is_empty() || self.renewal.is_some()));
@@ -108,7 +110,7 @@ impl<A> ProtocolSession<A> {
             if is_untried {
                 self.token.expire();
             } else if self.renewal.is_none() {
-                self.token.handle_refusal(false, now);
+                self.token.handle_refusal(TokenFault::NoRight, now);
             }
             if self.renewal.is_some() || self.token.is_due(now) {
                 rights.held = record.join_ref.map(|join_ref| (join_ref, error));

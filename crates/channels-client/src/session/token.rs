@@ -11,6 +11,8 @@ const DOUBT: Duration = Duration::from_secs(4);
 const FRESH_FOR: Duration = Duration::from_secs(30);
 const BASE_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
+/// The cap for an invalid token, which a function may also give during an outage of its backend.
+const MAX_INVALID_PAUSE: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct TokenState {
@@ -37,6 +39,14 @@ pub(super) enum Phase {
     Waiting,
     /// The same, and the refusal is final.
     Refused,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum TokenFault {
+    /// The server has named a time to try again.
+    Temporary,
+    Invalid,
+    NoRight,
 }
 
 /// A series of failures, with its latest pause.
@@ -86,32 +96,37 @@ impl TokenState {
         }
     }
 
-    /// Returns whether the refusal is final. It is temporary if the server has named a time to try again.
-    pub(super) fn handle_refusal(&mut self, is_temporary: bool, now: Instant) -> bool {
+    /// The call has failed. The pause is an eighth of the outage so far, so that the user is back soon after its end.
+    pub(super) fn handle_failure(&mut self, now: Instant) {
+        let backoff = self.series(now);
+        backoff.until = now + (now.saturating_duration_since(backoff.since) / 8).min(MAX_PAUSE);
+    }
+
+    /// Returns whether the refusal is final.
+    pub(super) fn handle_refusal(&mut self, kind: TokenFault, now: Instant) -> bool {
         if matches!(self.phase, Phase::Fresh(at) if now >= at + FRESH_FOR) {
             self.reset();
         }
         let since = self.series(now).since;
-        if is_temporary || self.phase == Phase::Cached {
+        let is_outage = self.phase == Phase::Failed && kind == TokenFault::Invalid;
+        if kind == TokenFault::Temporary || self.phase == Phase::Cached || is_outage {
             self.phase = Phase::Stale;
         } else if matches!(self.phase, Phase::Fetching(_) | Phase::Failed | Phase::Fresh(_)) {
             let is_final = matches!(self.phase, Phase::Fresh(at) if at >= since + DOUBT);
-            self.back_off(now);
+            self.back_off(kind, now);
             self.phase = if is_final { Phase::Refused } else { Phase::Waiting };
         }
         self.phase == Phase::Refused
     }
 
     /// Starts the next pause. Pauses grow more slowly without a fresh token, because the backend may only be down.
-    pub(super) fn back_off(&mut self, now: Instant) {
+    pub(super) fn back_off(&mut self, kind: TokenFault, now: Instant) {
+        let cap = if kind == TokenFault::Invalid { MAX_INVALID_PAUSE } else { MAX_PAUSE };
         let factor = if self.is_fresh() { 4 } else { 2 };
         let backoff = self.series(now);
         if backoff.until <= now {
-            backoff.pause = (backoff.pause * factor).min(MAX_PAUSE);
+            backoff.pause = (backoff.pause * factor).min(cap);
             backoff.until = now + backoff.pause;
-        }
-        if matches!(self.phase, Phase::Fetching(_)) {
-            self.phase = Phase::Cached;
         }
     }
 

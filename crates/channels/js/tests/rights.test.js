@@ -83,9 +83,9 @@ test("a refusal of Phoenix or a fixed token causes no renewal", () => {
 for (const { cause, status = "ok", response = MISSING, give = async () => ({}), calls } of [
   { cause: "lacks a right", calls: [2, 16] },
   { cause: "lacks a right and cannot renew", status: "error", calls: [16, 16] },
-  { cause: "has expired tokens", response: { reason: "token has expired" }, calls: [1, 16] },
-  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 18] },
-  { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 18] },
+  { cause: "has expired tokens", response: { reason: "token has expired" }, calls: [1, 61] },
+  { cause: "is one too many", response: { reason: "too many channels joined" }, calls: [1, 35] },
+  { cause: "gets no token", give: () => Promise.reject(new Error("403")), calls: [1, 35] },
 ]) {
   test(`a join that ${cause} for an hour calls the backend rarely`, async (t) => {
     t.mock.method(Math, "random", () => 0);
@@ -249,4 +249,32 @@ test("with a token in the params, only every second failing attempt has another 
     latest().refuse();
     mock.timers.tick(1000);
   }
+});
+
+test("a function without a token also asks for refusals, unless its params may sign the URL", () => {
+  const asks = [{}, { token: null, locale: "de" }, { signature: "s" }].map((params) => {
+    connected({ params: () => params });
+    latest().drop(1001);
+    mock.timers.tick(100);
+    return latest().url.includes("_wingbeat");
+  });
+  assert.deepEqual(asks, [true, true, false]);
+});
+
+test("the pauses of refused channels differ from page to page", async (t) => {
+  const pages = [];
+  for (const random of [0, 0.9]) {
+    t.mock.method(Math, "random", () => random);
+    const channel = connected({ heartbeatIntervalMs: 3_600_000 }).channel("a", async () => ({}));
+    channel.join();
+    let seconds = 0;
+    for (let refusals = 0; refusals < 4; refusals++) {
+      await settled();
+      latest().reply("error", MISSING);
+      for (seconds = 0; channel.isErrored() && seconds < 600; seconds++) mock.timers.tick(1000);
+    }
+    pages.push(seconds);
+    channel.leave();
+  }
+  assert.deepEqual(pages, [68, 83]);
 });

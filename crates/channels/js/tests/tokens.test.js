@@ -21,20 +21,21 @@ class Run {
 
   /** @param {string[]} row @param {number} lag of the signer's clock, in seconds */
   constructor([event = "", holder = "", behaviour = "", topics = ""], lag) {
-    this.case = { event, holder, behaviour, topics: Number(topics), lag };
+    const [act = "", outage = Infinity] = behaviour.split(":");
+    this.case = { event, holder, behaviour: act, outage: Number(outage), topics: Number(topics), lag };
   }
 
   /** @param {string} holder */
   tokenFunction(holder) {
-    const { event, behaviour, lag } = this.case;
+    const { event, behaviour, outage, lag } = this.case;
     let cached = "";
     return async (skipCache = false) => {
       if (this.hasHappened && event === "guest") cached = "";
-      if (cached && !skipCache && behaviour !== "signs") return cached;
-      if (this.hasHappened) {
+      if (cached && !skipCache && !["signs", "throws"].includes(behaviour)) return cached;
+      if (this.hasHappened && Date.now() / 1000 < EVENT_SECOND + outage) {
         this.calls += 1;
         const act = this.calls === 1 ? behaviour.replace("-once", "") : behaviour;
-        if (act === "fails") throw new Error("the backend is down");
+        if (act === "fails" || act === "throws") throw new Error("the backend is down");
         if (act === "hangs") await new Promise(() => {});
         if (act === "repeats") return cached;
         if (act === "null" || event === "sign-out") return null;
@@ -135,6 +136,7 @@ function tokenIn(query) {
 
 for (const line of read("tokens.tsv").split("\n").filter((line) => /^\w/.test(line))) {
   const row = line.split("\t");
+  const [expected, seconds = 10] = row[4]?.split(":") ?? [];
   test(row.slice(0, 5).join(" "), async (t) => {
     for (const [lag = 0, random] of [[0, 0], [2, 0.3], [2, 0.99]]) {
       t.mock.method(Math, "random", () => random);
@@ -148,10 +150,13 @@ for (const line of read("tokens.tsv").split("\n").filter((line) => /^\w/.test(li
       run.joined.clear();
       happen();
       await run.pass(10, 50);
+      await run.pass(Number(seconds) - 10);
       const isBack = run.joined.size === run.case.topics;
-      await run.pass(590);
-      const outcome = run.isFinal ? "final" : isBack ? "back" : "out";
-      assert.equal(outcome, row[4], `lag ${lag}, random ${random}`);
+      await run.pass(600 - Number(seconds));
+      // A function that repeats a refused token for a while causes a final refusal, and the client still comes back.
+      const isFinal = run.isFinal && !(isBack && run.case.behaviour === "repeats");
+      const outcome = isFinal ? "final" : isBack ? "back" : run.joined.size ? "late" : "out";
+      assert.equal(outcome, expected, `lag ${lag}, random ${random}`);
       assert.ok(run.calls <= Number(row[5]) + 5, `${run.calls} calls`);
     }
   });

@@ -152,7 +152,8 @@ export class Channel {
     this.timeout = socket.timeout;
     const delayOf = (/** @type {number} */ tries) => {
       const { token, isFetched } = this._rights;
-      return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + (isFetched ? token.pauseLeft() : 0)));
+      const pause = isFetched ? token.pauseLeft() * (1 + Math.random() / 4) : 0;
+      return socket._token.limit(token.limit(socket.rejoinAfterMs(tries) + pause));
     };
     this._rejoinTimer = new Timer(() => socket.isConnected() && this._rejoin(), delayOf);
     /** @type {Push<T["join"]>} */
@@ -569,7 +570,7 @@ export class Channel {
       },
       (error) => {
         if (!isCurrent()) return;
-        this._rights.token.backOff();
+        this._rights.token.handleFailure();
         this._joinPush.fail("params_error", { error });
       },
       this._rights.token.takeSkipCache(),

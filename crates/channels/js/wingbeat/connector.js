@@ -277,7 +277,7 @@ export class Connector {
     // connect or disconnect.
     const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
     const isRefusal = this.login.handleClose(closed?.code, this._hasOpened);
-    const isFinal = isRefusal && this._socket._token.handleRefusal(Boolean(retryAfterMs));
+    const isFinal = isRefusal && this._socket._token.handleRefusal(retryAfterMs ? "temporary" : "invalid");
     if (this._hasOpened && !isRefusal) this._socket._token.reset();
     // Do not fall back to long polling if the server has asked for a later retry, or has refused the token in a Close:
     // its answer shows that WebSockets are not blocked.

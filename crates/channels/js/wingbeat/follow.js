@@ -55,7 +55,8 @@ export function follow(url, token, onEvent, { onError = () => {} } = {}) {
     const { status, body } = response;
     if (status === 401 || status === 403) {
       const isTemporary = (await response.json().catch(() => null))?.retry_after_ms >= 0;
-      if (!state.handleRefusal(isTemporary)) throw new Error("the server asks for a later token");
+      const isFinal = state.handleRefusal(isTemporary ? "temporary" : "invalid");
+      if (!isFinal) throw new Error("the server asks for a later token");
     }
     if (status !== 200 || !body) throw Object.assign(new Error(`expected the status 200, got ${status}`), { status });
     state.reset();

@@ -61,7 +61,7 @@ export class Renewal {
     if (isRefused && (connector.login.hasToken || !isForJoins)) socket._report("reauth_error", reply.response);
     if (round !== undefined && round !== token.round) return;
     if (token.phase === "stale" && socket.isConnected()) return this._fetch();
-    if (isRefused) token.handleRefusal();
+    if (isRefused) token.handleRefusal(isForJoins ? "no right" : "invalid");
     if (isRenewed && token.phase === "fresh") this.acceptedRound = token.round;
     this.waiters = undefined;
     this._deadline.cancel();

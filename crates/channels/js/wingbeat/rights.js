@@ -35,7 +35,7 @@ export class Rights {
       if (!isCurrent() || !(token || isAsked) || (token === this.sentToken && /^eyJ/.test(token))) return;
       new Push(channel, "reauth", payload ?? {}, channel.timeout)
         .receive("ok", () => this._handleAccepted(token))
-        .receive("error", () => this.token.handleRefusal())
+        .receive("error", () => this.token.handleRefusal("invalid"))
         .receive("error", fail)
         .send();
     }, fail, this.token.takeSkipCache());
@@ -49,13 +49,14 @@ export class Rights {
     const lacksRight = status === "error" && response?.right === "join";
     const stale = status === "error" && staleTokenOf(response);
     if (status === "ok") this._handleAccepted(channel._joinPush.payload.token);
-    else if (stale || (lacksRight && this.token.phase !== "fresh")) this.token.handleRefusal();
-    else if (lacksRight || response?.reason === "too many channels joined") this.token.backOff();
+    else if (lacksRight && !stale && this.token.phase === "fresh") this.token.backOff("no right");
+    else if (lacksRight || stale) this.token.handleRefusal(lacksRight ? "no right" : "invalid");
+    else if (response?.reason === "too many channels joined") this.token.handleFailure();
     const isUntried = socketToken.round === this.round;
     const mayHelp = isUntried || stale === "socket" || (!isRenewed && (!stale || renewal.waiters));
     if (lacksRight && mayHelp && channel.socket._canRenew()) {
       if (isUntried) socketToken.expire();
-      else if (!renewal.waiters) socketToken.handleRefusal();
+      else if (!renewal.waiters) socketToken.handleRefusal("no right");
       if (renewal.waiters || socketToken.isDue()) {
         this.held = { joinRef: channel.joinRef(), response };
         return renewal.begin();

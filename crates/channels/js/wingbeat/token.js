@@ -7,6 +7,8 @@ const DOUBT_MS = 4000;
 const FRESH_FOR_MS = 30_000;
 const BASE_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
+/** The cap for an invalid token, which a function may also give during an outage of its backend. */
+const MAX_INVALID_PAUSE_MS = 30_000;
 
 /** @internal */
 export class TokenState {
@@ -56,24 +58,35 @@ export class TokenState {
     if (this.phase === "fetching") this.phase = "fresh";
   }
 
-  /** Returns whether the refusal is final. It is temporary if the server has named a time to try again. */
-  handleRefusal(isTemporary = false, now = Date.now()) {
+  /** The call has failed. The pause is an eighth of the outage so far, so that the user is back soon after its end. */
+  handleFailure(now = Date.now()) {
+    const backoff = this._series(now);
+    backoff.until = now + Math.min((now - backoff.since) / 8, MAX_PAUSE_MS);
+  }
+
+  /**
+   * Returns whether the refusal is final. It is temporary if the server has named a time to try again.
+   * @param {"temporary" | "invalid" | "no right"} kind
+   */
+  handleRefusal(kind, now = Date.now()) {
     if (this.phase === "fresh" && now - this._calledAt >= FRESH_FOR_MS) this.reset();
-    this.backoff ??= { since: now, pause: BASE_PAUSE_MS, until: now };
-    if (isTemporary || this.phase === "cached") this.phase = "stale";
+    const { since } = this._series(now);
+    const isOutage = this.phase === "failed" && kind === "invalid";
+    if (kind === "temporary" || this.phase === "cached" || isOutage) this.phase = "stale";
     else if (["fetching", "failed", "fresh"].includes(this.phase)) {
-      const isFinal = this.phase === "fresh" && this._calledAt - this.backoff.since >= DOUBT_MS;
-      this.backOff(now);
-      this.phase = isFinal ? "refused" : "waiting";
+      this.backOff(kind, now);
+      this.phase = this.phase === "fresh" && this._calledAt - since >= DOUBT_MS ? "refused" : "waiting";
     }
     return this.phase === "refused";
   }
 
-  /** Starts the next pause. Pauses grow more slowly without a fresh token, because the backend may only be down. */
-  backOff(now = Date.now()) {
-    const pause = Math.min((this.backoff?.pause ?? BASE_PAUSE_MS) * (this.phase === "fresh" ? 4 : 2), MAX_PAUSE_MS);
-    if (!this.pauseLeft(now)) this.backoff = { since: this.backoff?.since ?? now, pause, until: now + pause };
-    if (this.phase === "fetching") this.phase = "cached";
+  /** Starts the next pause. Pauses grow more slowly without a fresh token. @param {"invalid" | "no right"} kind */
+  backOff(kind, now = Date.now()) {
+    const backoff = this._series(now);
+    if (this.pauseLeft(now)) return;
+    const cap = kind === "invalid" ? MAX_INVALID_PAUSE_MS : MAX_PAUSE_MS;
+    backoff.pause = Math.min(backoff.pause * (this.phase === "fresh" ? 4 : 2), cap);
+    backoff.until = now + backoff.pause;
   }
 
   /** Ends a series of failures, but keeps a demand for a fresh token. */
@@ -86,5 +99,11 @@ export class TokenState {
   expire() {
     this.backoff = undefined;
     this.phase = "stale";
+  }
+
+  /** @param {number} now */
+  _series(now) {
+    this.backoff ??= { since: now, pause: BASE_PAUSE_MS, until: now };
+    return this.backoff;
   }
 }
